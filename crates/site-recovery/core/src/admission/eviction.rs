@@ -16,15 +16,15 @@ use farshore_site_recovery_api::conditions::resource::{AGENT_READY, KERNEL_UNREA
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef, names};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 pub use primary::Drain;
 use serde_json::Value;
 
 use super::{Asked, Change, Denial, Reason, Reviewed, Verdict};
+use crate::activity::{Activities, Activity, Lock, Running};
 use crate::drbd::is_drained;
-use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Options;
-use crate::group::hub::FAILOVER;
 use crate::placement::{Node, reasons, vm_of_launcher};
 use crate::run_state::Guest;
 
@@ -41,6 +41,8 @@ pub struct Facts {
     pub without_drbd: Seen<Vec<Node>>,
     /// What is on the node; looked at where the pod is of a primary, and absent unless the node is cordoned.
     pub drain: Seen<Drain>,
+    /// The time of the request.
+    pub now: Timestamp,
 }
 
 impl Facts {
@@ -48,7 +50,7 @@ impl Facts {
     pub fn concerned(&self) -> Vec<&DRBDResource> {
         let concerns = |resource: &&DRBDResource| match self.pod.present() {
             Some(pod) if is_workload_manager(pod) => !is_drained(resource),
-            Some(pod) => is_held(resource, pod),
+            Some(pod) => needs_pod(resource, pod),
             None => false,
         };
         let all = self.resources.present().into_iter().flatten();
@@ -176,7 +178,7 @@ fn wait_for_turn(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
         return None;
     }
     let vm = vm(resource);
-    let uses_disks = |p: &&Pod| is_held(resource, p) && !is_anchor(resource, p);
+    let uses_disks = |p: &&Pod| needs_pod(resource, p) && !is_anchor(resource, p);
     let what = if drain.instance(resource).is_some() {
         format!("{vm} has stopped")
     } else if is_workload_manager(pod) {
@@ -199,7 +201,7 @@ fn is_anchor(resource: &DRBDResource, pod: &Pod) -> bool {
     meta::name(&pod.metadata).starts_with(&names::anchor_pod(meta::name(&resource.metadata)))
 }
 
-fn is_held(resource: &DRBDResource, pod: &Pod) -> bool {
+fn needs_pod(resource: &DRBDResource, pod: &Pod) -> bool {
     if is_anchor(resource, pod) {
         return true;
     }
@@ -236,17 +238,13 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
             && peer_lacks
     });
     let is_standby = spec.role != Role::Primary;
-    let (reason, why) = if let Some(failover) = failover_of(resource, facts) {
+    let (reason, why) = if let Some(other) = blocker(resource, facts) {
         (
             wait,
-            format!("FailoverRequest {failover} of {vm} is in progress"),
+            format!("{vm} must stay while {}. {}", other.cause(), other.advice()),
         )
-    } else if options.staged {
-        (wait, format!("{vm} is being protected by Site Recovery"))
     } else if let Some(obstacle) = primary::obstacle(resource, &vm, &facts.drain) {
         obstacle
-    } else if is_standby && status.role == Some(Role::Primary) {
-        (wait, format!("the disks of {vm} are being demoted"))
     } else if is_standby && options.holds_writes() {
         // An evacuation would be refused for the same reason.
         let message = format!(
@@ -266,13 +264,6 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
         (
             wait,
             format!("its node agent is down, and cannot release the disks of {vm}"),
-        )
-    } else if !was_up_to_date(resource) {
-        (wait, format!("the first sync of {vm} is in progress"))
-    } else if spec.held_until.is_some() {
-        (
-            wait,
-            format!("a recovery point or a test failover is taking snapshots of {vm}"),
         )
     } else if is_standby && serves_primary {
         (
@@ -309,11 +300,15 @@ fn wait_for_other_node(resource: &DRBDResource, facts: &Facts) -> Option<Denial>
     ))
 }
 
-/// The failover that has locked the group of the resource's VM.
-fn failover_of<'a>(resource: &DRBDResource, facts: &'a Facts) -> Option<&'a String> {
-    let vm = resource.vm();
-    let mirror = facts.mirrors.present()?.iter().find(|m| m.lists(&vm))?;
-    mirror.metadata.annotations.as_ref()?.get(FAILOVER)
+/// The activity of the resource's VM that the drain waits for.
+fn blocker(resource: &DRBDResource, facts: &Facts) -> Option<Running> {
+    let (vm, mut mirrors) = (resource.vm(), facts.mirrors.present().into_iter().flatten());
+    let lock = mirrors.find(|it| it.lists(&vm)).and_then(Lock::on_mirror);
+    let wanted = match resource.spec.role {
+        Role::Primary => Activity::DrainPrimary,
+        _ => Activity::DrainStandby,
+    };
+    Activities::on_site(lock.as_ref(), resource, facts.now).blocker(wanted)
 }
 
 fn vm(resource: &DRBDResource) -> String {
@@ -330,6 +325,7 @@ mod tests {
 
     use super::super::Requester;
     use super::*;
+    use crate::activity::FAILOVER;
     use crate::group::local::Instance;
 
     const ANCHOR: &str = "drbd-anchor-0011aabb";
@@ -366,6 +362,7 @@ mod tests {
             mirrors: Seen::Present(Vec::new()),
             without_drbd: Seen::Present(Vec::new()),
             drain: Seen::Absent,
+            now: at.parse().unwrap(),
         }
     }
 

@@ -56,6 +56,8 @@ use farshore_site_recovery_api::ProtectionZone;
 pub use identity::{OwnIdentities, Subjects};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+use crate::activity::{Activity, Lock};
+
 /// The verdict of rules that ran until the first refusal.
 fn verdict(rules: Result<(), Denial>, warnings: Vec<String>) -> Verdict {
     match rules {
@@ -119,6 +121,15 @@ fn known<'a, T>(fact: &'a Seen<T>, what: &str) -> Result<Option<&'a T>, Denial> 
             format!("cannot read {what} ({why}). Nothing was changed; try again"),
         )),
     }
+}
+
+/// The FailoverRequest whose lock keeps an activity from beginning.
+fn blocking_failover<'a>(
+    holder: &'a Seen<String>,
+    wanted: Activity,
+    what: &str,
+) -> Result<Option<&'a String>, Denial> {
+    Ok(known(holder, what)?.filter(|name| Lock::named(name).blocks(wanted)))
 }
 
 /// A list of which none is as good as empty.

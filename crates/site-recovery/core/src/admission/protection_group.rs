@@ -18,8 +18,10 @@ use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
 use super::{
-    Asked, Change, Denial, Reviewed, Verdict, beside, known, known_all, name, namespace, open_zone,
+    Asked, Change, Denial, Reviewed, Verdict, beside, blocking_failover, known_all, name,
+    namespace, open_zone,
 };
+use crate::activity::Activity;
 use crate::by_member::{self, ByMember};
 use crate::failover::resolve_members;
 use crate::group;
@@ -95,7 +97,7 @@ fn same(a: &GroupMember, b: &GroupMember) -> bool {
 fn unlocked(group: &ProtectionGroup, field: &str, facts: &Facts) -> Result<(), Denial> {
     let named = name(&group.metadata);
     let what = format!("the failover lock of ProtectionGroup {named}");
-    match known(&facts.failover, &what)? {
+    match blocking_failover(&facts.failover, Activity::EditGroup, &what)? {
         None => Ok(()),
         Some(failover) => Err(
             Denial::conflict(field, locked(named, failover)).help(format!(

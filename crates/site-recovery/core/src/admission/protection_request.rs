@@ -24,10 +24,11 @@ use jiff::Timestamp;
 
 pub use super::request_facts::Facts;
 use super::{
-    Asked, Change, Denial, Verdict, beside, fixed, known, known_all, name, namespace, open_zone,
-    source_cluster,
+    Asked, Change, Denial, Verdict, beside, blocking_failover, fixed, known, known_all, name,
+    namespace, open_zone, source_cluster,
 };
 use crate::MOST_DISKS;
+use crate::activity::Activity;
 use crate::ignored;
 use crate::protection::{SIDE_EFFECTS, disks, policy};
 use crate::vm::Source;
@@ -191,7 +192,7 @@ fn immutable_fields(old: &ProtectionRequest, new: &ProtectionRequest) -> Result<
 fn delete(old: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
     let request = name(&old.metadata);
     let what = format!("the failover lock of ProtectionRequest {request}");
-    match known(&facts.failover, &what)? {
+    match blocking_failover(&facts.failover, Activity::Unprotect, &what)? {
         None => Ok(()),
         Some(failover) => {
             let message =

@@ -28,8 +28,10 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 
 use super::request_facts::Facts;
 use super::{
-    Denial, Requester, Reviewed, any_zone, beside, in_zone, known, known_all, name, namespace,
+    Denial, Requester, Reviewed, any_zone, beside, blocking_failover, in_zone, known_all, name,
+    namespace,
 };
+use crate::activity::Activity;
 use crate::group;
 
 const REFUSAL: &str = "spec.sourceCluster can only be changed by a FailoverRequest";
@@ -53,7 +55,7 @@ pub(super) fn judge(
         "the failover lock of ProtectionRequest {}",
         name(&old.metadata)
     );
-    if let Some(failover) = known(&facts.failover, &what)? {
+    if let Some(failover) = blocking_failover(&facts.failover, Activity::RoleChange, &what)? {
         return Err(refuse().help(format!(
             "FailoverRequest {failover} is active. Wait until it has ended."
         )));

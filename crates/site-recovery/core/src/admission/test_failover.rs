@@ -17,9 +17,10 @@ use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 use super::failover_request::{already_active, existing_group, existing_point, point_kept};
 use super::protection_group::locked;
 use super::{
-    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, known, known_all, name,
-    namespace,
+    Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, blocking_failover, known_all,
+    name, namespace,
 };
+use crate::activity::{self, Activity};
 use crate::ignored;
 
 /// What the answers depend on. Creation: all of them. The rest: none.
@@ -67,10 +68,13 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
             .help("A test runs on the standby cluster. Omit spec.targetCluster."));
     }
     let what = format!("the failover lock of ProtectionGroup {named}");
-    if let Some(failover) = known(&facts.failover, &what)? {
+    if let Some(failover) = blocking_failover(&facts.failover, Activity::Test, &what)? {
         let message = locked(named, failover);
         return Err(Denial::forbidden("spec.protectionGroupRef.name", message)
             .help("Create the test when that failover has ended."));
+    }
+    if activity::verdict(Activity::Test, Activity::Test) != activity::Verdict::Refuse {
+        return Ok(());
     }
     let what = beside(&new.metadata, "TestFailovers");
     let runs = |t: &&TestFailover| {

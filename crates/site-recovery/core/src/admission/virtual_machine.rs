@@ -30,6 +30,7 @@ use serde_json::Value;
 use super::{
     Asked, Change, Denial, OwnIdentities, Requester, Reviewed, Verdict, known, standby, vm_volumes,
 };
+use crate::activity::Activities;
 use crate::protection::blueprint::Edit;
 use crate::protection::{disks, site_values};
 use crate::vm;
@@ -219,21 +220,18 @@ fn start(vm: &Value, facts: &Facts) -> Result<(), Denial> {
                 names::zone_namespace(&resource.spec.zone)
             )))
         }
-        Some(resource) if crate::drbd::restore::is_half_restored(resource) => {
-            let message = format!(
-                "the disks of VirtualMachine {} are half restored; wait for that restore, or restore another point",
-                path(vm)
-            );
-            Err(Denial::forbidden("spec", message))
-        }
-        Some(resource) if crate::drbd::node_move::holds_vm(resource) => {
-            let message = format!(
-                "VirtualMachine {} is moving to another node; start it when its disks have arrived",
-                path(vm)
-            );
-            Err(Denial::forbidden("spec", message))
-        }
-        _ => Ok(()),
+        resource => match resource.and_then(Activities::start_blocker) {
+            Some(other) => {
+                let message = format!(
+                    "VirtualMachine {} cannot start: {}. {}",
+                    path(vm),
+                    other.cause(),
+                    other.advice()
+                );
+                Err(Denial::forbidden("spec", message))
+            }
+            None => Ok(()),
+        },
     }
 }
 

@@ -1,6 +1,7 @@
 //! DRBD on one node: its configuration, its state, and the decisions of the node agent.
 
 pub mod history;
+pub(crate) mod hold;
 pub mod link_test;
 pub mod model;
 pub mod node;

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Its key.
 pub const ANNOTATION: &str = "siterecovery.trilio.io/node-move";
+/// A request's condition that is True while a replica moves, and False while its move waits to begin. Also a reason of `Protected`.
+pub const MOVING_NODE: &str = "MovingNode";
 
 /// One move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,12 +94,8 @@ pub fn destination(resource: &DRBDResource) -> Option<Place> {
 
 /// The same, once the present node has released the disks. Its agent holds a finalizer for as long as DRBD may use them.
 pub fn released_for(resource: &DRBDResource) -> Option<Place> {
-    let is_held = meta::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN);
-    destination(resource).filter(|_| !is_held)
-}
-
-/// Whether the VM must not start on this side.
-pub fn holds_vm(resource: &DRBDResource) -> bool {
-    NodeMove::of(resource)
-        .is_some_and(|it| matches!(it.stage, Stage::Stopping | Stage::Reattaching))
+    if meta::has_finalizer(&resource.metadata, finalizers::DRBD_TEARDOWN) {
+        return None;
+    }
+    destination(resource)
 }

@@ -61,6 +61,7 @@ pub mod hooks;
 pub mod journal;
 pub mod lock;
 pub mod observed;
+pub mod overlap;
 pub mod plan;
 pub mod preflight;
 mod readiness;

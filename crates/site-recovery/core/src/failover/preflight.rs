@@ -18,10 +18,11 @@ use k8s_openapi::api::core::v1::Node;
 
 use super::context::{FailoverContext, Member};
 use super::evidence::{
-    about_disks, complete_mirror, half_restored, is_primary, kept_off, out_of_sync, reports, skewed,
+    about_disks, complete_mirror, is_primary, kept_off, out_of_sync, reports, skewed,
 };
 use super::journal::Failure;
 use super::observed::Side;
+use super::overlap::Overlap;
 use super::{readiness, scheduling, unplanned};
 use crate::drbd::skew::{Skew, is_usable};
 use crate::drbd::sync;
@@ -131,21 +132,33 @@ pub fn overtaken(seen: &FailoverContext, by: Option<&str>) -> Failure {
 }
 
 /// The first thing in the way of a failover that has stopped nothing yet.
-pub fn obstacle(seen: &FailoverContext) -> Option<Obstacle> {
+///
+/// Most activities show as a fault of the disks or the members, whose reason is more exact. So a wait for one comes last.
+pub fn obstacle(seen: &FailoverContext, overlap: Option<Overlap>) -> Option<Obstacle> {
+    let comes_first = overlap
+        .as_ref()
+        .is_some_and(|it| it.is_refused || it.reason == restore::HALF_RESTORED);
+    let mut overlap = overlap.map(|it| Obstacle::new(it.reason, it.problem));
+    let advice = overlap
+        .as_ref()
+        .and_then(|it| it.problem.advice.clone())
+        .unwrap_or_default();
     reachable(seen)
         .or_else(|| behind(seen))
         .or_else(|| adopted(seen))
-        .or_else(|| unfinished_restore(seen))
+        .or_else(|| overlap.take_if(|_| comes_first))
         .or_else(|| stoppable(seen))
         .or_else(|| readiness::detached(seen).map(|it| Obstacle::new(NODE_DRAINED, it)))
         .or_else(|| equipped(seen))
-        .or_else(|| protected(seen))
+        .or_else(|| protected(seen, &advice))
         .or_else(|| mirrored(seen))
+        .or_else(|| former_member(seen))
         .or_else(|| standby_ready(seen))
         .or_else(|| at_rest(seen))
         .or_else(|| complete(seen))
         .or_else(|| admitted(seen))
         .or_else(|| disks(seen))
+        .or(overlap)
 }
 
 /// The agents are alive, the source's devices can be demoted, and the target's are ready.
@@ -204,21 +217,6 @@ fn behind(seen: &FailoverContext) -> Option<Obstacle> {
     let problem = Problem::new("The hub has older data than its clusters", cause)
         .advise("First create an unplanned failover to that cluster; it stops nothing there");
     Some(Obstacle::new(condition::HUB_BEHIND, problem))
-}
-
-/// No VM would start on half-restored disks, unless this request overwrites them.
-fn unfinished_restore(seen: &FailoverContext) -> Option<Obstacle> {
-    if seen.request.point().is_some() || unplanned::is(seen) && seen.request.spec.force {
-        return None;
-    }
-    let vms = half_restored(seen);
-    let first = *vms.first()?;
-    let fact = format!("Cluster {} has half-restored disks", seen.target.cluster);
-    let cause = format!("VM {}", words::list_by(&vms, |vm| vm.to_string()));
-    let problem = about_disks(fact, cause, &seen.target, Some(first)).advise(
-        "Wait for that restore, or restore a point of this cluster. An unplanned failover with force: true starts only the other VMs",
-    );
-    Some(Obstacle::new(restore::HALF_RESTORED, problem))
 }
 
 /// A group that was restored with an outdated spec would start or stop its VMs by that.
@@ -361,7 +359,7 @@ fn unplanned_instead(seen: &FailoverContext) -> String {
 
 /// Every member has a ProtectionRequest, and it is Protected. One that a failover to this target
 /// has flipped before may still be on its way.
-fn protected(seen: &FailoverContext) -> Option<Obstacle> {
+fn protected(seen: &FailoverContext, advice: &str) -> Option<Obstacle> {
     let mut bad = seen
         .unresolved
         .iter()
@@ -376,14 +374,9 @@ fn protected(seen: &FailoverContext) -> Option<Obstacle> {
             }
             _ => false,
         };
-        let leaving = leaves(seen, member);
-        if !good || leaving {
+        if !good {
             let name = meta::name(&member.metadata);
-            let phase = match phase {
-                _ if leaving => "being deleted",
-                Some(phase) => phase.as_str(),
-                None => "no phase yet",
-            };
+            let phase = phase.map_or("no phase yet", ProtectionPhase::as_str);
             let why = member
                 .condition(condition::PROTECTED)
                 .filter(|c| c.status != "True" && c.reason != phase)
@@ -407,6 +400,7 @@ fn protected(seen: &FailoverContext) -> Option<Obstacle> {
     };
     (!bad.is_empty()).then(|| {
         let problem = Problem::new("Not every member is Protected", words::list(&bad))
+            .advise(advice)
             .advise(way_out)
             .run(seen.hub_command("get protectionrequests"));
         Obstacle::new(reason::MEMBERS_NOT_PROTECTED, problem)
@@ -459,6 +453,21 @@ fn mirrored(seen: &FailoverContext) -> Option<Obstacle> {
             .run(command);
     }
     Some(Obstacle::new(reason::MIRROR_NOT_READY, problem))
+}
+
+/// The source's mirror still lists a VM that has left the group. The failover would stop it, and start it nowhere.
+fn former_member(seen: &FailoverContext) -> Option<Obstacle> {
+    if unplanned::is(seen) || seen.any_flipped() || seen.source.members().len() <= seen.vms.len() {
+        return None;
+    }
+    let cause = Cause::of(
+        seen.mirror_ref(&seen.source.cluster),
+        "still lists a former member",
+    );
+    Some(Obstacle::new(
+        reason::MIRROR_NOT_READY,
+        Problem::new("The group's mirrors are not ready", cause),
+    ))
 }
 
 /// The target has what the VMs refer to beside their disks. A site that is lost is left all the same: its other VMs start.

@@ -20,7 +20,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use super::work::held_by_test;
+use crate::activity::{Activities, Activity, Verdict};
 use crate::digest;
 use crate::drbd::options::Options;
 use crate::drbd::point_due::Due;
@@ -35,9 +35,9 @@ pub(super) enum Method {
     /// Replication must be held.
     Hold,
     /// Nothing yet, for this cause.
-    Wait(&'static str),
+    Wait(String),
     /// Nothing, with the reason and the cause.
-    Never(&'static str, &'static str),
+    Never(&'static str, String),
 }
 
 /// How a VM is taken into a point.
@@ -49,24 +49,28 @@ pub(super) fn method(
 ) -> Method {
     let spec = &resource.spec;
     let Some(status) = &resource.status else {
-        return Method::Wait("its disks have no status");
+        return Method::Wait("its disks have no status".into());
     };
     let attempt =
         |state: Value| digest::of(&json!([resource.metadata.uid, spec.role_epoch, state]));
     if reason == PointReason::BeforeRestore && spec.role == Role::Primary {
         return match is_stopped(mirror) && status.disk_state == Some(DiskState::UpToDate) {
             true => Method::AtRest(attempt(json!(mirror.metadata.generation))),
-            false => Method::Wait("the group is not stopped, or its disks are not UpToDate"),
+            false => Method::Wait("the group is not stopped, or its disks are not UpToDate".into()),
         };
     }
-    if crate::drbd::restore::is_half_restored(resource) {
-        return Method::Never(group::POINT_FAILED, "a restore of its disks is incomplete");
+    // The lock is left to the schedule: a failover may be waiting for the resync that this point precedes.
+    let blocker = Activities::on_site(None, resource, now).blocker(Activity::Point);
+    if let Some(other) = &blocker
+        && other.verdict(Activity::Point) == Verdict::Refuse
+    {
+        return Method::Never(group::POINT_FAILED, other.cause());
     }
     let several = spec.volumes.len() > 1;
     // The loser of a split brain has written its disks itself.
     if several && spec.protocol == Protocol::A && reason != PointReason::BeforeDiscard {
         let cause = "protocol A does not keep the order of writes across its disks";
-        return Method::Never(group::POINT_NOT_SUPPORTED, cause);
+        return Method::Never(group::POINT_NOT_SUPPORTED, cause.into());
     }
     if let Some(due) = Due::of(resource).filter(|due| due.reason == reason) {
         return Method::AtRest(due.attempt());
@@ -74,17 +78,17 @@ pub(super) fn method(
     if several && Options::of(resource).strict {
         let cause =
             "it has several disks in strict mode, so holding its replication would freeze it";
-        return Method::Never(group::POINT_NOT_SUPPORTED, cause);
+        return Method::Never(group::POINT_NOT_SUPPORTED, cause.into());
     }
-    if held_by_test(resource).is_some_and(|until| until > now) {
-        return Method::Wait("a test failover holds its replication");
+    if let Some(other) = blocker {
+        return Method::Wait(other.cause());
     }
     let in_sync = status.phase == Some(DRBDResourcePhase::Ready);
     if several && (in_sync || spec.held_until.as_ref().is_some_and(|until| until.0 > now)) {
         return Method::Hold;
     }
     if !in_sync {
-        return Method::Wait("its replicas are not in sync");
+        return Method::Wait("its replicas are not in sync".into());
     }
     let since = [condition::CONNECTED, condition::UP_TO_DATE]
         .map(|type_| conditions::get(&status.conditions, type_).map(|c| c.last_transition_time.0));

@@ -16,7 +16,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::record::{self, Record, State, TAKE, VERIFIED};
 use super::settings::Settings;
 use super::taking;
-use super::work::{self, HELD, Observed, Step, Stored, Work};
+use super::work::{self, Observed, Step, Stored, Work};
+use crate::activity::{Activity, Lock};
+use crate::drbd::hold::{HELD, held_by_test};
 use crate::drbd::point_due::{ANSWER, Due};
 
 /// Most points of a group for each reason, so that their list fits into its status.
@@ -87,7 +89,7 @@ pub fn has_points(mirror: &ProtectionGroup) -> bool {
 /// [`decide`], because it also applies to a VM whose group is gone.
 pub fn mark(resource: &DRBDResource, gets_points: bool, is_holding: bool) -> Option<Step> {
     if !is_holding && !meta::annotation(&resource.metadata, HELD).is_empty() {
-        return Some(match work::held_by_test(resource) {
+        return Some(match held_by_test(resource) {
             None => work::hold(resource, None),
             Some(_) => work::annotate(resource, HELD, None),
         });
@@ -97,8 +99,8 @@ pub fn mark(resource: &DRBDResource, gets_points: bool, is_holding: bool) -> Opt
         .then(|| work::annotate(resource, ANSWER, gets_points.then(|| "none".into())))
 }
 
-/// Decides about the points of one group. `fails_over`: a failover holds its lock, and needs its replicas in sync.
-pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
+/// Decides about the points of one group.
+pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut decision = Decision::default();
     let mut all = Vec::from_iter(&seen.points);
     all.sort_by_key(|it| it.record.point.time.0);
@@ -106,7 +108,8 @@ pub fn decide(seen: &Observed, fails_over: bool, now: Timestamp) -> Decision {
         .resources
         .values()
         .all(|r| r.spec.role != Role::Primary);
-    let may_schedule = is_standby && !fails_over;
+    let lock = Lock::on_mirror(&seen.mirror);
+    let may_schedule = is_standby && !lock.is_some_and(|it| it.blocks(Activity::Point));
     let asked = meta::annotation(&seen.mirror.metadata, TAKE);
     for (at, stored) in all.iter().enumerate() {
         let (it, id) = (&stored.record, name(&stored.object));

@@ -196,8 +196,8 @@ impl<'a> Taking<'a> {
         let method = moment::method(resource, &seen.mirror, stored.record.point.reason, now);
         let held = method == Method::Hold;
         let cut = match &method {
-            Method::Wait(cause) => return Lack::Yet((*cause).into()),
-            Method::Never(reason, cause) => return Lack::Failed(reason, (*cause).into()),
+            Method::Wait(cause) => return Lack::Yet(cause.clone()),
+            Method::Never(reason, cause) => return Lack::Failed(reason, cause.clone()),
             Method::AtRest(attempt) | Method::InSync(attempt) => {
                 moment::cut(resource, attempt, named, find)
             }

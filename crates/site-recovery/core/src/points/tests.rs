@@ -10,7 +10,8 @@ use serde_json::{Value, from_value, json};
 
 use super::record::{self, Record, State};
 use super::site::{decide, decide_orphans};
-use super::work::{HELD, Observed, Step, Stored};
+use super::work::{Observed, Step, Stored};
+use crate::drbd::hold::HELD;
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
@@ -38,14 +39,14 @@ fn point(name: &str, second: i64, state: State) -> Stored {
 /// The standby of one VM, in sync.
 fn standby(disks: i32, points: Vec<Stored>) -> Observed {
     let volume = |i: i32| json!({"index": i, "name": "d", "pvcName": format!("d{i}"), "storageClass": "thin", "sizeBytes": 1, "port": 7000});
-    let connected = json!({"type": "Connected", "status": "True", "reason": "", "message": "", "lastTransitionTime": at(0)});
+    let met = |type_: &str| json!({"type": type_, "status": "True", "reason": "", "message": "", "lastTransitionTime": at(0)});
     let resource = json!({
         "metadata": {"namespace": "shop", "name": "drbd-shop-db-1234"},
         "spec": {
             "vmRef": {"name": "db"}, "zone": "metro", "cluster": "west", "peerCluster": "east", "nodeName": "west-1",
             "role": "Secondary", "roleEpoch": 1, "volumes": Vec::from_iter((0..disks).map(volume)),
         },
-        "status": {"phase": "Ready", "conditions": [connected]},
+        "status": {"phase": "Ready", "conditions": [met("Connected"), met("UpToDate")]},
     });
     let vm = VmRef::new("shop", "db");
     let mirror = json!({"metadata": {"name": "shop"}, "spec": {"members": [{"vmRef": vm}]}});
@@ -71,7 +72,7 @@ fn annotate(seen: &mut Observed, key: &str, value: &str) {
 }
 
 fn steps(seen: &Observed, second: i64) -> Vec<Step> {
-    decide(seen, false, at(second)).work.remove(0).steps
+    decide(seen, at(second)).work.remove(0).steps
 }
 
 /// Creates the snapshots that are due at second 10.
@@ -92,7 +93,7 @@ fn held(status: &Value) -> Observed {
     let until = Some(farshore_common::meta::time(at(130)));
     resource(&mut seen).spec.held_until = until.clone();
     // Without the annotation it is a test failover's hold.
-    assert!(decide(&seen, false, at(10)).holding.is_empty());
+    assert!(decide(&seen, at(10)).holding.is_empty());
     annotate(&mut seen, HELD, "130");
     assert!(steps(&seen, 10).is_empty());
     resource(&mut seen).status.as_mut().unwrap().held_until = until;
@@ -125,9 +126,12 @@ fn several_disks_count_only_if_the_hold_has_lasted() {
 #[test]
 fn a_full_pool_or_a_failover_ends_the_hold() {
     let seen = held(&json!({"error": {"message": "no space"}}));
-    assert_eq!(decide(&seen, false, at(20)).holding.len(), 1);
-    assert!(decide(&seen, true, at(20)).holding.is_empty());
-    let decision = decide(&seen, false, at(40));
+    assert_eq!(decide(&seen, at(20)).holding.len(), 1);
+    let mut locked = held(&json!({}));
+    Arc::make_mut(&mut locked.mirror).metadata.annotations =
+        Some([(crate::activity::FAILOVER.into(), "go".into())].into());
+    assert!(decide(&locked, at(20)).holding.is_empty());
+    let decision = decide(&seen, at(40));
     assert!(decision.holding.is_empty());
     assert!(matches!(
         decision.work[0].steps[..],
@@ -165,14 +169,8 @@ fn neither_a_pinned_point_nor_the_last_complete_one_expires() {
     all[1].object = record::pin(&all[1].object, "test", Some(at(300)));
     all[3].record.point.partial = true;
     let seen = standby(1, all.into());
-    let left = |second| {
-        Vec::from_iter(
-            decide(&seen, false, at(second))
-                .points
-                .into_iter()
-                .map(|p| p.name),
-        )
-    };
+    let left =
+        |second| Vec::from_iter(decide(&seen, at(second)).points.into_iter().map(|p| p.name));
     assert_eq!(left(100), ["old", "pinned", "last", "partial"]);
     assert_eq!(left(200), ["pinned", "last", "partial"]);
     assert_eq!(left(300), ["last", "partial"]);
@@ -180,7 +178,7 @@ fn neither_a_pinned_point_nor_the_last_complete_one_expires() {
 
 #[test]
 fn a_slow_agent_and_slow_storage_each_have_their_own_timeout() {
-    let holds = |seen: &Observed, second: i64| !decide(seen, false, at(second)).holding.is_empty();
+    let holds = |seen: &Observed, second: i64| !decide(seen, at(second)).holding.is_empty();
     let mut seen = held(&json!({}));
     assert!(holds(&seen, 99) && !holds(&seen, 100));
     seen.points[0].snapshots.clear();
@@ -197,7 +195,7 @@ fn a_point_that_has_lost_snapshots_is_reported_and_replaces_no_other() {
     ] {
         let mut all = vec![point("old", 1, State::Ready), point("new", 2, State::Ready)];
         all[1].usable = usable;
-        let decision = decide(&standby(2, all), false, at(500));
+        let decision = decide(&standby(2, all), at(500));
         let found = decision.points.iter().map(|p| (p.name.as_str(), p.partial));
         assert_eq!(Vec::from_iter(found), listed);
         assert!(decision.work.is_empty());

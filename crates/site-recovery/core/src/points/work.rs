@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use farshore_common::kind::{CONFIG_MAP, Kind};
-use farshore_common::meta;
 use farshore_common::object::{is_deleted, name, namespace};
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
@@ -13,16 +12,8 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::{Value, json};
 
 use super::record::{self, Record, State, VmRecord};
+use crate::drbd::hold::HELD;
 use crate::kinds::DRBD_RESOURCE;
-
-/// Annotation of a DRBDResource: the `spec.heldUntil` that a point has set, in seconds. Another is a test failover's.
-pub(super) const HELD: &str = "siterecovery.trilio.io/held-for-point";
-
-/// The end of a hold that is not a point's. Points and test failovers end only their own holds.
-pub(crate) fn held_by_test(resource: &DRBDResource) -> Option<Timestamp> {
-    let until = resource.spec.held_until.as_ref()?.0;
-    (meta::annotation(&resource.metadata, HELD) != until.as_second().to_string()).then_some(until)
-}
 
 /// Everything that the decision needs.
 pub struct Observed {

@@ -1,5 +1,7 @@
 //! The observed state of a request, resolved into its source and target side, with helpers for its status.
 
+use std::cell::Cell;
+
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, ObjectRef, Problem, meta};
 use farshore_site_recovery_api::conditions::request as condition;
@@ -15,6 +17,7 @@ use kube::ResourceExt;
 
 use super::Step;
 use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, policy, zone_refusal};
+use crate::activity::{Activities, Activity, Running};
 use crate::new_condition::NewCondition;
 use crate::run_state::{self, Guest};
 use crate::{message, refs, vm};
@@ -37,6 +40,8 @@ pub(crate) struct RequestContext<'a> {
     pub s: &'a Side,
     pub t: &'a Side,
     pub policy: Option<&'a DRBDReplicationPolicy>,
+    /// Whether [`Self::blocker`] has held something up. The end of a failover does not wake the request by itself.
+    pub has_waited: Cell<bool>,
 }
 
 /// A side of a pair, named from the request's source.
@@ -108,6 +113,7 @@ impl<'a> RequestContext<'a> {
             target,
             s,
             t,
+            has_waited: Cell::new(false),
             policy: policy::governing(&seen.policies, zone, &seen.request),
         })
     }
@@ -244,10 +250,22 @@ impl<'a> RequestContext<'a> {
         self.is_told(annotations::REUSE_STANDBY)
     }
 
-    /// Whether a restore has planned with the disks that the pair has.
-    pub fn is_restoring(&self) -> bool {
-        self.resources()
-            .any(|it| crate::drbd::restore::Restore::active(it, self.now).is_some())
+    /// What is being done to the VM.
+    pub fn activities(&self) -> Activities {
+        Activities::on_hub(
+            &self.seen.lock,
+            &self.seen.request,
+            self.s.replica(),
+            self.t.replica(),
+            self.now,
+        )
+    }
+
+    /// What keeps an activity that is due from beginning.
+    pub fn blocker(&self, wanted: Activity) -> Option<Running> {
+        let found = self.activities().blocker(wanted)?;
+        self.has_waited.set(true);
+        Some(found)
     }
 
     /// Whether strict mode is lifted for now.

@@ -4,11 +4,11 @@
 use farshore_common::conditions::{self, Truth};
 use farshore_common::object;
 use farshore_site_recovery_api::conditions::resource::NODE_DRAINED;
-use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 
 use super::context::{RequestContext, Which};
 use super::{Decision, Observed, Side, downtime, health, is_moving};
+use crate::activity::Activity;
 use crate::drbd::options::Options;
 use crate::drbd::{is_drained, is_promoted, is_suspended, released};
 use crate::run_state::{self, Guest};
@@ -39,7 +39,7 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// Whether [`Observed::failover`] must be read.
+/// Whether the options depend on a failover, so that its progress must wake the request.
 pub fn depends_on_failover(seen: &Observed) -> bool {
     let mut resources = seen.sides.values().filter_map(|it| it.resource.present());
     resources.any(|it| released(it).is_some() || Options::of(it).reattach)
@@ -73,19 +73,24 @@ pub(super) fn set_options(
     live: &DRBDResource,
     options: &mut Options,
 ) {
+    let holder = ctx.seen.lock.present().map(|it| it.activity);
     // A VM that a failover has stopped is about to start.
     options.vm_off = options.strict
         && which == Which::Target
         && is_strict_vm_off(ctx.seen)
-        && (options.vm_off || ctx.seen.failover.is_none());
+        && (options.vm_off || ctx.seen.lock.is_absent());
     options.power_off = options.strict
         && which == Which::Source
-        && ctx.seen.failover == Some(FailoverType::Unplanned)
+        && holder == Some(Activity::UnplannedFailover)
         && is_frozen_in_shutdown(ctx.s);
-    let is_planned = ctx.seen.failover == Some(FailoverType::Planned);
+    let needs_disks = ctx
+        .seen
+        .lock
+        .present()
+        .is_some_and(|it| it.preempts(Activity::DrainPrimary));
     options.reattach = match options.reattach {
         // A promotion that has outlasted its failover still needs the peer.
-        true => is_planned || !ctx.s.resource.present().is_some_and(is_promoted),
-        false => is_planned && !options.strict && released(live).is_some(),
+        true => needs_disks || !ctx.s.resource.present().is_some_and(is_promoted),
+        false => needs_disks && !options.strict && released(live).is_some(),
     };
 }

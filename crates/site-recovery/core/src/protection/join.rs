@@ -19,10 +19,9 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::health::{self, Health};
 use super::join_checks::{self, in_use, names_replicated};
-use super::{
-    Decision, Side, backing, claim_checks, disks, leave, originals, replace_node, validate,
-};
+use super::{Decision, Side, backing, claim_checks, disks, leave, originals, validate};
 use crate::MOST_DISKS;
+use crate::activity::Activity;
 use crate::drbd::sync;
 use crate::vm::{self, Source};
 
@@ -186,17 +185,15 @@ fn begin(
     machine: &Value,
 ) -> Option<String> {
     let new = candidates(ctx, machine);
-    if new.is_empty() || ctx.seen.request.metadata.deletion_timestamp.is_some() {
+    if new.is_empty() {
         return None;
     }
-    if ctx.seen.request.spec.paused {
-        return Some("its sync starts when spec.paused is false".into());
-    }
-    if replace_node::is_due(ctx.seen) {
-        return Some("its sync starts when the move to another node has ended".into());
-    }
-    if ctx.is_restoring() {
-        return Some("its sync starts when the restore has ended".into());
+    if let Some(other) = ctx.blocker(Activity::AddDisk) {
+        return Some(format!(
+            "its sync waits while {}. {}",
+            other.cause(),
+            other.advice()
+        ));
     }
     if !health.in_sync || health.trouble.is_some() {
         return Some("its sync starts when the other disks are in sync".into());

@@ -18,7 +18,8 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::health::Health;
 use super::resource::{is_on_a_site, set_options};
-use super::{Decision, Observed, Side, Step, backing, disks, drbd_volumes, replace_node, volumes};
+use super::{Decision, Observed, Side, Step, backing, disks, drbd_volumes, volumes};
+use crate::activity::Activity;
 use crate::drbd::options::Origin;
 use crate::vm;
 
@@ -63,8 +64,7 @@ pub(super) fn decide(
         decision.patch_vm(ctx.target, standby, &after, purpose);
         return false;
     }
-    // A move or a restore has planned with the claims that the pair has.
-    if replace_node::is_due(ctx.seen) || ctx.is_restoring() {
+    if ctx.blocker(Activity::RemoveDisk).is_some() {
         return false;
     }
     // A copy cannot wait for the VM's restart: the end of protection would delete it.

@@ -71,7 +71,7 @@ pub use backing::STATE_LABEL;
 use context::RequestContext;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::progress::Progress;
-use farshore_common::{Note, meta};
+use farshore_common::{Note, Seen, meta};
 use farshore_site_recovery_api::conditions::{request as condition, zone as zone_condition};
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
@@ -87,6 +87,7 @@ use serde_json::Value;
 pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
 pub use source_first::needs_only_source;
 
+use crate::activity::Lock;
 use crate::drbd::sync;
 use crate::ignored;
 use crate::needs::Need;
@@ -127,11 +128,8 @@ pub struct Observed {
     pub starting: Vec<farshore_site_recovery_api::VmRef>,
     /// The DRBDVolumes of this request.
     pub drbd_volumes: Vec<DRBDVolume>,
-    /// FailoverRequest that holds the lock of a group of this request.
-    pub locked_by: Option<String>,
-    /// The type of that failover, until it has ended; read only if [`drain::depends_on_failover`].
-    #[serde(default)]
-    pub failover: Option<farshore_site_recovery_api::failover_request::FailoverType>,
+    /// The lock of its group, until the holder has ended.
+    pub lock: Seen<Lock>,
     /// Both workload clusters, by name.
     pub sides: BTreeMap<String, Side>,
     /// Why a step of the last attempt failed, if one did.
@@ -164,7 +162,7 @@ pub enum Step {
     AddFinalizer,
     /// Lets the request go.
     RemoveFinalizer,
-    /// Takes a choice that a person has made off the request: it was for one case, which is over or never was.
+    /// Removes a user's annotation from the request, because it was carried out or does not apply.
     Forget {
         /// The annotation.
         annotation: &'static str,
@@ -396,9 +394,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             Ok(ctx) if deleting => {
                 // A failover that runs is still carried out: left between the sides, the VM would be
                 // down on both. And while nothing can be given back, the VM may still have to move.
-                if unprotect::has_not_begun(phase)
-                    && (seen.locked_by.is_some() || unprotect::cannot_begin(&ctx).is_some())
-                {
+                if unprotect::has_not_begun(phase) && unprotect::cannot_begin(&ctx).is_some() {
                     in_phase(&ctx, phase, &mut decision);
                 }
                 unprotect::decide(&ctx, &mut decision);

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::context::{RequestContext, Which};
 use super::{Step, backing, health, join_checks, roles};
+use crate::activity::Activity;
 use crate::drbd::options::{Options, VolumeOptions};
 use crate::hub_copy;
 use crate::placement::Constraints;
@@ -220,7 +221,7 @@ pub(crate) fn changes(
         options.leaving = leaving_disk(ctx, &live.spec, &spec, options.leaving.take());
         options.metadata_class = backing::metadata_class(ctx, which);
         adjust(which, live, &mut options);
-        spec.paused = ctx.seen.request.spec.paused;
+        spec.paused = is_paused(ctx);
         if let Some(policy) = ctx.policy {
             spec.net = policy.spec.net.clone();
             spec.resync_rate = policy.spec.resync_rate.clone();
@@ -254,6 +255,12 @@ pub(crate) fn changes(
         }
     }
     steps
+}
+
+/// Whether the sides are to pause their replication now.
+fn is_paused(ctx: &RequestContext) -> bool {
+    let has_begun = ctx.resources().any(|it| it.spec.paused);
+    ctx.seen.request.spec.paused && (has_begun || ctx.blocker(Activity::Pause).is_none())
 }
 
 /// The next step that removes a side's DRBDResource, once its VM no longer uses it. An agent that is down is not waited for:

@@ -20,6 +20,7 @@ use super::{
     join, lost_node, lost_site, namespace, recoverable, replace_node, resource, roles, standby,
     state, strict, validate, verify,
 };
+use crate::activity::Activity;
 use crate::placement::BYPASS_CLEARED;
 use crate::{refs, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
@@ -127,8 +128,11 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         standby::keep(ctx, decision, epoch);
         replace_node::decide(ctx, decision, &mut health, epoch);
         lost_node::report(ctx, decision);
-        grow(ctx, decision, &mut health);
-        joins = join::decide(ctx, decision, &mut health);
+        // A move that begins in this decision has no record yet.
+        if !replace_node::begins(decision) {
+            grow(ctx, decision, &mut health);
+            joins = join::decide(ctx, decision, &mut health);
+        }
         mark_again(ctx, decision);
         report::unreplicated_volumes(ctx, decision);
         report_two_instances(ctx, decision, epoch);
@@ -138,7 +142,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     report_choice(ctx, decision, before);
     report::created(ctx, decision);
     report::phase(ctx, decision, &health, epoch, joins.as_deref());
-    if decision.status.leaving.is_some() && health.trouble.is_none() {
+    if (decision.status.leaving.is_some() || ctx.has_waited.get()) && health.trouble.is_none() {
         decision.requeue = Some(MOVING);
     }
     report::skew(ctx, decision, flips);
@@ -335,8 +339,8 @@ fn replace_target(ctx: &RequestContext, decision: &mut Decision, health: &mut He
 }
 
 /// Takes over the new size of disks that were grown on the source: the pair is asked for it once both sides are in sync,
-/// and the replicated device has it as soon as the other side has room. Replication goes on meanwhile. What was not
-/// looked at leaves the word as it is.
+/// and the replicated device has it as soon as the other side has room. Replication goes on meanwhile. If a claim
+/// was not read, the condition stays as it is.
 fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     let mut waits = Vec::new();
     let told = ctx.s.status();
@@ -345,7 +349,10 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
             return;
         }
         let wanted = backing::expanded(ctx.s, volume).unwrap_or(volume.size_bytes);
-        if health.trouble.is_none() {
+        if wanted != volume.size_bytes
+            && health.trouble.is_none()
+            && ctx.blocker(Activity::ResizeDisk).is_none()
+        {
             volume.size_bytes = wanted;
         }
         let entry = told.and_then(|s| {

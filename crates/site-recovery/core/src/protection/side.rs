@@ -123,6 +123,15 @@ impl Side {
         self.pvcs.get(name)?.present()
     }
 
+    /// The DRBDResource, borrowed.
+    pub(super) fn replica(&self) -> Seen<&DRBDResource> {
+        match &self.resource {
+            Seen::Present(resource) => Seen::Present(resource),
+            Seen::Absent => Seen::Absent,
+            Seen::Unknown(why) => Seen::Unknown(why.clone()),
+        }
+    }
+
     /// The status of the DRBDResource.
     pub(super) fn status(&self) -> Option<&DRBDResourceStatus> {
         self.resource.present()?.status.as_ref()

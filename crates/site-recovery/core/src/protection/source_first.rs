@@ -92,7 +92,7 @@ fn urgency(ctx: &RequestContext, step: &Step) -> Urgency {
             let is_promoting =
                 resource.is_some_and(|r| r.spec.role == Role::Primary && !is_promoted(r));
             // A failover also waits for options, such as the one that powers a frozen guest off.
-            ctx.seen.failover.is_some()
+            ctx.seen.lock.present().is_some() && super::drain::depends_on_failover(ctx.seen)
                 || sets_role(patch)
                 || sets(patch, "roleConfirmedFor")
                 || is_promoting

@@ -26,30 +26,28 @@ use super::{
     Decision, DryRun, MOVING, Observed, Side, Step, backing, disks, health, lost_site, report,
     resource, roles, rollback, settled, standby, state, volumes,
 };
+use crate::activity::{Activity, Running, Standing};
 use crate::drbd::node::was_up_to_date;
 use crate::{refs, run_state, vm};
 
 const BLOCKED: &str = "The request cannot be deleted yet";
+const FAILOVER_ACTIVE: &str = "FailoverActive";
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
-    if let Some(failover) = &ctx.seen.locked_by {
-        let cause = Cause::from(format!(
-            "ProtectionRequest {} is part of active FailoverRequest {failover}",
-            ctx.request
-        ));
-        let told = Problem::new(
-            BLOCKED,
-            cause.about(ObjectRef::new("FailoverRequest", ctx.namespace(), failover)),
-        )
-        .advise("The VM stays protected until that failover ends");
-        let truth = (condition::UNPROTECTED, Truth::False, "FailoverActive");
-        return ctx.wait(decision, truth, told);
-    }
     let phase = decision.status.phase;
-    if phase.is_some_and(has_not_begun)
-        && let Some((reason, told)) = cannot_begin(ctx)
+    let obstacle = if phase.is_some_and(has_not_begun) {
+        cannot_begin(ctx)
+    } else if [ctx.s, ctx.t]
+        .iter()
+        .any(|side| side.mirrored.present() == Some(&true))
     {
+        // A failover that began in the same instant may still stop and start the VM.
+        failover(ctx)
+    } else {
+        None
+    };
+    if let Some((reason, told)) = obstacle {
         let truth = (condition::UNPROTECTED, Truth::False, reason);
         return ctx.wait(decision, truth, told);
     }
@@ -234,9 +232,49 @@ pub(crate) fn has_not_begun(phase: ProtectionPhase) -> bool {
     matches!(phase, Protected | Degraded | FailingOver)
 }
 
-/// What keeps a removal from beginning: a site of which nothing can be taken back. Until then the VM stays protected, so
+/// The failover or restore that holds the lock of the VM's group.
+fn failover(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
+    let holder = ctx.blocker(Activity::Unprotect)?.holder?;
+    let cause = Cause::from(format!(
+        "ProtectionRequest {} is part of active FailoverRequest {holder}",
+        ctx.request
+    ))
+    .about(ObjectRef::new("FailoverRequest", ctx.namespace(), &holder));
+    Some((
+        FAILOVER_ACTIVE,
+        Problem::new(BLOCKED, cause).advise("The VM stays protected until that failover ends"),
+    ))
+}
+
+/// The reason and the problem of a deletion that waits for an activity on the sites.
+fn waits_for(ctx: &RequestContext, other: &Running) -> (&'static str, Problem) {
+    if let Standing::Malformed { cluster, .. } = &other.standing {
+        let problem = Problem::new(BLOCKED, ctx.about_resource(cluster, other.cause()));
+        return (condition::VOLUME_NOT_READY, problem.advise(other.advice()));
+    }
+    let problem = Problem::new(BLOCKED, ctx.about_resource(ctx.source, other.cause()));
+    match other.activity {
+        Activity::HalfRestored => {
+            let advice = format!(
+                "Wait for the restore. To keep the disks as they are, remove the annotation {} from the DRBDResource",
+                crate::drbd::restore::MARK
+            );
+            (
+                farshore_site_recovery_api::restore::HALF_RESTORED,
+                problem.advise(advice),
+            )
+        }
+        Activity::MovePrimary => (MOVING_NODE, problem.advise(other.advice())),
+        _ => (FAILOVER_ACTIVE, problem.advise(other.advice())),
+    }
+}
+
+/// What keeps a removal from beginning: another activity, or a site of which nothing can be taken back. Until then the VM stays protected, so
 /// that a request which was deleted by mistake does not cost the VM when its site is lost.
 pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
+    if let Some(found) = failover(ctx) {
+        return Some(found);
+    }
     let advice = |cluster: &str| match cluster == ctx.source {
         true => {
             "The VM stays protected until that site is back, and an unplanned failover still includes it"
@@ -274,23 +312,8 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
             )),
         ));
     }
-    if let Some(resource) = ctx.s.resource.present()
-        && crate::drbd::restore::is_half_restored(resource)
-    {
-        let cause = ctx.about_resource(source, "the disks are half restored".to_owned());
-        let advice = format!(
-            "Wait for the restore. To keep the disks as they are, remove the annotation {} from the DRBDResource",
-            crate::drbd::restore::MARK
-        );
-        let reason = farshore_site_recovery_api::restore::HALF_RESTORED;
-        return Some((reason, Problem::new(BLOCKED, cause).advise(advice)));
-    }
-    if replace_node::moves_primary(ctx) {
-        let problem = Problem::new(BLOCKED, "the VM is moving to another node");
-        return Some((
-            MOVING_NODE,
-            problem.advise("The deletion continues afterwards"),
-        ));
+    if let Some(other) = ctx.blocker(Activity::Unprotect) {
+        return Some(waits_for(ctx, &other));
     }
     let Some(node) = health::node(ctx.s).filter(|_| ctx.s.node_lost) else {
         let refusal = lost_site::refusal(ctx, has_replica(ctx));

@@ -7,12 +7,12 @@ use farshore_common::schedule::Schedule;
 use farshore_common::{Note, Problem, meta, words};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::replication_policy::NetOptions;
 use jiff::{SignedDuration, Timestamp};
 
 use super::context::{RequestContext, Which};
 use super::{Decision, Step};
+use crate::activity::Activity;
 use crate::drbd::options::VerifyRun;
 use crate::drbd::verification::{differing, latest, pending};
 
@@ -20,10 +20,8 @@ fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
     Some(Schedule::parse(ctx.seen.verify_schedule.as_ref()?, None))
 }
 
-/// Whether both sides are seen, and their roles are settled.
-fn can_begin(ctx: &RequestContext) -> bool {
-    let phase = ctx.seen.request.status.as_ref().and_then(|s| s.phase);
-    ctx.resources().count() == 2 && phase != Some(ProtectionPhase::FailingOver)
+fn sees_both_sides(ctx: &RequestContext) -> bool {
+    ctx.resources().count() == 2
 }
 
 /// The annotation names the cluster, so that a failover in between cannot reverse the direction.
@@ -43,8 +41,8 @@ pub(super) fn run(ctx: &RequestContext, which: Which) -> Option<VerifyRun> {
 /// The run that begins now, if one does.
 fn new_run(ctx: &RequestContext) -> Option<VerifyRun> {
     let (metadata, resync) = (&ctx.seen.request.metadata, asks_for_resync(ctx));
-    let primary = ctx.s.resource.present().filter(|_| can_begin(ctx))?;
-    if pending(primary).is_some_and(|run| run.resync || !resync) {
+    let primary = ctx.s.resource.present()?;
+    if !sees_both_sides(ctx) || pending(primary).is_some_and(|run| run.resync || !resync) {
         return None;
     }
     let last = latest(ctx.resources()).map(|v| v.requested_at.0);
@@ -53,21 +51,22 @@ fn new_run(ctx: &RequestContext) -> Option<VerifyRun> {
     // The time identifies and orders the runs, also if the clock was set back.
     let earliest = last.and_then(|at| at.checked_add(SignedDuration::from_secs(1)).ok());
     let at = whole_second(ctx.now).max(earliest.unwrap_or(Timestamp::MIN));
-    (resync || due.is_some() || meta::annotation(metadata, VERIFY) == "true")
-        .then_some(VerifyRun { at, resync })
+    let is_due = resync || due.is_some() || meta::annotation(metadata, VERIFY) == "true";
+    (is_due && ctx.blocker(Activity::Verify).is_none()).then_some(VerifyRun { at, resync })
 }
 
 /// Keeps the condition, and removes the annotations. It follows the step that passes [`new_run`] on.
 pub(super) fn report(ctx: &RequestContext, decision: &mut Decision) {
     // The last result matters most when the primary is lost.
-    if !can_begin(ctx) {
+    if !sees_both_sides(ctx) {
         return;
     }
     let value = |key: &str| meta::annotation(&ctx.seen.request.metadata, key).to_owned();
-    if value(VERIFY) == "true" {
+    let may_begin = || ctx.blocker(Activity::Verify).is_none();
+    if value(VERIFY) == "true" && may_begin() {
         decision.steps.push(Step::Forget { annotation: VERIFY });
     }
-    if !value(RESYNC_FROM).is_empty() {
+    if !value(RESYNC_FROM).is_empty() && may_begin() {
         decision.steps.push(Step::Forget {
             annotation: RESYNC_FROM,
         });

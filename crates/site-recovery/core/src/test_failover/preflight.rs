@@ -5,12 +5,15 @@ use farshore_common::words::{self};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
-use farshore_site_recovery_api::{VmRef, restore};
+use farshore_site_recovery_api::{DRBDResource, VmRef, restore};
 
 use super::{
     Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, progress,
     snapshots,
 };
+use crate::activity::{Activities, Activity, Lock, Running};
+use crate::drbd::hold::held_by_test;
+use crate::drbd::node_move::MOVING_NODE;
 use crate::drbd::options::Options;
 use crate::failover::resolve_members;
 
@@ -114,8 +117,33 @@ pub(super) fn failover_that_runs(ctx: &TestContext) -> Option<String> {
         f.status.as_ref().is_some_and(|s| s.lock.is_some())
             && state.is_some_and(|s| !s.is_terminal(f.spec.queue))
     };
-    let found = ctx.seen.failovers.iter().find(runs)?;
-    found.metadata.name.clone()
+    let lock = Lock::held_by(ctx.seen.failovers.iter().find(runs)?);
+    lock.preempts(Activity::Test).then_some(lock.holder)
+}
+
+/// What keeps the test from holding a VM's replication. The primary's site is not read, so its move is known from the request.
+fn blocker(ctx: &TestContext, standby: &DRBDResource) -> Option<Running> {
+    let vm = standby.vm();
+    let request = ctx
+        .seen
+        .requests
+        .iter()
+        .find(|it| it.spec.vm_name == vm.name && it.spec.vm_namespace == vm.namespace)?;
+    // A holder of the lock has ended the test already.
+    let mut all = Activities::on_hub(
+        &Seen::Absent,
+        request,
+        Seen::Present(standby),
+        Seen::Absent,
+        ctx.now,
+    );
+    all.remove(Activity::Test);
+    let node_move = request.condition(MOVING_NODE);
+    all.add_if(
+        Activity::MovePrimary,
+        node_move.is_some_and(|it| it.status == "True"),
+    );
+    all.blocker(Activity::Test)
 }
 
 /// `Pending`: whether every disk is whole, still, and of a kind that can be snapshotted.
@@ -184,6 +212,15 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
                 );
                 return Next::Fail(Failure::new(condition::SNAPSHOTS_NOT_SUPPORTED, message));
             }
+        }
+        let has_begun = held_by_test(resource).is_some_and(|until| until > ctx.now)
+            || snapshots::is_taken(ctx, &decision.status, vm);
+        if !has_begun && let Some(other) = blocker(ctx, resource) {
+            return not_yet(format!(
+                "VM {vm} cannot be tested while {}. {}",
+                other.cause(),
+                other.advice()
+            ));
         }
         let whole = status.disk_state == Some(DiskState::UpToDate)
             && status.connection_state == Some(ConnectionState::Connected);

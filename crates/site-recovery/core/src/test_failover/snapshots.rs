@@ -17,8 +17,8 @@ use serde_json::{Value, json};
 
 use super::objects::{self, SNAPSHOT, text};
 use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext, progress};
+use crate::drbd::hold::held_by_test;
 use crate::points::moment::{self, Cut};
-use crate::points::work::held_by_test;
 
 /// Longest time that replication is held for one attempt. A shorter one would not shorten the pause: the hold is
 /// released once the snapshots are cut, and an attempt that expires begins again.

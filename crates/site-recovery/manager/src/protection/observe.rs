@@ -10,7 +10,7 @@ use farshore_common::kind::{
 };
 use farshore_common::object;
 use farshore_common::{CauseKind, Seen, conditions};
-use farshore_runtime::frame::{ClusterClient, Index, LONGEST_MEMORY};
+use farshore_runtime::frame::{ClusterClient, Frame, Index, LONGEST_MEMORY};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::extension::Extended;
@@ -21,7 +21,9 @@ use farshore_site_recovery_api::{
     DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VmRef,
     names,
 };
+use farshore_site_recovery_core::activity::Lock;
 use farshore_site_recovery_core::drbd::sync;
+use farshore_site_recovery_core::failover::accepted;
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
 use farshore_site_recovery_core::placement::{Binding, Held};
@@ -35,7 +37,7 @@ use super::evidence::{OTHER_SIDE, RESOURCES, SOURCE_VM};
 use super::site::CLASSES_VALID;
 use super::{claims, dry_runs, is_forced, references};
 use crate::hub::{Clusters, Hub};
-use crate::indexes::GROUP_BY_MEMBER;
+use crate::indexes::{FAILOVER_BY_GROUP, GROUP_BY_MEMBER};
 use crate::reads;
 
 /// How long it is believed that a Secret exists. No watch reports those, and DRBD needs one only when a node configures it.
@@ -196,14 +198,6 @@ pub async fn observe(
     let zone = hub.read_zone().await?;
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
-    let locked_by = if needs.deleting {
-        lock_holder(hub, &request)
-            .await?
-            .and_then(|it| it.metadata.name)
-    } else {
-        None
-    };
-
     let settings = hub.objects::<PolicyAdditions>().wake_on(&["/spec"]);
     let governing = zone
         .as_ref()
@@ -230,8 +224,7 @@ pub async fn observe(
         progress: None,
         other_syncs: Vec::new(),
         drbd_volumes,
-        locked_by,
-        failover: None,
+        lock: Seen::Unknown("not read yet".into()),
         sides: BTreeMap::new(),
         trouble: hub.failed_steps().map(Into::into),
     };
@@ -244,15 +237,6 @@ pub async fn observe(
     }
     let clusters = hub.clusters(seen.zone.as_ref()).await;
     seen.sides = Box::pin(sides(hub, &seen, &needs, &clusters)).await;
-    if protection::drain::depends_on_failover(&seen) {
-        let holder = Box::pin(lock_holder(hub, &seen.request)).await?;
-        // Its end wakes this request, which the release of its lock does not.
-        let running = holder.filter(|it| {
-            let state = it.status.as_ref().and_then(|s| s.state);
-            state.is_none_or(|state| !state.is_terminal(it.spec.queue))
-        });
-        seen.failover = running.map(|it| it.spec.failover_type);
-    }
     let mut reachable = clusters.clone();
     reachable.retain(|name, _| seen.sides[name].vm.unknown().is_none());
     let gone = seen.sides.values().any(|s| s.resource.is_absent());
@@ -280,8 +264,6 @@ pub async fn observe(
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }
     if (needs.settled || needs.changing_roles) && protection::replace_node::is_due(&seen) {
-        let holder = Box::pin(lock_holder(hub, &seen.request)).await?;
-        seen.locked_by = holder.and_then(|it| it.metadata.name);
         if let Some((side, client)) = seen.sides.get_mut(&source).zip(reachable.get(&source)) {
             side.mirrored = mirrored(hub, client, &seen.request.vm()).await;
         }
@@ -294,6 +276,8 @@ pub async fn observe(
     {
         claims::users(cluster, &mut seen).await;
     }
+    // Last, so that a failover which has begun during the other reads counts.
+    seen.lock = Box::pin(group_lock(hub, &seen)).await?;
     Ok((seen, clusters))
 }
 
@@ -336,25 +320,38 @@ fn worth_looking(seen: &Observed) -> bool {
         || seen.request.metadata.deletion_timestamp.is_some()
 }
 
-/// The FailoverRequest that holds a group of this request.
-async fn lock_holder(
-    hub: &Hub,
-    request: &ProtectionRequest,
-) -> Result<Option<FailoverRequest>, ReconcileError> {
-    for found in reads::groups_of(hub, request).await? {
+/// The lock of the request's group. The caches are enough: only this process writes locks and the states of failovers.
+async fn group_lock(hub: &Hub, seen: &Observed) -> Result<Seen<Lock>, ReconcileError> {
+    let hub = &hub.with(Frame::cached);
+    // Otherwise each state of a failover would wake all its members.
+    let wakes = seen.request.metadata.deletion_timestamp.is_some()
+        || protection::replace_node::is_due(seen)
+        || protection::drain::depends_on_failover(seen);
+    for found in reads::groups_of(hub, &seen.request).await? {
         let name = found.name_any();
         let lease = hub
             .objects()
             .unwatched()
             .get(&names::failover_lock(&name))
             .await?;
-        let failovers = reads::failovers(hub, &name, lease.as_ref()).await?;
-        let held = group::hub::locked_by(lease.as_ref(), &failovers, hub.now());
-        if held.is_some() {
-            return Ok(failovers.into_iter().find(|it| it.metadata.name == held));
+        let all = hub.objects::<FailoverRequest>().shared();
+        let all = if wakes {
+            all.wake_on(&["/status/state"])
+        } else {
+            all.unwatched()
+        };
+        let mut failovers = all.by(FAILOVER_BY_GROUP, [&name]).list("").await?;
+        // The end of a failover wakes this request, which the release of its lock does not.
+        failovers.retain(|it| {
+            let state = it.status.as_ref().and_then(|s| s.state);
+            accepted::group(it) == name
+                && state.is_none_or(|state| !state.is_terminal(it.spec.queue))
+        });
+        if let Some(holder) = group::hub::lock_holder(lease.as_ref(), &failovers, hub.now()) {
+            return Ok(Seen::Present(Lock::held_by(holder)));
         }
     }
-    Ok(None)
+    Ok(Seen::Absent)
 }
 
 /// Reads both clusters, but not a slow standby for which a stopped VM would have to wait.

@@ -31,6 +31,7 @@ pub async fn evict(frame: &Frame, asked: Asked<Value>) -> Verdict {
         mirrors: Seen::Absent,
         without_drbd: Seen::Absent,
         drain: Seen::Absent,
+        now: frame.now(),
     };
     if let Change::Create { new } = &asked.change {
         let (namespace, name) = (object::namespace(new), object::name(new));

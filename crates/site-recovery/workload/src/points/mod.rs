@@ -10,14 +10,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::{CauseKind, meta, schedule};
+use farshore_common::{CauseKind, schedule};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINTS_NOT_PERMITTED};
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_group::{PointFailure, PointsOnSite};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
-use farshore_site_recovery_core::group::hub::FAILOVER;
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::points::settings::Settings;
 use farshore_site_recovery_core::points::site::{self, Decision};
@@ -145,14 +144,13 @@ async fn reconcile(frame: &Frame, cluster: &str, mirror: Arc<ProtectionGroup>) -
     let (points, mut report, acted) =
         match observe::observe(frame, cluster, mirror.clone(), resources).await {
             Ok(seen) => {
-                let fails_over = !meta::annotation(&seen.mirror.metadata, FAILOVER).is_empty();
                 let Decision {
                     work,
                     holding,
                     points,
                     report,
                     next,
-                } = site::decide(&seen, fails_over, frame.now());
+                } = site::decide(&seen, frame.now());
                 let acted = act::work(frame, &work).await;
                 outcome.holding = holding;
                 outcome.is_permitted = true;

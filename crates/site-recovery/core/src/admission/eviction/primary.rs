@@ -9,8 +9,6 @@ use farshore_site_recovery_api::drbd::{DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::api::core::v1::Pod;
 
-use crate::drbd::is_promoted;
-use crate::drbd::options::Options;
 use crate::group::local::Instance;
 
 /// What is on a cordoned node.
@@ -91,10 +89,6 @@ pub(super) fn obstacle(
             "{vm} has the eviction strategy LiveMigrate, and a protected VM cannot migrate. Stop the VM, restart it with evictionStrategy LiveMigrateIfPossible, or evacuate the node. An evacuation fails the group over; with --within-site, the VM restarts on another node"
         );
         (decide, why)
-    } else if !is_promoted(resource) {
-        (wait, format!("the disks of {vm} are being promoted"))
-    } else if Options::of(resource).export_state {
-        (wait, format!("{vm} is being unprotected"))
     } else if instance.is_some() && has(condition::STRICT_MODE, condition::SUSPENDED) {
         (
             wait,

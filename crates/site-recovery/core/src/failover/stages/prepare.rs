@@ -7,12 +7,13 @@ use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 
 use super::{Next, Stage, Wait, passed_hooks, restore, safety_unknown};
+use crate::activity::{Activity, Lock};
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, readiness, timeout, turn};
+use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, overlap, readiness, timeout, turn};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
@@ -30,10 +31,12 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
         .since
         .max(checked.waited_until().unwrap_or(stage.since));
     let takes_turns = turn::takes_turns(seen);
-    let has_waited = takes_turns && checked.waited_until().is_some() || checked.resync().is_some();
-    let next = match seen.urgent.as_ref().filter(|_| has_waited) {
-        Some(urgent) => give_way(&anew, urgent),
-        None => checks(&anew, &mut checked),
+    // A resync can take hours, and a second unplanned request may have force.
+    let yields = Lock::held_by(&seen.request).yields_to(Activity::UnplannedFailover)
+        || checked.resync().is_some();
+    let next = match &seen.urgent {
+        Some(urgent) if yields => give_way(&anew, urgent),
+        _ => checks(&anew, &mut checked),
     };
     match (&next, seen.full_at.filter(|_| takes_turns)) {
         (Next::Enter(..), Some(limit)) => wait_for_room(stage, journal, limit),
@@ -94,7 +97,17 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
             resumable: None,
         };
     }
-    let obstacle = preflight::obstacle(seen);
+    let overlap = overlap::find(seen, stage.now);
+    let refusal = overlap
+        .as_ref()
+        .filter(|it| it.is_refused)
+        .map(|it| it.problem.clone());
+    let obstacle = preflight::obstacle(seen, overlap);
+    if let Some(found) = &obstacle
+        && refusal.as_ref() == Some(&found.problem)
+    {
+        return stage.fail_or_roll_back(found.reason, found.problem.clone());
+    }
     let syncs = obstacle
         .as_ref()
         .is_some_and(|it| preflight::ends_with_resync(seen, it));

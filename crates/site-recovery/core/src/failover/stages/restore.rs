@@ -14,6 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::{Next, Stage, set_desired_state, timed_out};
+use crate::activity::{Activity, Lock};
 use crate::drbd::restore::{Disk, Phase, Restore, Target, is_half_restored, mark};
 use crate::failover::context::FailoverContext;
 use crate::failover::evidence::{all_primary, group_reports, half_restored};
@@ -255,7 +256,10 @@ fn interruption(seen: &Observed) -> Option<(&'static str, String)> {
     if seen.request.spec.abort {
         return Some((reason::ABORTED, "spec.abort is set".into()));
     }
-    let urgent = seen.urgent.as_ref().filter(|_| !unplanned::is(seen))?;
+    let urgent = seen.urgent.as_ref()?;
+    if !Lock::held_by(&seen.request).yields_to(Activity::UnplannedFailover) {
+        return None;
+    }
     Some((
         reason::ABORTED,
         format!("FailoverRequest {urgent} is unplanned, and goes first"),

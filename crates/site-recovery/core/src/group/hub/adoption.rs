@@ -68,7 +68,7 @@ impl Hub<'_> {
         if let Some(problem) = self.difference(active, live, wanted) {
             return Some(Obstacle::Differs(problem));
         }
-        if self.locked_by.is_none() {
+        if self.members_follow() {
             let dropped = only_in(&live.spec.members, wanted);
             self.decision.notes.push(match dropped.is_empty() {
                 true => Note::normal("MirrorsAdopted", "The group has adopted its existing mirrors."),
@@ -137,10 +137,13 @@ impl Hub<'_> {
 
     /// Takes members that are being unprotected out of the inherited mirrors: unprotecting waits for that.
     pub(super) fn release_leaving(&mut self, members: &[Member]) {
+        if self.lock.is_some() {
+            return;
+        }
         let leaving = members.iter().filter(|m| m.leaves());
         let leaving = Vec::from_iter(leaving.filter_map(|m| Some(m.request?.vm())));
         for (cluster, mirror) in &self.seen.mirrors {
-            let Some(live) = mirror.present().filter(|_| self.locked_by.is_none()) else {
+            let Some(live) = mirror.present() else {
                 continue;
             };
             let mut stay = live.spec.members.clone();

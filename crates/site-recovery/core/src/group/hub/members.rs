@@ -1,5 +1,6 @@
 //! The members of a group, and the FailoverRequest that holds its lock.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{conditions, meta};
@@ -70,30 +71,36 @@ pub fn holds_members(group: &ProtectionGroup) -> bool {
         || ready.is_some_and(|c| moves.contains(&c.reason.as_str()))
 }
 
-/// Name of the FailoverRequest that may move a group now: the holder of its lock, or one that is
-/// under way although its lock expired. A lock whose holder no longer exists is free.
+/// Name of the [`lock_holder`].
 pub fn locked_by(
     lease: Option<&Lease>,
     failovers: &[FailoverRequest],
     now: Timestamp,
 ) -> Option<String> {
-    let holder = lease.and_then(|l| l.spec.as_ref()?.holder_identity.as_ref());
-    let holds = |f: &&FailoverRequest| holder.is_some() && f.metadata.uid.as_ref() == holder;
-    if let Some(holder) = failovers
-        .iter()
-        .find(holds)
-        .filter(|_| lock::is_held(lease, now))
+    lock_holder(lease, failovers, now)?.metadata.name.clone()
+}
+
+/// The FailoverRequest that may move a group now: the holder of its lock, or one that is under way although its lock expired.
+/// A lock whose holder no longer exists is free.
+pub fn lock_holder<'a>(
+    lease: Option<&Lease>,
+    failovers: &'a [impl Borrow<FailoverRequest>],
+    now: Timestamp,
+) -> Option<&'a FailoverRequest> {
+    let all = || failovers.iter().map(Borrow::<FailoverRequest>::borrow);
+    let uid = lease.and_then(|l| l.spec.as_ref()?.holder_identity.as_ref());
+    if lock::is_held(lease, now)
+        && let Some(holder) = all().find(|f| f.metadata.uid.as_ref() == uid)
     {
-        return holder.metadata.name.clone();
+        return Some(holder);
     }
-    let under_way = failovers.iter().find(|f| {
+    all().find(|f| {
         let state = f.status.as_ref().and_then(|s| s.state);
         state.is_some_and(|s| {
             !s.is_terminal(f.spec.queue)
                 && !matches!(s, FailoverState::Pending | FailoverState::Blocked)
         })
-    })?;
-    under_way.metadata.name.clone()
+    })
 }
 
 impl<'a> Hub<'a> {

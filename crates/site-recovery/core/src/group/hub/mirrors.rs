@@ -18,13 +18,11 @@ use serde_json::{Value, json};
 use super::adoption::GROUP_UID;
 use super::members::Member;
 use super::{Hub, Step};
+use crate::activity::FAILOVER;
 use crate::{hub_copy, refs, vm};
 
 /// Seconds between polls of a group's replication.
 const POLLING_SECONDS: i32 = 15;
-
-/// On a mirror: name of the FailoverRequest that holds the group's lock, while one does.
-pub const FAILOVER: &str = "siterecovery.trilio.io/failover";
 
 /// A member as a mirror lists it.
 pub(super) fn member(member: &Member) -> Option<GroupMember> {
@@ -39,7 +37,8 @@ pub(super) fn member(member: &Member) -> Option<GroupMember> {
 impl<'a> Hub<'a> {
     /// Brings one mirror in step.
     pub(super) fn mirror(&mut self, cluster: &str, members: &[GroupMember], active: Option<&str>) {
-        let free = self.locked_by.is_none();
+        let free = self.lock.is_none();
+        let members_follow = active.is_some() && self.members_follow();
         let due = match active {
             Some(active) if active == cluster => Some(self.seen.group.spec.desired_state),
             Some(_) => Some(DesiredState::Stopped),
@@ -53,10 +52,10 @@ impl<'a> Hub<'a> {
                 });
             }
             Some(Seen::Absent) if !members.is_empty() => {
-                // While the lock is held only a mirror that says `stopped` is made: on the active side
+                // Once a failover has begun, only a mirror that says `stopped` is made: on the active side
                 // too once the roles move, where the failover then starts it.
                 let made = match due {
-                    Some(DesiredState::Running) if !free => {
+                    Some(DesiredState::Running) if !members_follow => {
                         self.roles_move().then_some(DesiredState::Stopped)
                     }
                     due => due,
@@ -70,7 +69,8 @@ impl<'a> Hub<'a> {
                 }
             }
             Some(Seen::Present(live)) if !members.is_empty() => {
-                if let Some(patch) = self.mirror_patch(live, members, due.filter(|_| free)) {
+                let state = if free { due } else { None };
+                if let Some(patch) = self.mirror_patch(live, members, state, members_follow) {
                     self.decision.steps.push(Step::PatchMirror {
                         cluster: cluster.into(),
                         patch,
@@ -83,7 +83,7 @@ impl<'a> Hub<'a> {
 
     /// Whether the failover that holds the lock is past the role flip.
     fn roles_move(&self) -> bool {
-        let holder = self.locked_by.as_deref();
+        let holder = self.lock.as_ref().map(|it| it.holder.as_str());
         let mut failovers = self.seen.failovers.iter();
         failovers
             .find(|f| f.metadata.name.as_deref() == holder)
@@ -118,7 +118,7 @@ impl<'a> Hub<'a> {
         ]));
         let notes = [
             (annotations::ROLE_EPOCH, self.stamp()),
-            (FAILOVER, self.locked_by.clone()),
+            (FAILOVER, self.locked_by()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
             (
                 HUB_COPY,
@@ -157,14 +157,15 @@ impl<'a> Hub<'a> {
         later.map(|(cluster, _)| cluster.as_str())
     }
 
-    /// What differs between a mirror and what it shall be; `state` only where it may be touched. Where
-    /// it may not, no member joins, for it would be started or stopped by the state that stands there,
+    /// What differs between a mirror and what it shall be; `state` only where it may be touched. Unless
+    /// `members_follow`, no member joins, for it would be started or stopped by the state that stands there,
     /// and none leaves, for it would be left down on both sides.
     fn mirror_patch(
         &self,
         live: &ProtectionGroup,
         members: &[GroupMember],
         state: Option<DesiredState>,
+        members_follow: bool,
     ) -> Option<Value> {
         let wanted = match state {
             Some(state) => self.new_mirror(members, state),
@@ -172,7 +173,8 @@ impl<'a> Hub<'a> {
                 let by_vm = BTreeMap::from_iter(members.iter().rev().map(|m| (&m.vm_ref, m)));
                 let now = |old: &GroupMember| by_vm.get(&old.vm_ref).map_or(old, |m| m).clone();
                 let stay: Vec<GroupMember> = live.spec.members.iter().map(now).collect();
-                let mut same = self.new_mirror(&stay, live.spec.desired_state);
+                let listed = if members_follow { members } else { &stay };
+                let mut same = self.new_mirror(listed, live.spec.desired_state);
                 let notes = same.metadata.annotations.get_or_insert_default();
                 notes.remove(annotations::ROLE_EPOCH);
                 same

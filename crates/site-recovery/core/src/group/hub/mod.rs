@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::activity::{Activity, Lock};
 use crate::message;
 use crate::new_condition::NewCondition;
 use crate::zone::access;
@@ -32,8 +33,7 @@ use farshore_site_recovery_api::{
 };
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-pub use members::{contains, holds_members, locked_by};
-pub use mirrors::FAILOVER;
+pub use members::{contains, holds_members, lock_holder, locked_by};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -136,7 +136,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         seen,
         now,
         name: meta::name(&seen.group.metadata),
-        locked_by: locked_by(seen.lease.as_ref(), &seen.failovers, now),
+        lock: lock_holder(seen.lease.as_ref(), &seen.failovers, now).map(Lock::held_by),
         decision: Decision {
             status,
             steps: Vec::new(),
@@ -214,7 +214,7 @@ struct Hub<'a> {
     seen: &'a Observed,
     now: Timestamp,
     name: &'a str,
-    locked_by: Option<String>,
+    lock: Option<Lock>,
     decision: Decision,
 }
 
@@ -228,6 +228,18 @@ impl<'a> Hub<'a> {
     fn not_ready(&mut self, reason: &str, problem: Problem) {
         let problem = message::with_last_error(problem, self.seen.trouble.as_ref());
         self.set(condition::READY, NewCondition::unmet(reason, problem));
+    }
+
+    fn locked_by(&self) -> Option<String> {
+        self.lock.as_ref().map(|it| it.holder.clone())
+    }
+
+    /// Whether the mirrors' members follow the group's. A failover's checks wait for that, so they do not suspend it.
+    fn members_follow(&self) -> bool {
+        !self
+            .lock
+            .as_ref()
+            .is_some_and(|it| it.suspends(Activity::EditGroup))
     }
 
     fn clusters(&self) -> Vec<&'a str> {
@@ -246,7 +258,10 @@ impl<'a> Hub<'a> {
     /// Removes the mirrors, never a VM.
     fn clean_up(&mut self) {
         self.decision.requeue = Some(WAITING);
-        if let Some(failover) = self.locked_by.clone() {
+        if let Some(lock) = &self.lock
+            && lock.blocks(Activity::EditGroup)
+        {
+            let failover = lock.holder.clone();
             let cause = Cause::from(format!(
                 "ProtectionGroup {} is locked by FailoverRequest {failover}",
                 self.name

@@ -129,7 +129,7 @@ impl Hub<'_> {
         active: &Result<String, BTreeMap<String, Vec<String>>>,
     ) {
         let group = self.name;
-        let locked = match &self.locked_by {
+        let locked = match &self.locked_by() {
             Some(failover) => NewCondition::met(
                 "Locked",
                 format!("ProtectionGroup {group} is locked by FailoverRequest {failover}."),
@@ -141,7 +141,7 @@ impl Hub<'_> {
         // A failover that only looks yet hides nothing of what it waits for.
         let only_looks = |f: &FailoverRequest| {
             let state = f.status.as_ref().and_then(|s| s.state);
-            f.metadata.name == self.locked_by
+            f.metadata.name == self.locked_by()
                 && matches!(
                     state,
                     None | Some(FailoverState::Pending | FailoverState::Validating)
@@ -150,7 +150,7 @@ impl Hub<'_> {
         let is_well =
             protected.truth == Truth::True && synced.truth == Truth::True && active.is_ok();
         let hidden = !is_well && self.seen.failovers.iter().any(only_looks);
-        let ready = match (&self.locked_by, active) {
+        let ready = match (&self.locked_by(), active) {
             (Some(failover), _) if !hidden => NewCondition::unmet(
                 condition::FAILOVER_IN_PROGRESS,
                 format!("FailoverRequest {failover} is in progress."),

@@ -329,6 +329,22 @@ fn while_a_failover_holds_the_lock_no_member_leaves_a_mirror() {
 }
 
 #[test]
+fn the_mirrors_follow_the_members_while_a_failover_checks_them() {
+    let both = observed().group.spec.members;
+    for (before, after) in [(0, 2), (1, 2), (2, 1)] {
+        let mut seen = observed();
+        seen.group.spec.members.truncate(before);
+        let mut seen = settle(seen);
+        seen.group.spec.members = both[..after].to_vec();
+        lock(&mut seen);
+        seen.failovers[0].status = Some(from_json(json!({"state": "Validating"})));
+        let seen = settle(seen);
+        assert_eq!(named(&seen), [after; 2]);
+        assert_eq!(states(&seen), states(&settle(observed())));
+    }
+}
+
+#[test]
 fn a_mirror_lost_while_the_roles_move_is_made_again_stopped() {
     let mut seen = settle(observed());
     let active = seen.requests[0].spec.source_cluster.clone();
@@ -343,7 +359,7 @@ fn a_mirror_lost_while_the_roles_move_is_made_again_stopped() {
         }))
     };
     seen.mirrors.insert(active.clone(), Seen::Absent);
-    for (state, made) in [("Validating", false), ("StartingOnTarget", true)] {
+    for (state, made) in [("StoppingOnSource", false), ("StartingOnTarget", true)] {
         seen.failovers = vec![failover(state)];
         let steps = decide(&seen, now()).steps;
         let stopped = steps.iter().any(|step| {
@@ -872,7 +888,7 @@ fn the_mirrors_name_the_failover_for_as_long_as_it_exists() {
                 .metadata
                 .annotations
                 .as_ref()?
-                .get(FAILOVER)
+                .get(crate::activity::FAILOVER)
                 .cloned()
         };
         Vec::from_iter(seen.mirrors.values().filter_map(holder))

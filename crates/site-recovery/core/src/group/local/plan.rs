@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::instance::{complaint, with_words};
 use super::{Member, Observed, Step};
+use crate::activity::Activities;
 use crate::run_state::{self, Guest};
 use crate::{refs, vm};
 
@@ -248,11 +249,8 @@ pub fn not_primary(member: &Member) -> Option<String> {
     if resource.metadata.deletion_timestamp.is_some() {
         return Some(format!("{at} is being deleted"));
     }
-    if crate::drbd::restore::is_half_restored(resource) {
-        return Some(format!("the restore of {at} has not finished"));
-    }
-    if crate::drbd::node_move::holds_vm(resource) {
-        return Some(format!("{at} is moving to another node"));
+    if let Some(other) = Activities::start_blocker(resource) {
+        return Some(other.cause());
     }
     let status = resource.status.as_ref();
     let role = status.and_then(|s| s.role).unwrap_or(Role::Unknown);

@@ -19,14 +19,14 @@ use serde_json::json;
 use super::context::RequestContext;
 use super::health::{self, Degradation, Health};
 use super::{Decision, Observed, Side, Step, downtime, roles};
+use crate::activity::Activity;
+pub use crate::drbd::node_move::MOVING_NODE;
 use crate::drbd::node_move::{ANNOTATION, NodeMove, Stage};
 use crate::placement::Node;
 use crate::vm;
 use plan::{Obstacle, Plan};
 pub(super) use resync::{direct_new_standby, release_volumes};
 
-/// A condition that is True while a replica moves, and False while its move waits to begin. Also a reason of `Protected`.
-pub const MOVING_NODE: &str = "MovingNode";
 /// In the annotation, before the name of the primary's node.
 pub const PRIMARY: &str = "primary/";
 /// The same for the standby's. Optional if that node is lost or cordoned.
@@ -39,6 +39,15 @@ pub fn requested(request: &ProtectionRequest) -> Option<&str> {
     meta::entry(&request.metadata.annotations, REPLACE_NODE)
 }
 
+/// The move that the value asks for.
+fn activity(value: &str) -> Activity {
+    if value.starts_with(PRIMARY) {
+        Activity::MovePrimary
+    } else {
+        Activity::MoveStandby
+    }
+}
+
 /// The node in that value.
 fn named_node(value: &str) -> &str {
     let role = value.strip_prefix(PRIMARY);
@@ -48,15 +57,6 @@ fn named_node(value: &str) -> &str {
 /// Whether a decision begins a move, so that it must be made again with the ports of pods and programs.
 pub fn begins(decision: &Decision) -> bool {
     decision.notes.iter().any(|it| it.reason == MOVING_NODE)
-}
-
-/// Whether the primary's move has yet to end or to roll back. One that can do neither holds up nothing else.
-pub(super) fn moves_primary(ctx: &RequestContext) -> bool {
-    current(ctx).is_some_and(|(_, it)| {
-        it.cluster == ctx.source
-            && it.stage != Stage::Resyncing
-            && ctx.now.duration_since(it.since) < timeout(ctx, &it) + downtime::TIMEOUT
-    })
 }
 
 /// Whether a move is requested or has begun, so that the nodes and the [`claims`] must be read.
@@ -136,6 +136,7 @@ pub(super) fn decide(
         let has_just_begun = matches!(record.stage, Stage::Stopping | Stage::Discarding);
         let node = value.map(named_node);
         if has_just_begun && node == Some(record.from.node.as_str()) {
+            value = None;
             decision.steps.push(Step::Forget {
                 annotation: REPLACE_NODE,
             });
@@ -147,6 +148,11 @@ pub(super) fn decide(
         };
         report(ctx, decision, health, record, &state);
         if !may_be_replaced(ctx, record) {
+            if let Some(Err(Obstacle::Refuse(problem))) =
+                value.map(|it| plan::of(ctx, it, health, epoch))
+            {
+                refuse(decision, &problem);
+            }
             return;
         }
     }
@@ -169,11 +175,13 @@ pub(super) fn decide(
 
 /// Drops a request that comes before the end of the first sync. Earlier releases kept it until then, without effect.
 pub(super) fn forget_early(ctx: &RequestContext, decision: &mut Decision) {
-    if requested(&ctx.seen.request).is_some() {
+    if let Some(value) = requested(&ctx.seen.request)
+        && let Some(other) = ctx.blocker(activity(value))
+    {
         let fact = format!("No replica of VM {} can move", ctx.vm);
         refuse(
             decision,
-            &Problem::new(fact, "its first sync has not ended"),
+            &Problem::new(fact, other.cause()).advise(other.advice()),
         );
     }
 }

@@ -11,6 +11,7 @@ use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 
 use super::{PRIMARY, STANDBY, claims, current, may_be_replaced, named_node, node, resync};
+use crate::activity::{Activities, Activity, Running};
 use crate::drbd::link_test;
 use crate::drbd::node_move::{NodeMove, Place, Stage};
 use crate::drbd::sync::Link;
@@ -84,6 +85,7 @@ pub(super) fn of(
         resource,
         from,
         fact,
+        wanted: super::activity(value),
     };
     // After a split brain, each replica holds what the other lacks.
     if health.split_brain && !(ctx.t.node_lost && ctx.keeps().as_deref() == Some(ctx.source)) {
@@ -127,8 +129,9 @@ struct Replica<'a> {
     site: &'a Site,
     resource: &'a DRBDResource,
     from: Place,
-    /// That it cannot.
+    /// How each refusal begins.
     fact: String,
+    wanted: Activity,
 }
 
 /// Why each of the other nodes is not eligible.
@@ -171,7 +174,7 @@ impl<'a> Replica<'a> {
                 .advise("Repair the node. Or make sure that it is powered off, declare that, and try again");
             return Err(Obstacle::Refuse(problem.run(taint)));
         }
-        self.check_idle()?;
+        self.check_movable()?;
         // If the move fails, the standby is the VM's other way back.
         if self.side.runs() && !self.is_off() && (!health.in_sync || health::is_agent_down(ctx.t)) {
             return self.refuse(
@@ -192,9 +195,14 @@ impl<'a> Replica<'a> {
         }
         let attachable = self.choose(&self.topologies(|_| true));
         if self.side.node_lost {
+            if let Some(other) = self.discard_blocker() {
+                return Err(Obstacle::Wait(
+                    self.problem(other.cause()).advise(other.advice()),
+                ));
+            }
             let lacks_port = |(_, misfit): &(&Node, Misfit)| matches!(misfit, Misfit::PortTaken(_));
             return match (attachable, self.choose(&[])) {
-                (Ok(to), _) if self.is_off() && self.check_idle().is_ok() => {
+                (Ok(to), _) if self.is_off() && self.check_movable().is_ok() => {
                     Ok(self.start(to, Stage::Stopping, BTreeSet::new()))
                 }
                 // The replica would be discarded for nothing. Placement waits for the end of other causes.
@@ -208,7 +216,7 @@ impl<'a> Replica<'a> {
         if self.is_silent() {
             return self.wait("the node or its agent is not reporting");
         }
-        self.check_idle()?;
+        self.check_movable()?;
         let plan = match attachable {
             Ok(to) => self.start(to, Stage::Stopping, BTreeSet::new()),
             Err(_) => self.resync()?,
@@ -282,35 +290,70 @@ impl<'a> Replica<'a> {
         Ok(self.start(to, Stage::Discarding, retained.collect()))
     }
 
-    /// Nothing else may be working on the disks.
-    fn check_idle(&self) -> Result<(), Obstacle> {
-        let (ctx, spec) = (self.ctx, &self.resource.spec);
+    /// The activity that keeps this move from beginning.
+    fn blocker(&self) -> Option<Running> {
+        let (ctx, is_primary) = (self.ctx, self.wanted == Activity::MovePrimary);
+        // A primary may have to leave a failed node while the other site is away. A running one needs its standby in sync.
+        let standby = match ctx.t.replica() {
+            Seen::Unknown(_) if is_primary => Seen::Absent,
+            standby => standby,
+        };
+        let mut all = Activities::on_hub(
+            &ctx.seen.lock,
+            &ctx.seen.request,
+            ctx.s.replica(),
+            standby,
+            ctx.now,
+        );
+        // The same decision passes a new pause on.
+        all.add_if(Activity::Pause, ctx.seen.request.spec.paused);
+        if current(ctx).is_some_and(|(_, it)| {
+            it.cluster == self.resource.spec.cluster && may_be_replaced(ctx, &it)
+        }) {
+            all.remove(Activity::MovePrimary);
+            all.remove(Activity::MoveStandby);
+        }
+        if self.is_off() {
+            // That node will never finish an aborted restore, and the next restore needs the disks on another.
+            all.remove(Activity::Restore);
+        }
+        all.blocker(self.wanted)
+    }
+
+    /// The same for a standby whose node is lost. What needs the standby cannot end before it is replaced.
+    fn discard_blocker(&self) -> Option<Running> {
+        use Activity::*;
+        let mut all = self.ctx.activities();
+        for stalled in [
+            Unprotect,
+            MoveStandby,
+            AddDisk,
+            RemoveDisk,
+            Point,
+            Test,
+            Pause,
+        ] {
+            all.remove(stalled);
+        }
+        all.blocker(MoveStandby)
+    }
+
+    /// No other activity is in the way, and the disks can be attached elsewhere.
+    fn check_movable(&self) -> Result<(), Obstacle> {
+        if let Some(other) = self.blocker() {
+            return self.refuse(
+                other.cause(),
+                &format!("{}. Then request the move again", other.advice()),
+            );
+        }
+        let ctx = self.ctx;
         let is_sound = |name: &String| {
             self.side
                 .claim(name)
                 .is_some_and(|it| it.metadata.deletion_timestamp.is_none())
         };
-        let cause = if let Some(failover) = &ctx.seen.locked_by {
-            format!("FailoverRequest {failover} is running")
-        } else if current(ctx)
-            .is_some_and(|(_, it)| it.cluster != spec.cluster || !may_be_replaced(ctx, &it))
-        {
-            "another move of this VM is running".into()
-        } else if ctx.seen.request.metadata.deletion_timestamp.is_some() {
-            "the request is being deleted".into()
-        } else if self.resource.metadata.deletion_timestamp.is_some() {
+        let cause = if self.resource.metadata.deletion_timestamp.is_some() {
             "its DRBDResource is being deleted".into()
-        } else if spec.paused || ctx.t.status().is_some_and(|it| it.held_until.is_some()) {
-            "replication is paused".into()
-        } else if spec.joining.is_some()
-            || ctx
-                .seen
-                .request
-                .status
-                .as_ref()
-                .is_some_and(|it| it.leaving.is_some())
-        {
-            "a disk is being added or removed".into()
         } else if ctx
             .seen
             .request
@@ -335,8 +378,8 @@ impl<'a> Replica<'a> {
     fn is_silent(&self) -> bool {
         let is_ready = node(self.side, &self.from.node).is_some_and(|it| it.ready);
         // An agent that has never run there has nothing to release.
-        let is_held = meta::has_finalizer(&self.resource.metadata, finalizers::DRBD_TEARDOWN);
-        !self.is_off() && (!is_ready || is_held && health::is_agent_down(self.side))
+        let has_agent = meta::has_finalizer(&self.resource.metadata, finalizers::DRBD_TEARDOWN);
+        !self.is_off() && (!is_ready || has_agent && health::is_agent_down(self.side))
     }
 
     /// Where the claims that stay can be attached.

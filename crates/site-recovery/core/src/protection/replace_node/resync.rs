@@ -5,6 +5,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 
 use super::{current, enter, finish, store};
+use crate::activity::Activity;
 use crate::drbd::node_move::{NodeMove, Stage};
 use crate::protection::context::RequestContext;
 use crate::protection::health::{self, Health};
@@ -46,10 +47,12 @@ pub(super) fn discard(
         enter(ctx, decision, holder, record, Stage::Resyncing);
         return doing;
     }
-    if ctx.t.unknown().is_some()
-        || ctx.seen.locked_by.is_some()
-        || !primary_has_the_data(ctx, epoch)
-    {
+    let is_suspended = match &ctx.seen.lock {
+        Seen::Present(lock) => lock.suspends(Activity::MoveStandby),
+        Seen::Absent => false,
+        Seen::Unknown(_) => true,
+    };
+    if ctx.t.unknown().is_some() || is_suspended || !primary_has_the_data(ctx, epoch) {
         return "The move continues when both clusters are reachable, the primary is UpToDate and no failover runs".into();
     }
     let mut steps = Vec::new();

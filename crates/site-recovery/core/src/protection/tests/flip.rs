@@ -266,7 +266,7 @@ fn a_flip_is_carried_out_although_the_request_is_being_deleted() {
     world.settle();
     stop_both(&mut world);
     world.seen.request.spec.source_cluster = WEST.into();
-    world.seen.locked_by = Some("move-shop".into());
+    world.seen.lock = Seen::Present(crate::activity::Lock::named("move-shop"));
     world.seen.request.metadata.deletion_timestamp = Some(
         k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(world.now),
     );
@@ -276,7 +276,7 @@ fn a_flip_is_carried_out_although_the_request_is_being_deleted() {
         (world.role(EAST), world.role(WEST)),
         (Some(Role::Secondary), Some(Role::Primary))
     );
-    world.seen.locked_by = None;
+    world.seen.lock = Seen::Absent;
     world.settle();
     assert!(world.gone, "it goes once the failover has ended");
 }

@@ -639,7 +639,7 @@ fn a_drbd_volume_that_is_deleted_by_hand_is_made_again() {
     let mut world = World::new(observed());
     world.settle();
     world.delete();
-    world.seen.locked_by = Some("move".into());
+    world.seen.lock = Seen::Present(crate::activity::Lock::named("move"));
     world.seen.drbd_volumes.clear();
     world.settle();
     assert!(world.seen.drbd_volumes.is_empty());

@@ -197,7 +197,7 @@ fn unprotecting_waits_for_a_failover_and_for_a_dark_peer() {
     let mut world = World::new(observed());
     world.settle();
     world.seen.request.metadata.deletion_timestamp = Some(Time(world.now));
-    world.seen.locked_by = Some("move-shop".into());
+    world.seen.lock = Seen::Present(crate::activity::Lock::named("move-shop"));
     let decision = decide(&world.seen, world.now);
     assert_eq!(decision.steps, []);
     agrees(&decision.status);
@@ -206,7 +206,7 @@ fn unprotecting_waits_for_a_failover_and_for_a_dark_peer() {
     insta::assert_snapshot!("unprotect_waits_for_a_failover", waits.message);
     assert_eq!(decision.status.phase, Some(ProtectionPhase::Protected));
 
-    world.seen.locked_by = None;
+    world.seen.lock = Seen::Absent;
     world.reconcile();
     let decision = decide(&world.look(&[WEST]), world.now);
     assert_eq!(decision.steps, []);

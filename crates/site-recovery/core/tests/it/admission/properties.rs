@@ -212,7 +212,7 @@ proptest! {
             prop_assert!(!free || verdict.is_allowed());
             let facts = migration::Facts { vm: vm.clone(), resource: there.clone() };
             is_in_order(&migration::judge(&asked(Change::Create { new: odd.clone() }), &facts));
-            let facts = eviction::Facts { drain: Seen::Absent, without_drbd: Seen::Absent, mirrors: Seen::Absent, pod: Seen::Present(Pod::default()), resources: there.clone().map(|r| vec![r.clone()]) };
+            let facts = eviction::Facts { now: jiff::Timestamp::UNIX_EPOCH, drain: Seen::Absent, without_drbd: Seen::Absent, mirrors: Seen::Absent, pod: Seen::Present(Pod::default()), resources: there.clone().map(|r| vec![r.clone()]) };
             is_in_order(&eviction::judge(&asked(Change::Create { new: odd.clone() }), &facts));
         }
     }

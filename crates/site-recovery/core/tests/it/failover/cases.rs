@@ -966,8 +966,8 @@ fn the_requests_of_members_that_share_a_node_are_summed() {
             needs.requests.insert("memory".into(), memory.into());
         }
         seen.standby = Seen::Present(standby);
-        let fact =
-            preflight::obstacle(&FailoverContext::new(&seen)).map(|o| o.problem.cause.to_string());
+        let fact = preflight::obstacle(&FailoverContext::new(&seen), None)
+            .map(|o| o.problem.cause.to_string());
         assert_eq!(fact.is_none(), fits, "{fact:?}");
         let cause = "together request more than Node west-1 can allocate (memory=8Gi)";
         assert!(fact.is_none_or(|fact| fact.contains(cause)));

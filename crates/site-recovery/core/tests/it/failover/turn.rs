@@ -104,3 +104,20 @@ fn a_busy_zone_does_not_change_the_plan() {
     world.seen.full_at = Some(50);
     assert_eq!(world.plan(), plan);
 }
+
+#[test]
+fn a_request_whose_checks_fail_gives_way_to_an_unplanned_one_at_once() {
+    let mut world = World::in_state(Validating);
+    world.cut_link();
+    world.seen.urgent = Some("lost".into());
+    world.round();
+    assert_eq!(world.condition(COMPLETE).0, "Aborted");
+}
+
+#[test]
+fn a_vm_that_has_just_left_the_group_is_not_stopped_with_it() {
+    let mut world = World::in_state(Validating);
+    world.seen.members.pop();
+    world.round();
+    assert_eq!(world.condition(COMPLETE).0, "MirrorNotReady");
+}

@@ -338,7 +338,7 @@ async fn a_member_that_is_being_deleted_is_not_moved() {
     world.request("shop-1", "west", json!({})).await;
     let status = world.until("shop-1", Failed).await.status.unwrap();
     assert_eq!(reason(&status, "Failed"), "MembersNotProtected");
-    assert!(status.message.unwrap().contains("web01 (being deleted)"));
+    assert!(status.message.unwrap().contains("it is being unprotected"));
     assert_eq!(
         world.mirror_of("east").await.spec.desired_state,
         DesiredState::Running
