@@ -314,7 +314,7 @@ impl Hub {
     }
 
     /// Whether that was just noted of this ProtectionRequest.
-    pub fn is_moved(&self, request: &str) -> bool {
+    pub fn is_in_failover(&self, request: &str) -> bool {
         (lock(&self.moved).get(request)).is_some_and(|at| at.elapsed() < ROUND_VALID)
     }
 

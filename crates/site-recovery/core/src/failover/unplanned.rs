@@ -8,7 +8,7 @@
 //! - A source that is silent and whose disks are still connected to the target's is alive: its VMs run on, and nothing
 //!   is moved.
 //! - The flip answers for the new role epoch, in which DRBD on the target may become Primary without the
-//!   other side's word ([`roles::declared`]).
+//!   other side's word ([`roles::is_forced`]).
 //! - What may be lost by it is said in the condition `DataAtRisk`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -152,9 +152,9 @@ pub fn answers_for(seen: &Observed, member: &ProtectionRequest) -> Option<i64> {
 
 /// Whether the role of this member is on the target, and this failover answers for it where it has to.
 pub fn flipped(seen: &Observed, member: &ProtectionRequest) -> bool {
-    let declared = answers_for(seen, member).is_none_or(|epoch| roles::declared(member, epoch));
+    let is_forced = answers_for(seen, member).is_none_or(|epoch| roles::is_forced(member, epoch));
     let lacks_force = is(seen) && seen.request.spec.force && roles::is_consistent_only(member);
-    seen.flipped(member) && declared && !lacks_force
+    seen.flipped(member) && is_forced && !lacks_force
 }
 
 /// Sets `DataAtRisk`, before the roles change: which of the VMs' writes the target lacks.

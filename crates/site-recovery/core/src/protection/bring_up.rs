@@ -93,7 +93,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
 
     let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
     let down = conditions::is_true(&decision.status.conditions, condition::VM_STOPPED);
-    let moved = swapped && !downtime::is_held(machine) && !down;
+    let moved = swapped && !downtime::awaits_restart(machine) && !down;
     let standby = staging::has_standby(ctx) && health::frontend_ready(ctx.t) && labelled;
     phase(ctx, decision, &health, synced && moved && standby, machine);
     if let Some(dependencies) = dependencies {
@@ -105,8 +105,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
 fn changes(ctx: &RequestContext, machine: &Value, swapped: bool, epoch: i64) -> Vec<Step> {
     let prepared = staging::are_prepared(ctx);
     // A VM that is down already does not wait for a target that has failed since.
-    let may_attach =
-        staging::is_complete(ctx) || downtime::is_held(machine) && !staging::is_staged(ctx.t);
+    let may_attach = staging::is_complete(ctx)
+        || downtime::awaits_restart(machine) && !staging::is_staged(ctx.t);
     let at_rest = run_state::is_at_rest(machine, ctx.guest());
     resource::changes(ctx, epoch, |which, _, options| {
         options.staged &= match which {
@@ -215,7 +215,7 @@ fn phase(
             .or_else(|| staging::obstacle(ctx, machine))
         {
             Some(problem) => ctx.wait(decision, truth, problem),
-            None if staging::is_complete(ctx) || downtime::is_held(machine) => {
+            None if staging::is_complete(ctx) || downtime::awaits_restart(machine) => {
                 let cause =
                     ctx.about_vm(ctx.source, "it is still running, and DRBD needs its disks");
                 ctx.progress(

@@ -195,8 +195,8 @@ impl<'a> RequestContext<'a> {
     }
 
     /// Whether an unplanned failover answers for this epoch.
-    pub fn declared(&self, epoch: i64) -> bool {
-        super::roles::declared(&self.seen.request, epoch)
+    pub fn is_forced(&self, epoch: i64) -> bool {
+        super::roles::is_forced(&self.seen.request, epoch)
     }
 
     /// The cluster whose data a person keeps after a split brain.

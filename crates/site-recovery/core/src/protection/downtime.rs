@@ -41,7 +41,7 @@ impl Stage {
 }
 
 /// Whether we have stopped this VM, and have yet to give it back to its owner.
-pub(super) fn is_held(machine: &Value) -> bool {
+pub(super) fn awaits_restart(machine: &Value) -> bool {
     vm::annotation(machine, annotations::RESTART).is_some()
 }
 
@@ -64,7 +64,7 @@ pub(super) fn stop_to_restore(ctx: &RequestContext, machine: &Value) -> Option<S
 
 /// Gives a VM that [`hold`] has stopped back to its owner. That can take a second call, when its instance exists.
 pub(super) fn release(machine: &mut Value, guest: Guest) {
-    if is_held(machine) && run_state::give_back(machine, guest) {
+    if awaits_restart(machine) && run_state::give_back(machine, guest) {
         vm::annotate(machine, annotations::RESTART, None);
     }
 }
@@ -80,7 +80,7 @@ pub(super) fn track(
     let before = conditions::get(all, condition::VM_STOPPED).cloned();
     let guest = ctx.guest();
     let runs = ctx.s.runs();
-    let stage = match (is_held(machine) && vm::is_halted(machine), guest) {
+    let stage = match (awaits_restart(machine) && vm::is_halted(machine), guest) {
         (true, Guest::Absent) => Some(stopped),
         (true, _) => Some(Stage::Stopping),
         (false, _) => (before.is_some() && !runs && run_state::wants_running(machine, guest))

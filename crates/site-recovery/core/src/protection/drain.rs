@@ -7,7 +7,7 @@ use farshore_site_recovery_api::conditions::resource::NODE_DRAINED;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 
 use super::context::{RequestContext, Which};
-use super::{Decision, Observed, Side, downtime, health, is_moving};
+use super::{Decision, Observed, Side, downtime, health, is_changing_roles};
 use crate::activity::Activity;
 use crate::drbd::options::Options;
 use crate::drbd::{is_drained, is_promoted, is_suspended, released};
@@ -54,13 +54,13 @@ fn is_frozen_in_shutdown(side: &Side) -> bool {
 
 fn is_strict_vm_off(seen: &Observed) -> bool {
     let source = seen.sides.get(&seen.request.spec.source_cluster);
-    seen.strict && !is_moving(&seen.request) && source.is_some_and(is_off)
+    seen.strict && !is_changing_roles(&seen.request) && source.is_some_and(is_off)
 }
 
 fn is_off(side: &Side) -> bool {
     let machine = side.vm.present().filter(|_| side.vmi.unknown().is_none());
     machine.is_some_and(|machine| match Guest::of(side.vmi.present()) {
-        _ if downtime::is_held(machine) => false,
+        _ if downtime::awaits_restart(machine) => false,
         Guest::Succeeded => !run_state::wants_running(machine, Guest::Succeeded),
         guest => run_state::is_at_rest(machine, guest),
     })

@@ -476,7 +476,7 @@ pub fn is_half_adopted(request: &ProtectionRequest) -> bool {
 }
 
 /// Whether the pair changes roles, or is to: a failover waits for each look at the request then.
-pub fn is_moving(request: &ProtectionRequest) -> bool {
+pub fn is_changing_roles(request: &ProtectionRequest) -> bool {
     request.status.as_ref().is_some_and(|status| {
         status.phase == Some(ProtectionPhase::FailingOver)
             || status.target_cluster.as_ref() == Some(&request.spec.source_cluster)
@@ -518,7 +518,7 @@ fn note_phase(request: &ProtectionRequest, old: &ProtectionRequestStatus, decisi
             ProtectionPhase::Protected | ProtectionPhase::FailingOver
         )
     };
-    if is_routine(phase) && old.phase.is_some_and(is_routine) && !roles::declared(request, epoch) {
+    if is_routine(phase) && old.phase.is_some_and(is_routine) && !roles::is_forced(request, epoch) {
         return;
     }
     let from = old.phase.map_or("new", ProtectionPhase::as_str);
@@ -531,7 +531,7 @@ fn note_phase(request: &ProtectionRequest, old: &ProtectionRequestStatus, decisi
                 .target_cluster
                 .as_deref()
                 .unwrap_or_default();
-            let first = if roles::declared(request, epoch) {
+            let first = if roles::is_forced(request, epoch) {
                 format!(" Cluster {from} is not waited for while it is unreachable.")
             } else {
                 format!(" They are demoted on {from} first.")

@@ -369,11 +369,11 @@ fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64)
     let all = &decision.status.conditions;
     let began = message::since(all, condition::PROTECTED, Truth::False, ctx.now);
     let brisk = ctx.now.duration_since(began) < role_change::GRACE;
-    let declared = ctx.declared(epoch);
-    let demoted = roles::may_promote(epoch, ctx.t, declared);
+    let is_forced = ctx.is_forced(epoch);
+    let demoted = roles::may_promote(epoch, ctx.t, is_forced);
     let unread = [(target, ctx.t), (source, ctx.s)]
         .into_iter()
-        .skip(usize::from(declared))
+        .skip(usize::from(is_forced))
         .find_map(|(cluster, side)| Some((cluster, side.resource.unknown()?)));
     let fact = format!("The disks are not promoted on {source}");
     let about = |cluster, cause: String| Problem::new(&fact, ctx.about_resource(cluster, cause));
@@ -382,14 +382,14 @@ fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64)
             condition::CLUSTER_UNREACHABLE,
             ctx.unreachable(&fact, cluster, why),
         ),
-        None if brisk && !declared && ctx.seen.trouble.is_none() => {
+        None if brisk && !is_forced && ctx.seen.trouble.is_none() => {
             return ctx.not_protected(
                 decision,
                 "FailingOver",
                 format!("Promoting the disks on {source}."),
             );
         }
-        None if brisk && !declared => (
+        None if brisk && !is_forced => (
             "FailingOver",
             about(target, format!("they are demoted on {target} first")),
         ),
@@ -417,7 +417,7 @@ fn report_role_change(ctx: &RequestContext, decision: &mut Decision, epoch: i64)
             ),
         ),
     };
-    let rule = match (demoted, declared) {
+    let rule = match (demoted, is_forced) {
         (true, _) => "",
         (false, true) => "A reachable cluster must be demoted first, even in an unplanned failover",
         (false, false) => "The other cluster must be demoted first",

@@ -32,7 +32,7 @@ pub(crate) fn new(
     let disks = volumes.iter().map(|volume| disk(ctx, volume, side));
     let disks = disks.collect::<Option<Vec<_>>>()?;
     let policy = ctx.policy?;
-    let primary = is_source && roles::may_promote(epoch, ctx.t, ctx.declared(epoch));
+    let primary = is_source && roles::may_promote(epoch, ctx.t, ctx.is_forced(epoch));
     let placement = ctx.seen.request.spec.placement.clone().unwrap_or_default();
     let mut resource = DRBDResource::new(
         &ctx.resource,
@@ -176,8 +176,8 @@ pub(crate) fn changes(
     epoch: i64,
     adjust: impl Fn(Which, &DRBDResource, &mut Options),
 ) -> Vec<Step> {
-    let declared = ctx.declared(epoch);
-    let promotion = roles::may_promote(epoch, ctx.t, declared).then_some(Role::Primary);
+    let is_forced = ctx.is_forced(epoch);
+    let promotion = roles::may_promote(epoch, ctx.t, is_forced).then_some(Role::Primary);
     let mut steps = Vec::new();
     // The side that gives way comes first.
     for (which, role) in [
@@ -190,7 +190,7 @@ pub(crate) fn changes(
         };
         if live.metadata.deletion_timestamp.is_some() {
             // On a lost node it never goes, and the promotion waits until it has been told its role.
-            if declared && which == Which::Target && live.spec.role_epoch < epoch {
+            if is_forced && which == Which::Target && live.spec.role_epoch < epoch {
                 let mut spec = live.spec.clone();
                 (spec.role, spec.role_epoch) = (Role::Secondary, epoch);
                 let (cluster, demotion) = (
@@ -208,7 +208,7 @@ pub(crate) fn changes(
         // A node that has started anew asks whether its role still holds. It does while the request says so.
         let asked = live.status.as_ref().and_then(|s| s.role_asked_at.clone());
         // A hub that has seen one side only does not know whether the other was promoted since.
-        let is_informed = declared || !ctx.knows_one_side_only();
+        let is_informed = is_forced || !ctx.knows_one_side_only();
         if asked.is_some() && is_informed && role_holds(live, cluster == ctx.source, epoch) {
             spec.role_confirmed_for = asked;
         }
@@ -226,7 +226,7 @@ pub(crate) fn changes(
             spec.net = policy.spec.net.clone();
             spec.resync_rate = policy.spec.resync_rate.clone();
         }
-        let forced = (declared && spec.role == Role::Primary).then(|| epoch.to_string());
+        let forced = (is_forced && spec.role == Role::Primary).then(|| epoch.to_string());
         let consistent_only = forced.is_some() && roles::is_consistent_only(&ctx.seen.request);
         let mut notes = vec![
             (

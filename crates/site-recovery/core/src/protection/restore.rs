@@ -58,7 +58,11 @@ pub fn dry_run_patches(seen: &Observed, cluster: &str, now: Timestamp) -> Option
 /// The merge patch to try on the source's VM when it is about to be stopped for protection.
 pub fn swap_patch(seen: &Observed, now: Timestamp) -> Option<Value> {
     let ctx = RequestContext::new(seen, now).ok()?;
-    let machine = ctx.s.vm.present().filter(|vm| !downtime::is_held(vm))?;
+    let machine = ctx
+        .s
+        .vm
+        .present()
+        .filter(|vm| !downtime::awaits_restart(vm))?;
     if !staging::is_staged(ctx.s) || !staging::is_complete(&ctx) {
         return None;
     }

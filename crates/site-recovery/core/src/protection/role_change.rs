@@ -55,7 +55,7 @@ impl<'a> RoleChange<'a> {
         let is_routine = status.phase == Some(ProtectionPhase::FailingOver)
             && source != target
             && !grace.is_zero()
-            && !roles::declared(request, epoch)
+            && !roles::is_forced(request, epoch)
             && request.metadata.deletion_timestamp.is_none();
         is_routine.then_some(Self {
             source,

@@ -3,7 +3,7 @@
 //! to be Primary. A node agent refuses an epoch older than the one it has carried out, so a late
 //! writer cannot bring back an old role.
 //!
-//! An unplanned failover answers for one epoch ([`declared`]): in it a side may be Primary although the
+//! An unplanned failover answers for one epoch ([`is_forced`]): in it a side may be Primary although the
 //! other does not answer, or nobody is left on its node who would confirm Secondary. What the
 //! other side does when it answers again is asked for at this epoch, too: Secondary.
 //!
@@ -29,7 +29,7 @@ pub fn epoch_with(request: &ProtectionRequest, source: &str) -> i64 {
 }
 
 /// Whether an unplanned failover answers for this epoch of the request.
-pub fn declared(request: &ProtectionRequest, epoch: i64) -> bool {
+pub fn is_forced(request: &ProtectionRequest, epoch: i64) -> bool {
     let all = request.metadata.annotations.as_ref();
     let named = all.and_then(|a| a.get(annotations::FORCE_PRIMARY));
     named.and_then(|e| e.parse().ok()) == Some(epoch)
@@ -44,15 +44,15 @@ pub fn is_consistent_only(request: &ProtectionRequest) -> bool {
 /// Whether the source may be Primary: the target is asked to be Secondary at this epoch and was seen
 /// to be, or there is nothing left that could be Primary. In the first epoch no role precedes, so the
 /// target need not have been seen yet.
-pub fn may_promote(epoch: i64, target: &Side, declared: bool) -> bool {
+pub fn may_promote(epoch: i64, target: &Side, is_forced: bool) -> bool {
     match &target.resource {
         Seen::Present(resource) => {
             let asked = resource.spec.role == Role::Secondary && resource.spec.role_epoch == epoch;
             let confirmed = epoch == FIRST_EPOCH || has(resource, Role::Secondary, epoch);
-            asked && (confirmed || declared && target.node_lost)
+            asked && (confirmed || is_forced && target.node_lost)
         }
         Seen::Absent => epoch == FIRST_EPOCH || target.vmi.is_absent(),
-        Seen::Unknown(_) => declared,
+        Seen::Unknown(_) => is_forced,
     }
 }
 

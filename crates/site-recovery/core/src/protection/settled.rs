@@ -432,7 +432,7 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
         .vmi
         .present()
         .is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
-    if roles::declared(&ctx.seen.request, epoch) && !lived_on && !beside {
+    if roles::is_forced(&ctx.seen.request, epoch) && !lived_on && !beside {
         let cause = Cause::from(
             "an instance is still listed there, possibly from before the site was lost",
         )

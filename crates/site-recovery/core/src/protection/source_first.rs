@@ -13,7 +13,7 @@ use crate::vm;
 
 /// Whether we keep the VM down, and every step until it runs again can be decided without the standby.
 pub fn needs_only_source(request: &ProtectionRequest, source: &Side) -> bool {
-    let is_down = |machine: &&Value| downtime::is_held(machine) && vm::is_halted(machine);
+    let is_down = |machine: &&Value| downtime::awaits_restart(machine) && vm::is_halted(machine);
     let machine = source.vm.present().filter(is_down);
     let Some(machine) = machine.filter(|_| source.unknown().is_none()) else {
         return false;

@@ -287,6 +287,6 @@ pub(super) fn obstacle(ctx: &RequestContext, machine: &Value) -> Option<Problem>
     });
     let cause = refused
         .or_else(|| busy(ctx, machine))
-        .filter(|_| !super::downtime::is_held(machine))?;
+        .filter(|_| !super::downtime::awaits_restart(machine))?;
     Some(Problem::new("Protection is waiting", cause).advise("The VM is not stopped for it"))
 }

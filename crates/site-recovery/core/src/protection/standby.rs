@@ -41,7 +41,7 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
     let (next, last) = (ctx.s.vm.present()?, ctx.t.vm.present()?);
     let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
     let request = &ctx.seen.request;
-    let is_planned = !roles::declared(request, roles::epoch_with(request, ctx.source));
+    let is_planned = !roles::is_forced(request, roles::epoch_with(request, ctx.source));
     let edited = standby_vm::with_last_edits(last, ctx.target, next, ctx.source);
     let mut new = edited
         .filter(|_| is_planned)

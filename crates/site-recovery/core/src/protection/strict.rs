@@ -46,10 +46,10 @@ pub(super) fn is_in_force(
     live: &DRBDResource,
 ) -> bool {
     let promoted = live.spec.role == Role::Primary && live.spec.role_epoch == epoch;
-    let survivor = ctx.declared(epoch) && which == Which::Source && !promoted;
+    let survivor = ctx.is_forced(epoch) && which == Which::Source && !promoted;
     // The mode would attach its disks to the drained node again, whose reboot would then freeze the VM.
     let left_behind =
-        ctx.declared(epoch) && which == Which::Target && crate::drbd::released(live).is_some();
+        ctx.is_forced(epoch) && which == Which::Target && crate::drbd::released(live).is_some();
     // Its replica is recreated, which DRBD refuses while the primary needs it.
     let bypassed = ctx.seen.request.status.as_ref().is_some_and(|s| s.bypassed);
     // With quorum on this side alone, its DRBD takes a split brain for resolved and never reports it. The primary goes on

@@ -161,7 +161,7 @@ fn end_downtime(
     let due = match down {
         Some((Stage::Stopped, lasted)) => lasted >= if stalls { TIMEOUT } else { AFTER_FAULT },
         // The second write of a start.
-        _ => !vm::is_halted(machine) && downtime::is_held(machine),
+        _ => !vm::is_halted(machine) && downtime::awaits_restart(machine),
     };
     let written =
         |step: &Step| matches!(step, Step::PatchVm { cluster, .. } if cluster == ctx.source);
@@ -217,7 +217,8 @@ fn obstacle(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
 /// Whether a request can go without its pair being touched: the VM runs from its replicated disks, or may.
 pub(crate) fn can_be_left(seen: &Observed, status: &ProtectionRequestStatus) -> bool {
     let side = seen.sides.get(&seen.request.spec.source_cluster);
-    let moved = |vm: &Value| disks::is_swapped(vm, &status.volumes) && !downtime::is_held(vm);
+    let moved =
+        |vm: &Value| disks::is_swapped(vm, &status.volumes) && !downtime::awaits_restart(vm);
     let syncing = matches!(
         status.phase,
         Some(ProtectionPhase::Syncing | ProtectionPhase::CreatingDRBD)
@@ -772,7 +773,7 @@ fn tear_down(ctx: &RequestContext) -> Next {
         .s
         .vm
         .present()
-        .filter(|machine| downtime::is_held(machine));
+        .filter(|machine| downtime::awaits_restart(machine));
     steps.extend(held.and_then(|machine| start(ctx, machine)));
     if !steps.is_empty() {
         return Ok(steps);

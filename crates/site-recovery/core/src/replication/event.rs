@@ -110,8 +110,11 @@ pub(super) fn note(seen: &Observed, after: &Status, event: &RPOEvent) -> Note {
 fn is_tested(seen: &Observed, after: &Status, now: Timestamp) -> bool {
     let mut all = seen.members.iter().zip(&after.vms);
     seen.unresolved.is_empty()
-        && seen.members.iter().any(|m| vm::is_held(seen, m, now))
-        && all.all(|(m, state)| vm::is_held(seen, m, now) || vm::is_connected(state))
+        && seen
+            .members
+            .iter()
+            .any(|m| vm::is_held_for_snapshots(seen, m, now))
+        && all.all(|(m, state)| vm::is_held_for_snapshots(seen, m, now) || vm::is_connected(state))
 }
 
 /// Whether an existing record is that of the same change: it was made before the process died.

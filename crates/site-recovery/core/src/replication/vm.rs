@@ -75,7 +75,11 @@ pub(super) fn unobserved(seen: &Observed, member: &ProtectionRequest) -> Option<
 }
 
 /// Whether a test failover holds the replication of a VM. The agent reports the end of a hold after it is taken back.
-pub(super) fn is_held(seen: &Observed, member: &ProtectionRequest, now: Timestamp) -> bool {
+pub(super) fn is_held_for_snapshots(
+    seen: &Observed,
+    member: &ProtectionRequest,
+    now: Timestamp,
+) -> bool {
     let standby = Report::of(seen, member, false).current().flatten();
     standby.is_some_and(|resource| {
         let reported = resource.status.iter().flat_map(|s| &s.held_until);

@@ -10,7 +10,9 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
-use farshore_site_recovery_core::protection::{is_moving, removed_originals, replace_node, roles};
+use farshore_site_recovery_core::protection::{
+    is_changing_roles, removed_originals, replace_node, roles,
+};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
@@ -85,7 +87,7 @@ pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
     on_both.extend(removed_originals(seen));
     let disks: BTreeSet<String> = seen.request.all_volumes().map(|v| v.pvc.clone()).collect();
     let epoch = seen.request.status.as_ref().and_then(|s| s.role_epoch);
-    let has_failed_over = epoch > Some(roles::FIRST_EPOCH) && !is_moving(&seen.request);
+    let has_failed_over = epoch > Some(roles::FIRST_EPOCH) && !is_changing_roles(&seen.request);
     let wanted = |cluster: &str| match sizes && (cluster == source || has_failed_over) {
         true => &on_both | &disks,
         false => on_both.clone(),

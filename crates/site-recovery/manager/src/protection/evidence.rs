@@ -118,7 +118,7 @@ fn of_established(seen: &Observed, step: &Step) -> Evidence {
         }
         // The former primary becomes the standby. It is halted, and stays so.
         Step::PatchVm { cluster, patch, .. } => {
-            protection::is_moving(request)
+            protection::is_changing_roles(request)
                 && *cluster != request.spec.source_cluster
                 && ["running", "runStrategy"]
                     .iter()

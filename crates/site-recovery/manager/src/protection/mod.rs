@@ -61,15 +61,15 @@ pub fn controller(hub: &Hub) -> Controller {
 /// A role change that has begun ends before the next begins, and a VM that is down for its protection comes before those that run.
 fn pace(hub: &Hub, request: &ProtectionRequest) -> Pace {
     use ProtectionPhase::{CreatingDRBD, Degraded, FailingOver, Protected, Syncing, Unprotecting};
-    let is_moved = || hub.is_moved(meta::name(&request.metadata));
+    let is_in_failover = || hub.is_in_failover(meta::name(&request.metadata));
     match request.status.as_ref().and_then(|status| status.phase) {
         Some(FailingOver) => Pace::default().first(3),
-        _ if protection::is_moving(request) => Pace::default().first(2),
+        _ if protection::is_changing_roles(request) => Pace::default().first(2),
         Some(CreatingDRBD | Syncing) => PACE.first(1),
         _ if is_down(request) => PACE.first(2),
         Some(Unprotecting) => PACE.first(1),
-        Some(Protected) if is_moved() => DURING_FAILOVER,
-        Some(Degraded) if is_forced(request) && is_moved() => DURING_FAILOVER,
+        Some(Protected) if is_in_failover() => DURING_FAILOVER,
+        Some(Degraded) if is_forced(request) && is_in_failover() => DURING_FAILOVER,
         _ => PACE,
     }
 }
@@ -81,7 +81,7 @@ fn is_down(request: &ProtectionRequest) -> bool {
 
 /// Whether an unplanned failover has chosen the request's source.
 fn is_forced(request: &ProtectionRequest) -> bool {
-    roles::declared(
+    roles::is_forced(
         request,
         roles::epoch_with(request, &request.spec.source_cluster),
     )
@@ -91,7 +91,9 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     if let Some(requeue) = role_change::run(&cx.hub, &request).await? {
         return Ok(requeue);
     }
-    let hub = &match is_down(&request) || protection::is_moving(&request) && is_forced(&request) {
+    let hub = &match is_down(&request)
+        || protection::is_changing_roles(&request) && is_forced(&request)
+    {
         true => cx
             .hub
             .with(|frame| frame.needing_only(&request.spec.source_cluster)),

@@ -91,7 +91,7 @@ impl Needs {
         let rolled_back = protection::is_rolled_back(request);
         let nodes = phase == Some(Degraded) || is_forced(request);
         Self {
-            secret_age: match hub.is_failing_over() || protection::is_moving(request) {
+            secret_age: match hub.is_failing_over() || protection::is_changing_roles(request) {
                 _ if deleting || hub.failed_steps().is_some() => Duration::ZERO,
                 true => LONGEST_MEMORY,
                 false if phase == Some(Degraded) => SECRET_OF_DEGRADED_VALID,

@@ -136,7 +136,7 @@ pub fn settle(seen: &mut Observed) {
     let roles: Vec<(VmRef, String, bool)> = members
         .map(|m| {
             let primary = m.spec.source_cluster.clone();
-            let forced = roles::declared(m, roles::epoch_with(m, &primary));
+            let forced = roles::is_forced(m, roles::epoch_with(m, &primary));
             (m.vm(), primary, forced)
         })
         .collect();
