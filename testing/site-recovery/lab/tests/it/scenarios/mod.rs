@@ -33,6 +33,7 @@ mod node_moves;
 mod node_storage;
 mod nodes;
 mod one_moment;
+mod pairs;
 mod placement;
 mod points;
 mod ports;
