@@ -336,6 +336,12 @@ impl<'a> Step<'a> {
             return fail(VALIDATION_FAILED, why);
         }
         let find = |namespace: &str| namespaces.iter().find(|found| name(found) == namespace);
+        // An interrupted clean-up has deleted it. Velero would recreate it without the drill's label.
+        for to in mapping(instance, &drill).values() {
+            if find(to).is_some_and(|found| found.deletion_timestamp.is_some()) {
+                return wait_for_namespace(cluster, to, "deleted");
+            }
+        }
         let mut outcome = Ok(());
         for (from, to) in mapping(instance, &drill)
             .into_iter()

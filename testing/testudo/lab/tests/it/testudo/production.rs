@@ -154,7 +154,12 @@ async fn operations_that_interrupt_a_restore_leave_consistent_volumes_in_virtual
         }
         user.rolled_out(place, "shop").await?;
         assert_eq!(user.places("shop"), [place], "{second} during {first}");
-        assert!(user.files("west", "copy").is_empty());
+        assert!(
+            user.objects("west", "Namespace", "")
+                .get("copy")
+                .await?
+                .is_null()
+        );
     }
     Ok(())
 }
