@@ -15,6 +15,7 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::object::{
     Object, find, has_finished, is_deleted, label, name, namespace, path, phase, text, uid,
 };
+use farshore_common::progress::rounded;
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
@@ -22,6 +23,7 @@ use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, VolumeState};
 use farshore_testudo_api::operation::condition::{LOSSLESS, SOURCE_FENCED};
 use farshore_testudo_api::operation::{DisasterOperationStatus, StepName, reason};
 use farshore_testudo_api::sync::Run;
+use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::source_pods::{self, OPERATION, Plan, Planner, Source};
@@ -176,6 +178,7 @@ impl<'a> Step<'a> {
             .iter()
             .try_for_each(|pod| self.check_admission(pod))?;
         self.record(&plan)?;
+        self.check_downtime(stage)?;
         let estimate = self.predict_last_sync(stage);
         let mut sentences =
             vec![estimate.unwrap_or("The downtime is unknown: no sync has completed.".into())];
@@ -200,6 +203,29 @@ impl<'a> Step<'a> {
         sentences.extend(self.exclusions().map(|(sentence, _)| sentence));
         sentences.extend(self.ignored_files());
         Ok(sentences.join(" "))
+    }
+
+    /// Nothing is stopped for a last sync that would outlast the limit in the preview.
+    fn check_downtime(&self, stage: Stage) -> Outcome<()> {
+        let Some(alone) = self.seen.syncs.last_sync_seconds() else {
+            return Ok(());
+        };
+        let others = self.seen.lossless.contention;
+        let previewed = SignedDuration::from_secs(downtime::predict(alone, others.usual));
+        let limit = deadline::timeout(self.seen)
+            .while_stopped(previewed)
+            .as_secs();
+        let predicted = downtime::predict(alone, others.unpaused);
+        let is_measured_again = stage == Stage::Check && !self.spec.skip_final_sync;
+        if predicted <= limit || is_measured_again || self.spec.force {
+            return Ok(());
+        }
+        refuse(format!(
+            "The last sync would take about {}, and times out after {}. Wait for the syncs of other instances to {}, or raise spec.timeoutMinutes.",
+            rounded(predicted),
+            rounded(limit),
+            self.target.cluster
+        ))
     }
 
     fn predict_last_sync(&mut self, stage: Stage) -> Option<String> {

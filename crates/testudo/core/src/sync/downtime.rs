@@ -54,6 +54,11 @@ pub(super) fn measure(
             timing.first_backup_seconds = before.first_backup_seconds;
             timing.backup_seconds = backup;
         }
+        // An earlier release did not record the first backup, and this one was incremental.
+        (None, Some(last)) if last.source_cluster == run.source_cluster => {
+            timing.first_backup_seconds = backup.max(timing.restore_seconds / 2);
+            timing.backup_seconds = backup;
+        }
         _ => timing.first_backup_seconds = backup,
     }
     timing
@@ -79,6 +84,8 @@ pub struct Contention {
     pub usual: i64,
     /// With those that run now.
     pub current: i64,
+    /// The same without paused instances, which may be failing over together with this one.
+    pub unpaused: i64,
     /// If all come first.
     pub worst: i64,
 }
@@ -101,9 +108,16 @@ impl Contention {
             return;
         }
         let later = &other.extension.status;
-        let (backup, restore) = alone(status, later.timing.as_ref()).unwrap_or_default();
+        let first_sync = || {
+            let progress = later.progress.as_ref()?;
+            Some((0, progress.bytes_total / progress.bytes_per_second?.max(1)))
+        };
+        let (backup, restore) = alone(status, later.timing.as_ref())
+            .or_else(first_sync)
+            .unwrap_or_default();
         let usual = match status.history.as_slice() {
             _ if other.spec.paused || other.spec.trigger.schedule.is_none() => 0,
+            [] => 0,
             [.., before, last] => {
                 let period = seconds(
                     before.completion_time.as_ref(),
@@ -118,12 +132,16 @@ impl Contention {
             .last_sync_time
             .as_ref()
             .is_some_and(|at| now < at.0 + BETWEEN_SYNCS);
-        self.current += match &status.run {
+        let current = match &status.run {
             Some(run) if run.restore_name.is_some() => left.unwrap_or(restore),
             Some(_) => left.unwrap_or(0) + restore,
             None if other.spec.paused && is_recent => backup + restore,
             None => usual,
         };
+        self.current += current;
+        if !other.spec.paused {
+            self.unpaused += current;
+        }
         self.usual += usual;
         self.worst += restore;
     }
@@ -131,8 +149,10 @@ impl Contention {
 
 /// The seconds of a last sync that takes this long [`alone`], behind `queue` seconds of other restores.
 pub fn predict((backup, restore): (i64, i64), queue: i64) -> i64 {
-    // Its backup runs meanwhile. Whole minutes keep each small sync from rewriting the status of every other instance.
-    backup.max(queue / 60 * 60) + restore
+    // Rounded, so that not every sync rewrites the status of every other instance.
+    let precision = 60_i64 << (queue / 600).max(1).ilog2();
+    // Its backup runs meanwhile.
+    backup.max(queue / precision * precision) + restore
 }
 
 /// A prediction and its deadline, as sentences.
@@ -146,9 +166,10 @@ pub fn describe(predicted: i64, timeout: Timeout) -> String {
         ""
     };
     format!(
-        "A lossless failover stops the application for about {}, plus the time that its pods take to stop and start. It rolls back if the last sync takes more than {}.{advice}",
+        "A lossless failover stops the application for about {}, plus the time that its pods take to stop and start. It rolls back if the last sync takes more than {}, or another step more than {}.{advice}",
         rounded(predicted),
-        rounded(limit)
+        rounded(limit),
+        rounded(timeout.limit().as_secs())
     )
 }
 
@@ -208,6 +229,7 @@ mod tests {
         let others = Contention {
             usual: 900,
             current: 0,
+            unpaused: 0,
             worst: 3600,
         };
         let with = |minutes| {
@@ -217,7 +239,7 @@ mod tests {
                 Settings::default().step_timeout(minutes),
             )
         };
-        for part in ["about 1 h,", "more than 3 h. If", "up to 1 h 45 min."] {
+        for part in ["about 1 h,", "more than 3 h,", "up to 1 h 45 min."] {
             assert!(with(None).contains(part), "{}", with(None));
         }
         assert!(with(Some(30)).contains("more than 30 min. Raise"));

@@ -58,7 +58,13 @@ pub(super) fn backup_timeout(instance: &DisasterInstance) -> Option<String> {
     if !Settings::default().step_timeout(minutes).is_chosen() {
         return None;
     }
-    timeout(instance)
+    let own = timeout(instance);
+    let read = Settings::default().backup_timeout(own.as_deref());
+    if read.is_chosen() {
+        return own;
+    }
+    // The reverse: this choice equals the AppBackup's default.
+    Some(format!("{}s", read.limit().as_secs() + 1))
 }
 
 fn timeout(instance: &DisasterInstance) -> Option<String> {

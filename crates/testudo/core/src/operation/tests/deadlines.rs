@@ -59,3 +59,13 @@ fn a_forced_failover_waits_for_a_long_restore_that_writes_to_the_standby() {
     env.down.insert("east");
     assert_eq!(env.run("failover", &["force"]).reason, None);
 }
+
+#[test]
+fn nothing_is_stopped_for_a_last_sync_that_would_time_out() {
+    let mut env = with_syncs_of_three_hours();
+    env.run("synconce", &[]);
+    env.instance.spec.operation_timeout_minutes = Some(30);
+    let status = env.run("failover", &["lossless", "skipFinalSync"]);
+    assert_eq!(status.auto_cancel_trigger_step, Some(StepName::PreCheck));
+    assert!(status.message.unwrap().contains("would take about 3 h"));
+}
