@@ -353,6 +353,7 @@ impl Protect {
         let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
         let mut link = Link {
             max_kibps: 0,
+            min_kibps: 0,
             measured: link_test::throughputs(&session.zone).remove(source),
             others: all
                 .iter()
@@ -377,6 +378,7 @@ impl Protect {
             }
             let (request, objects) = (self.request(session, vm, all)?, &namespaces[&vm.namespace]);
             let policy = policy::governing(&policies, &session.zone, &request);
+            link.min_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.min_kibps);
             link.max_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
             let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
             let obstacle = obstacle.map(String::from);

@@ -170,6 +170,9 @@ impl Plan {
             link.others
                 .extend(others.flat_map(|it| &it.sync).flat_map(|it| &it.disks));
             let mut lines = downtime(sync, &link);
+            if sync.mode == SyncMode::Online && !sync.is_off {
+                lines.extend(link.busy_guest_warning(&sync.disks));
+            }
             lines.extend(SIDE_EFFECTS.map(|effect| format!("Warning: {effect}")));
             plans[own].plan.extend(lines);
         }
@@ -326,6 +329,7 @@ mod tests {
         let mut plan = Plan::of(&spec, "west", &objects, None);
         let link = Link {
             max_kibps,
+            min_kibps: 4096,
             ..Link::default()
         };
         Plan::predict(std::slice::from_mut(&mut plan), &link);
@@ -359,6 +363,7 @@ mod tests {
         }
         assert!(!text.contains("Refused"), "{text}");
         let online = plan(&[("db", &db)], "Online", 0).text();
+        assert!(online.contains("it then takes 4 h 12 min"), "{online}");
         assert!(
             online.contains("about 4 min (without --online: about 14 min)"),
             "{online}"

@@ -1,6 +1,6 @@
 //! How far syncs have come, and how long they take on the link that they share.
 
-use farshore_common::progress::Progress;
+use farshore_common::progress::{Progress, rounded};
 use farshore_common::words;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, DRBDVolumeStatusEntry};
@@ -99,6 +99,8 @@ pub fn backlog(request: &ProtectionRequest, source: &str) -> Vec<i64> {
 pub struct Link {
     /// The policy's maximum for each disk in KiB per second; 0 is unlimited.
     pub max_kibps: i64,
+    /// Its minimum, to which DRBD slows the sync of a busy disk; 0 never slows it.
+    pub min_kibps: i64,
     /// What `kubectl dr check --link` has measured.
     pub measured: Option<Throughput>,
     /// The bytes that each disk of other VMs has to send.
@@ -111,8 +113,8 @@ impl Link {
     }
 
     fn bytes_per_second(&self) -> i64 {
-        let assumed = self.maximum().unwrap_or(0).max(ASSUMED_BYTES_PER_SECOND);
-        self.measured.map_or(assumed, |it| it.bytes_per_second)
+        self.measured
+            .map_or(ASSUMED_BYTES_PER_SECOND, |it| it.bytes_per_second)
     }
 
     /// The seconds until disks of these sizes are synced. The share of a disk that is done goes to the rest.
@@ -130,12 +132,25 @@ impl Link {
         seconds.ceil() as i64
     }
 
+    /// A sentence for a sync beside a running guest, if that can make it last minutes longer.
+    pub fn busy_guest_warning(&self, disks: &[i64]) -> Option<String> {
+        let minimum = self.min_kibps.saturating_mul(1024);
+        let seconds = disks.iter().max()?.checked_div(minimum)?;
+        (seconds > self.seconds(disks).saturating_add(120)).then(|| {
+            format!(
+                "A busy guest can slow the sync to {}/s for each disk, and it then takes {}. To prevent that, raise spec.resyncRate.minKiBps of the DRBDReplicationPolicy.",
+                words::bytes(minimum),
+                rounded(seconds)
+            )
+        })
+    }
+
     /// What [`Self::seconds`] rests on, beginning with the size of these disks.
     pub fn describe(&self, disks: &[i64]) -> String {
         let sum = |all: &[i64]| words::bytes(all.iter().copied().fold(0, i64::saturating_add));
         let origin = match self.measured {
             Some(link) => format!(
-                "the link's throughput at {}; slower disks take longer",
+                "the link's throughput at {}; slower disks, and the writes of VMs protected since, make it longer",
                 words::moment(link.measured_at)
             ),
             None => "assumed, because `kubectl dr check --link` has not measured the link".into(),
@@ -180,6 +195,7 @@ mod tests {
         ] {
             let link = Link {
                 max_kibps: max_mibps << 10,
+                min_kibps: 0,
                 measured: Some(Throughput {
                     bytes_per_second: 200 << 20,
                     measured_at: Timestamp::UNIX_EPOCH,

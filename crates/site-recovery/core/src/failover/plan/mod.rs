@@ -177,7 +177,7 @@ impl Plan {
             };
             if !unplanned::is(seen) && seen.request.point().is_none() {
                 expected += &format!(
-                    " At its deadline, after {} s, a stalled failover rolls back.",
+                    " At its deadline, after {} s including checks and hooks, a stalled failover rolls back.",
                     timeout::while_stopped(seen).as_secs()
                 );
             }

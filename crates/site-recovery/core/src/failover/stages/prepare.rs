@@ -63,9 +63,16 @@ fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
         "the zone fails over at most {} at a time (spec.maxFailingOverVMs)",
         words::count(limit, "VM")
     );
+    if seen.progress.is_some() {
+        journal.observe_resync(seen);
+    }
+    // The hours of a resync were no wait for room.
+    let resynced = journal
+        .resync()
+        .map_or(stage.since, |it| it.last_progress());
     let (command, until) = (
         seen.hub_command("get failoverrequests"),
-        stage.since + turn::TURN_LIMIT,
+        stage.since.max(resynced) + turn::TURN_LIMIT,
     );
     if stage.now >= until {
         turn::leave(seen, journal, stage.now);

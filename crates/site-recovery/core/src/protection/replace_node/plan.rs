@@ -514,13 +514,18 @@ fn full_resync(ctx: &RequestContext) -> String {
     let disks = Vec::from_iter(ctx.seen.request.volumes().iter().map(|it| it.size_bytes));
     let link = Link {
         max_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
+        min_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.min_kibps),
         measured: link_test::throughputs(ctx.zone).remove(ctx.source),
         others: ctx.seen.other_syncs.clone(),
     };
     // The new volumes take about a minute.
-    format!(
+    let expected = format!(
         "The VM keeps running, with one copy for about {}: a full resync of {}.",
         rounded(link.seconds(&disks).saturating_add(60)),
         link.describe(&disks)
-    )
+    );
+    match link.busy_guest_warning(&disks) {
+        Some(warning) => format!("{expected} {warning}"),
+        None => expected,
+    }
 }

@@ -83,6 +83,20 @@ fn a_resync_is_waited_for_while_it_shrinks() {
 }
 
 #[test]
+fn the_wait_for_room_begins_after_the_resync() {
+    let mut world = World::in_state(Validating);
+    world.seen.full_at = Some(1);
+    for minute in 0..=100 {
+        resync(&mut world, 100 - minute);
+        round_at(&mut world, minute * 60);
+    }
+    for (second, state) in [(9599, Validating), (9600, Failed)] {
+        round_at(&mut world, second);
+        assert_eq!(world.state(), state, "{second}");
+    }
+}
+
+#[test]
 fn the_deadline_allows_for_slow_guests_and_is_in_the_plan() {
     for (grace, second_order, timeout, seconds) in [
         (30, 0, None, 300),
