@@ -13,8 +13,8 @@ use crate::policy::interval_seconds;
 
 /// For all but the last sync. GitOps alone may take minutes to notice a placement.
 const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
-/// Detaching, demoting, restoring and promoting, and the reports of each to the hub.
-const ROLE_CHANGE_SECONDS: i64 = 6;
+/// Detaching, demoting, restoring and promoting, and the reports of each to the hub, as measured in the lab.
+const ROLE_CHANGE_SECONDS: i64 = 8;
 
 fn last_sync_duration(drpc: &DRPlacementControl) -> Option<SignedDuration> {
     drpc.status.as_ref()?.last_group_sync_duration.parse().ok()

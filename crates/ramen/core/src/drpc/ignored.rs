@@ -4,11 +4,13 @@
 use farshore_common::Problem;
 use farshore_common::meta::annotation;
 use farshore_ramen_api::conditions::UNSUPPORTED;
+use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::kube_objects::ENABLE;
 use farshore_ramen_api::meta::annotations::{APP_NAMESPACE, INACTIVE_KUBE_OBJECTS, IS_CG_ENABLED};
+use farshore_ramen_api::vrg::Role;
 use serde_json::json;
 
-use super::{Observed, Pass, Step, namespaces};
+use super::{Observed, Pass, Site, Step, namespaces};
 use crate::report::ignored_in;
 
 const KUBE_OBJECTS: &str = "spec.kubeObjectProtection";
@@ -26,7 +28,27 @@ const ANNOTATIONS: [&str; 6] = [
 impl Observed {
     /// Whether the application's resources are captured and restored.
     pub(super) fn protects_kube_objects(&self) -> bool {
-        self.drpc.spec.kube_object_protection.is_some() && inactive_field(self).is_none()
+        self.drpc.spec.kube_object_protection.is_some()
+            && inactive_field(self).is_none()
+            && !self.defers_first_capture()
+    }
+
+    /// Whether the field was set after the application left its cluster. The target would wait for a capture that
+    /// cannot exist, so the field takes effect once the application is placed.
+    fn defers_first_capture(&self) -> bool {
+        let Some(primary) = self.primary() else {
+            return false;
+        };
+        let role = self.site(&primary.cluster).and_then(Site::role);
+        let has_left = match primary.stage {
+            Stage::Promoting => primary.action.is_some() && role.is_some(),
+            Stage::Vacating => role == Some(Role::Secondary),
+            Stage::Placed => false,
+        };
+        let mut vrgs = self.sites.iter().filter_map(Site::vrg);
+        has_left
+            && self.added.last_kube_object_protection_time.is_none()
+            && vrgs.all(|vrg| vrg.spec.kube_object_protection.is_none())
     }
 }
 

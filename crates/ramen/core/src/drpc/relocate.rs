@@ -3,7 +3,7 @@
 
 use farshore_common::hold::{self, Hold};
 use farshore_common::words::list;
-use farshore_common::{Note, Problem};
+use farshore_common::{Cause, Note, Problem};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY, FINAL_SYNC_PREPARED,
     KUBE_OBJECTS_PROTECTED, NO_CLUSTER_DATA_CONFLICT, PEER_READY,
@@ -172,8 +172,16 @@ fn check_of(pass: &Pass, primary: &Primary) -> String {
 fn check(pass: &mut Pass, primary: &Primary, target: &Site, asked: DesiredState) -> Outcome {
     let check = check_of(pass, primary);
     let is_idle = (target.status()).is_some_and(|status| status.protected_pvcs.is_empty());
+    // After a cancelled failover, the relocation would wait for the deletion of PVCs that no GitOps knows.
+    if !is_idle {
+        let cause = Cause::of(target.object(), "has not released its PVCs yet");
+        return routine(
+            target.is_healthy(),
+            refused("Waiting", Problem::new(NOT_STARTED, cause)),
+        );
+    }
     // Without a consensus nothing begins, and a check made now could be hours old by then.
-    if asked.check == check || !is_idle || !consensus::is_reached(pass.o) {
+    if asked.check == check || !consensus::is_reached(pass.o) {
         return Ok(());
     }
     let action = (asked.action != Some(Action::Relocate)).then_some(Action::Relocate);

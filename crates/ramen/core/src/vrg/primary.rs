@@ -14,7 +14,7 @@ use jiff::SignedDuration;
 
 use super::classify::{self, ClassifiedPvc};
 use super::pvc::{self, Volume};
-use super::replication::{self, ReplicationRef, group_of};
+use super::replication::{self, ReplicationRef, group_of, has_left};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{Observed, Pass, Step, destination, foreign, global, relocation, restore, upload};
@@ -36,9 +36,12 @@ pub(super) fn run(pass: &mut Pass) {
     let restored = restore::run(pass);
     // The last data crosses with the demotion, so the final sync has no step of its own.
     let prepared = relocation::prepare(pass);
+    let ready = restored && replicate(pass, &agreed, foreign);
+    // A PVC that is joining or leaving would hold up the demotion. In a global group, demoted siblings also end the readiness.
+    let settled = (ready || o.global().is_some()) && !o.held().any(|claim| has_left(o, claim));
+    let prepared = prepared && (settled || !o.is_preparing());
     pass.status.prepare_for_final_sync_complete = prepared && o.is_vacated();
     pass.status.final_sync_complete = prepared && o.vrg.spec.run_final_sync;
-    let ready = restored && replicate(pass, &agreed, foreign);
     if !restored {
         pass.report.set(
             DATA_READY,
@@ -172,7 +175,9 @@ fn select<'a>(
     let (mut stay, leave): (Vec<_>, Vec<_>) = o
         .members()
         .filter(|claim| o.holds(claim) || !(is_deleted(claim) || foreign.contains(claim)))
-        .partition(|claim| is_moving || (o.selects(claim) && !is_deleted(claim)));
+        .partition(|claim| {
+            (is_moving && !has_left(o, claim)) || (o.selects(claim) && !is_deleted(claim))
+        });
     // Kubernetes deletes a PVC with its pod only on request: an ephemeral volume, or `whenScaled: Delete` of a StatefulSet.
     let (leave, mut kept): (Vec<&Pvc>, Vec<&Pvc>) = leave
         .into_iter()

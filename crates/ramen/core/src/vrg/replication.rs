@@ -6,7 +6,7 @@ use farshore_common::object::{
 };
 use farshore_ramen_api::API_VERSION;
 use farshore_ramen_api::meta::{labels, own_vgr};
-use farshore_ramen_api::vrg::Role;
+use farshore_ramen_api::vrg::{Role, State};
 use jiff::SignedDuration;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -184,6 +184,18 @@ impl ReplicationRef {
         let patch = json!({"spec": {"replicationState": role, "autoResync": resync}});
         (differs && !is_deleted(found)).then(|| Write::patch(self.kind, found, patch))
     }
+}
+
+/// Whether a held PVC has left protection, and only waits for its release. Its replica is being deleted, so a failover or
+/// relocation that begins now must go without it.
+pub(super) fn has_left(o: &Observed, claim: &Pvc) -> bool {
+    let mut listed = o.vrg.status.iter().flat_map(|it| &it.protected_pvcs);
+    (is_deleted(claim) || !o.selects(claim))
+        && o.vrg.state() == Some(State::Primary)
+        && !listed.any(|it| it.namespace == namespace(claim) && it.name == name(claim))
+        && ReplicationRef::of_held(o, claim)
+            .find(o)
+            .is_none_or(is_deleted)
 }
 
 /// The replication group whose PVCs a VGR selects.

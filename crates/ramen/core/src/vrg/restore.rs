@@ -5,7 +5,7 @@ use farshore_common::object::{
     deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, text, uid,
 };
 use farshore_common::words::list;
-use farshore_common::{Problem, conditions};
+use farshore_common::{Note, Problem, conditions};
 use farshore_ramen_api::conditions::CLUSTER_DATA_READY;
 use farshore_ramen_api::meta::labels::CONSISTENCY_GROUP;
 use farshore_ramen_api::meta::{annotations, finalizers};
@@ -231,6 +231,12 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Pvc) -> Result<(), NotRestored>
     }
     match live {
         Some(live) if is_deleted(live) => {
+            if last(o).is_some() {
+                let message = format!(
+                    "PVC {pvc} is restored, because it was deleted right after a failover or relocation. To remove it, wait two minutes and delete it again."
+                );
+                pass.notes.push(Note::warning("PVCRestored", message));
+            }
             pass.write(pvc::make_way(live).filter(|_| !pvc::is_in_use(live)));
             Err(NotRestored::Coming(format!(
                 "the old PVC {pvc} is still being deleted"

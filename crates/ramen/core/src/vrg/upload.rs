@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::replication::ReplicationRef;
+use super::replication::{ReplicationRef, has_left};
 use super::{Observed, POLL, Pass, Reading, Step};
 use crate::stored::{self, Pvc, Stored, portable};
 use crate::{epoch, kinds};
@@ -126,7 +126,7 @@ pub(super) fn contents(pass: &Pass) -> Stored {
     let o = pass.o;
     let mut objects = Vec::new();
     let inside = |claim: &&Pvc| o.namespaces().contains(&namespace(claim));
-    for claim in o.held().filter(inside) {
+    for claim in o.held().filter(inside).filter(|it| !has_left(o, it)) {
         let Some(volume) = o.volume(claim) else {
             continue;
         };

@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use kube::runtime::watcher::Event;
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::steps::{said, tells};
 use super::{CheckedUser, pass, production_lab};
@@ -59,6 +59,11 @@ impl Operation {
     }
 }
 
+fn protected_pvcs(drpc: &Value) -> Vec<&str> {
+    let vrg = &drpc["status"]["resourceConditions"]["resourceMeta"];
+    items(&vrg["protectedpvcs"]).map(text).collect()
+}
+
 /// An application, and what its user expects of it.
 struct Case<'a> {
     user: &'a CheckedUser,
@@ -68,6 +73,8 @@ struct Case<'a> {
     site: &'static str,
     spares: Vec<String>,
     removed: Vec<String>,
+    /// Whether a failover or relocation was requested.
+    moved: bool,
 }
 
 impl Case<'_> {
@@ -113,6 +120,7 @@ impl Case<'_> {
             }
             Failover | Relocate => {
                 let target = peer_of(self.site);
+                self.moved = true;
                 if self.protected {
                     self.site = target;
                 }
@@ -174,7 +182,7 @@ impl Case<'_> {
         Ok(())
     }
 
-    /// The only help that a pair gets: a cancelled promotion leaves PVCs behind, and Protected has the command for them.
+    /// A cancelled promotion leaves PVCs behind, and Protected has the command for them.
     async fn delete_leftovers(&self, drpc: &Value) -> Result<()> {
         let command = said(drpc, "Protected")[2].rsplit("--context ").next();
         let words = Vec::from_iter(command.unwrap_or_default().split(' '));
@@ -190,6 +198,17 @@ impl Case<'_> {
     async fn has_ended(&self, drpc: &Value) -> Result<()> {
         let (user, app) = (self.user, &self.app);
         let mut claims = [vec![format!("{}-0", app.name)], self.spares.clone()].concat();
+        // Around a failover or relocation, a deleted PVC is restored. It must then be protected too.
+        for name in &self.removed {
+            let claim = user
+                .objects(self.site, PVC, &app.namespace)
+                .get(name)
+                .await?;
+            if claim.is_object() {
+                ensure!(self.moved, "{name} is not deleted");
+                claims.push(name.clone());
+            }
+        }
         claims.sort();
         if self.protected {
             for type_ in ["Available", "PeerReady", "Protected"] {
@@ -200,8 +219,8 @@ impl Case<'_> {
                 );
             }
             let status = &drpc["status"];
-            let listed = &status["resourceConditions"]["resourceMeta"]["protectedpvcs"];
-            ensure!(items(listed).map(text).eq(&claims), "it protects {listed}");
+            let listed = protected_pvcs(drpc);
+            ensure!(listed == claims, "it protects {listed:?}");
             ensure!(status["progression"] == "Completed");
             ensure!(status["lastKubeObjectProtectionTime"].is_string() == self.captured);
             ensure!(status["progress"].is_null() && status["rollbackTime"].is_null());
@@ -240,6 +259,10 @@ impl Case<'_> {
     }
 
     async fn run(mut self, first: Operation, moment: Moment, second: Operation) -> Result<()> {
+        // Only a sync of over ten seconds sets the condition Syncing.
+        if moment != Moment::Resyncing {
+            self.app.size = Some("300Mi".into());
+        }
         let (user, app) = (self.user, &self.app.clone());
         user.deploy(app).await?;
         let handle = user.handle(app);
@@ -267,18 +290,31 @@ impl Case<'_> {
             })
             .await?;
         }
+        if let Some(name) = self.removed.last() {
+            // The storage takes another second to delete the replica.
+            self.until("removing", |it| {
+                !protected_pvcs(it).contains(&name.as_str())
+            })
+            .await?;
+            sleep(Duration::from_millis(200)).await;
+        }
         self.start(second).await?;
 
         let mut ended = Ok(());
-        for _ in 0..20 {
+        for _ in 0..12 {
             pass(10).await;
             let drpc = user.drpc(app).await?;
             ended = self.has_ended(&drpc).await;
             if ended.is_ok() {
                 break;
             }
-            self.prune().await?;
             self.delete_leftovers(&drpc).await?;
+            // A failover that overtakes the first capture asks whether to go on without the resources.
+            if (first, second) == (Capture, Failover)
+                && said(&drpc, "Available")[2].contains("remove spec.kubeObjectProtection")
+            {
+                self.withdraw(Capture).await?;
+            }
         }
         ensure!(user.handle(app) == handle, "it has lost its volume");
         ended
@@ -309,6 +345,7 @@ async fn each_operation_during_each_other_ends_with_a_true_result_in_virtual_tim
                     site: "east",
                     spares: Vec::new(),
                     removed: Vec::new(),
+                    moved: false,
                 };
                 cases.push(async move {
                     let ended = Box::pin(case.run(first, moment, second)).await;
