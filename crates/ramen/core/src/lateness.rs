@@ -8,10 +8,12 @@ const INTERVALS: i64 = 3;
 const ALLOWANCE: SignedDuration = SignedDuration::from_mins(1);
 /// Bytes per second of one volume, when about 200 share a link of 1 Gbit/s.
 const SLOWEST_RATE: i64 = 512 << 10;
+/// After this time a copy of any size, or of an unknown one, is reported. The storage continues it.
+pub(crate) const LONGEST_COPY: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// How long a full copy counts as making progress. csi-addons reports nothing about a sync before its end.
 pub(crate) fn longest_copy(bytes: i64) -> SignedDuration {
-    SignedDuration::from_secs(bytes / SLOWEST_RATE)
+    SignedDuration::from_secs(bytes / SLOWEST_RATE).min(LONGEST_COPY)
 }
 
 /// The time from which a sync at `last` is late. None if the interval leaves the timing to the storage.

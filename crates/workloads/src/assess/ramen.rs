@@ -1,6 +1,6 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
-use farshore_api::ramen::conditions::{PEER_READY, PROTECTED, RECOVERABLE};
+use farshore_api::ramen::conditions::{CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE};
 use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
@@ -158,10 +158,14 @@ fn add_downtime(
     leaving: &[&DRPlacementControl],
     now: Timestamp,
 ) {
-    let Some(limit) = leaving.iter().map(|it| downtime::limit(it).as_secs()).min() else {
+    let all = Vec::from_iter(objects.all::<DRPlacementControl>());
+    let Some(limit) = leaving
+        .iter()
+        .map(|it| downtime::limit(it, &all).as_secs())
+        .min()
+    else {
         return;
     };
-    let all = Vec::from_iter(objects.all::<DRPlacementControl>());
     let predicted = leaving
         .iter()
         .filter_map(|it| downtime::predict(it, policy(objects, it)?, &all, now))
@@ -176,10 +180,11 @@ fn add_downtime(
         ),
         None => "Unknown: the storage has reported no regular sync.".into(),
     };
-    out.downtime = Some(format!(
-        "{expected} It rolls back after {}.",
-        rounded(limit)
-    ));
+    let mut crds = leaving.iter().filter_map(|it| it.condition(CRD_CURRENT));
+    out.downtime = Some(match crds.any(|it| it.status == "False") {
+        true => format!("{expected} It has no deadline until you update the hub's CRDs."),
+        false => format!("{expected} It rolls back after {}.", rounded(limit)),
+    });
 }
 
 /// What is in the way of one DRPC, apart from its source. Without its source, no application is Protected.

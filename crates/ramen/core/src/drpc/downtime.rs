@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::policy::interval_seconds;
 
 /// For all but the last sync. GitOps alone may take minutes to notice a placement.
-const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
+pub(super) const DEFAULT_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// Detaching, demoting, restoring and promoting, and the reports of each to the hub, as measured in the lab.
 const ROLE_CHANGE_SECONDS: i64 = 8;
 
@@ -34,15 +34,18 @@ pub fn chosen_timeout(drpc: &DRPlacementControl) -> Result<Option<SignedDuration
 
 /// How long the application may stay stopped. It allows for the writes of a whole interval, so that it does not depend on
 /// the moment of the request.
-pub fn limit(drpc: &DRPlacementControl) -> SignedDuration {
-    Timeout::new(chosen_timeout(drpc).unwrap_or_default(), DEFAULT_TIMEOUT)
-        .while_stopped(last_sync_duration(drpc).unwrap_or_default())
+pub fn limit(drpc: &DRPlacementControl, all: &[&DRPlacementControl]) -> SignedDuration {
+    // Nothing defaults the annotation, so every value is a choice.
+    if let Ok(Some(chosen)) = chosen_timeout(drpc) {
+        return chosen;
+    }
+    let alone = last_sync_duration(drpc).unwrap_or_default().as_secs_f64();
+    let copy = SignedDuration::from_secs(on_shared_link(drpc, alone, all));
+    Timeout::new(None, DEFAULT_TIMEOUT).while_stopped(copy)
 }
 
 /// The seconds from a stop at `now` to the placement on the target, if the storage has reported a regular sync. `all` are
 /// the hub's DRPCs.
-///
-/// The last sync's duration includes whatever shared the link then. Copies that have begun since take their share on top.
 pub fn predict(
     drpc: &DRPlacementControl,
     policy: &DRPolicy,
@@ -64,7 +67,13 @@ pub fn predict(
     }
     let age = now.duration_since(synced).as_secs_f64().max(0.0);
     let alone = took * age / took.max(interval as f64);
+    Some(ROLE_CHANGE_SECONDS.saturating_add(on_shared_link(drpc, alone, all)))
+}
 
+/// The seconds of a copy that would take `alone` at the rate of the last sync. That rate includes whatever shared the link
+/// then. Copies that have begun since take their share on top.
+fn on_shared_link(drpc: &DRPlacementControl, alone: f64, all: &[&DRPlacementControl]) -> i64 {
+    let synced = drpc.recovery_point().map_or(Timestamp::MIN, |at| at.0);
     let volumes = |it: &DRPlacementControl| {
         it.vrg_meta()
             .map_or(1, |vrg| vrg.protectedpvcs.len().max(1)) as f64
@@ -80,7 +89,7 @@ pub fn predict(
             delay += volumes(other) * new_load(other, synced).min(alone);
         }
     }
-    Some(ROLE_CHANGE_SECONDS.saturating_add((alone + delay / own).round() as i64))
+    (alone + delay / own).round() as i64
 }
 
 /// For how many seconds another application will use the link with a copy that began after `since`.

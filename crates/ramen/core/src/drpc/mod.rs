@@ -103,6 +103,8 @@ pub struct Observed {
     pub stores: Stores,
     /// The DRPCs of [`Self::asks_group`].
     pub peers: Arc<Vec<Peer>>,
+    /// All DRPCs of the hub, if [`Self::reads_all`].
+    pub all: Vec<Arc<DRPlacementControl>>,
     /// Why the steps of the last decision failed.
     pub last_error: Option<Cause>,
 }
@@ -205,6 +207,11 @@ impl Observed {
                     .is_some_and(|primary| self.moves_from(primary)))
             .then(|| group.into()),
         }
+    }
+
+    /// Whether a relocation has yet to fix its deadline, which allows for the syncs of other applications.
+    pub fn reads_all(&self) -> bool {
+        underway::is_under_way(&self.drpc) && self.added.rollback_time.is_none()
     }
 
     /// Whether the stores must be read, once the sites are.

@@ -136,8 +136,10 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
     if unreachable {
         return None;
     }
-    if deadline(o, &o.added).is_some_and(|at| report.now >= at) {
-        let limit = rounded(downtime::limit(&o.drpc).as_secs());
+    if let Some((stopped, at)) = o.added.stop_time.as_ref().zip(deadline(o, &o.added))
+        && report.now >= at
+    {
+        let limit = rounded(at.duration_since(stopped.0).as_secs());
         let waits = if primary.cluster == home {
             source
         } else {
@@ -170,13 +172,20 @@ fn is_vacated(source: &Site) -> bool {
     source.reports(Role::Secondary) || source.is_true(FINAL_SYNC_RUNNING)
 }
 
+/// The default is fixed at the stop. A chosen timeout can still be changed.
 fn deadline(o: &Observed, added: &DrpcStatusExtension) -> Option<Timestamp> {
-    added
-        .stop_time
-        .as_ref()?
-        .0
-        .checked_add(downtime::limit(&o.drpc))
-        .ok()
+    let stopped = added.stop_time.as_ref()?.0;
+    match &added.rollback_time {
+        Some(fixed) if !has_chosen_timeout(o) => Some(fixed.0),
+        _ => {
+            let all = Vec::from_iter(o.all.iter().map(|it| &**it));
+            stopped.checked_add(downtime::limit(&o.drpc, &all)).ok()
+        }
+    }
+}
+
+fn has_chosen_timeout(o: &Observed) -> bool {
+    matches!(downtime::chosen_timeout(&o.drpc), Ok(Some(_)))
 }
 
 /// Records since when a relocation keeps the application stopped, and when it will roll back.
@@ -201,5 +210,10 @@ pub(super) fn set_deadline(pass: &Pass, added: &mut DrpcStatusExtension) {
     if is_stopped && added.stop_time.is_none() {
         added.stop_time = Some(meta::time(pass.report.now));
     }
-    added.rollback_time = deadline(o, added).map(meta::time);
+    let mut deadline = deadline(o, added);
+    // The time that the last sync has not used is not the promotion's.
+    if o.primary().is_some_and(|it| it.stage == Stage::Promoting) && !has_chosen_timeout(o) {
+        deadline = deadline.map(|at| at.min(pass.report.now + downtime::DEFAULT_TIMEOUT));
+    }
+    added.rollback_time = deadline.map(meta::time);
 }

@@ -67,12 +67,17 @@ fn resyncing<'a>(pass: &Pass, home: &'a Site, peer: &'a Site) -> Option<Vec<&'a 
     {
         return None;
     }
+    // A member without PVCs has been ready all along, and a former primary has never been protected.
+    let changed = |type_| Some(peer.condition(type_)?.last_transition_time.0);
+    let lasted = pass
+        .report
+        .now
+        .duration_since(changed(DATA_READY).max(changed(DATA_PROTECTED))?);
     // A global group resyncs as a whole, and the sizes of its other members are not known here.
     if pass.o.group().is_some() {
-        return Some(pvcs(home).iter().collect());
+        return (lasted <= lateness::LONGEST_COPY).then(|| pvcs(home).iter().collect());
     }
-    let began = peer.condition(DATA_READY)?.last_transition_time.0;
-    if pass.report.now.duration_since(began) > lateness::longest_copy(total_size(pvcs(peer))) {
+    if lasted > lateness::longest_copy(total_size(pvcs(peer))) {
         return None;
     }
     let all = pvcs(peer).iter();

@@ -73,6 +73,7 @@ impl DrpcEnv {
             sites: vec![site("east"), site("west")],
             stores: Vec::new(),
             peers: Arc::default(),
+            all: Vec::new(),
             last_error: None,
         };
         Self {

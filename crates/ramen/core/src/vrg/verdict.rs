@@ -151,14 +151,16 @@ impl ReplicationRef {
     /// Why the last sync of a primary is too old. Else the VRG is looked at again when it will be.
     /// `unsynced` is the size of the PVCs that wait for their first sync.
     pub fn late(&self, pass: &mut Pass, found: &Value, unsynced: i64) -> Option<String> {
-        if unsynced > 0 && object::true_condition(found, "Replicating").is_some() {
-            return None;
-        }
+        let copy = match object::true_condition(found, "Replicating") {
+            // The sizes of the other members are not known here.
+            Some(_) if unsynced > 0 && self.is_shared(pass.o) => lateness::LONGEST_COPY,
+            _ => lateness::longest_copy(unsynced),
+        };
         let time = |value: &Value| text(value).parse::<Timestamp>().ok();
         let (interval, last) = (interval(pass.o), time(&found["status"]["lastSyncTime"]));
         let since = last.or_else(|| time(&condition(found, "Completed")?["lastTransitionTime"]))?;
         let allowed = lateness::deadline(interval, since)?.duration_since(since);
-        if !pass.has_lasted(Some(since), allowed + lateness::longest_copy(unsynced)) {
+        if !pass.has_lasted(Some(since), allowed + copy) {
             return None;
         }
         let state = match last {

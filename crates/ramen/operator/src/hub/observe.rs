@@ -44,6 +44,7 @@ pub(super) async fn drpc(
         sites: Vec::new(),
         stores: Vec::new(),
         peers: Arc::default(),
+        all: Vec::new(),
         drpc,
         added,
     };
@@ -73,6 +74,9 @@ pub(super) async fn drpc(
                 Reading::Heads,
             )
             .await;
+    }
+    if o.reads_all() {
+        o.all = cx.state.polling.drpcs().await?;
     }
     if o.reads_neighbours() {
         o.neighbours = neighbours(cx, namespace, &o.config.ramen_ops_namespace).await?;

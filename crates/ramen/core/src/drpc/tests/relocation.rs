@@ -262,20 +262,31 @@ fn a_member_that_turns_invalid_is_no_longer_ready() {
 
 #[test]
 fn a_stopped_application_returns_at_a_deadline_that_allows_for_its_last_sync() {
-    for (by_hand, chosen, minutes) in [(false, "", 55), (false, "2m", 2), (true, "", 55)] {
+    for (by_hand, chosen, minutes) in [(false, "", 55), (false, "15m", 15), (true, "", 55)] {
         let mut env = DrpcEnv::deployed();
         if by_hand {
             env.o.placement = Placement::Manual;
         }
         env.annotate(annotations::RELOCATION_TIMEOUT, chosen);
+        // Another application's first sync halves the rate.
+        let mut other = env.o.drpc.clone();
+        other.metadata.name = Some("other".into());
+        other
+            .status
+            .as_mut()
+            .unwrap()
+            .conditions
+            .push(of(condition(SYNCING, 1)));
+        env.o.all = vec![Arc::new(other)];
         env.ask(RELOCATE, "west");
         while env.site("east").role() == Some(Role::Primary) {
             env.answer();
+            env.shown("east").last_group_sync_duration = "10m0s".into();
+            env.deaf.clear();
             env.step();
         }
         env.answer();
         env.shown("east").state = None;
-        env.o.drpc.status.as_mut().unwrap().last_group_sync_duration = "20m0s".into();
         env.run();
         assert_eq!(env.o.added.stop_time.is_none(), by_hand);
         env.reports("east", [FINAL_SYNC_RUNNING, "True", "Demoting", ""]);

@@ -2,7 +2,7 @@
 //! so only what an action waits for is read often.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::meta;
@@ -53,12 +53,17 @@ impl Polling {
         }
     }
 
+    /// All DRPCs, from the cache. Their changes do not wake the caller.
+    pub async fn drpcs(&self) -> crate::Result<Vec<Arc<DRPlacementControl>>> {
+        let all = self.frame.own::<DRPlacementControl>("").shared();
+        all.list("").await
+    }
+
     /// Sets the intervals of a DRPC's views. Returns how long its decision must wait: the checks of a failover or relocation
     /// do not rest on what was read before it was asked for.
     pub async fn adjust(&self, transport: Transport, o: &Observed) -> Option<Duration> {
         let namespace = o.namespace().filter(|_| transport == Transport::Ocm)?;
-        let all = self.frame.own::<DRPlacementControl>("").shared();
-        let all = all.list("").await.ok()?;
+        let all = self.drpcs().await.ok()?;
         let active = all.iter().filter(|drpc| !is_at_rest(drpc)).count();
         let seconds = |kind, views: usize, rate: u64| {
             (views as u64 / rate).clamp(interval(kind).into(), AT_REST)
