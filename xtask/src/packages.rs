@@ -54,6 +54,13 @@ fn missing_files(folder: &Path, listed: &BTreeSet<PathBuf>) -> Result<Vec<String
     {
         let source = fs::read_to_string(folder.join(file));
         let source = source.with_context(|| format!("reading {}", file.display()))?;
+        // Parsing every file would take seconds.
+        if !["include", "#[path", "#[folder"]
+            .iter()
+            .any(|word| source.contains(word))
+        {
+            continue;
+        }
         let tokens = source.parse();
         let tokens = tokens.map_err(|error| anyhow!("{}: {error}", file.display()))?;
         for (how, argument) in inclusions(tokens) {

@@ -53,9 +53,9 @@ pub fn cycles(root: &Path, read: Read<'_>) -> anyhow::Result<Vec<String>> {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![start.clone()]);
         while let Some(next) = pending.pop() {
             let successors = edges
-                .keys()
-                .filter(|(from, _)| *from == next)
-                .map(|(_, to)| to);
+                .range((next.clone(), Vec::new())..)
+                .take_while(|((from, _), _)| *from == next)
+                .map(|((_, to), _)| to);
             pending.extend(successors.filter(|to| seen.insert(*to)).cloned());
         }
         seen

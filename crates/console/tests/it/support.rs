@@ -1,7 +1,7 @@
 //! A hub with the kinds of all engines and none of their operators, and a console in front of it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use axum::Router;
 use axum::body::Body;
@@ -17,6 +17,27 @@ use tower::ServiceExt;
 pub const HUB: &str = "https://hub.test";
 pub const SITE_RECOVERY: &str = "/apis/siterecovery.trilio.io/v1alpha1/namespaces/dr-metro";
 pub const FAILOVER: &str = "/api/v1/zones/metro/groups/shop/failover";
+
+/// The path and body of each CRD and role. They are generated once, since that costs more than most tests.
+static INSTALLED: LazyLock<Vec<(&str, Vec<u8>)>> = LazyLock::new(|| {
+    let kinds = [
+        farshore_api::crds::all(),
+        farshore_api::testudo::crds::all(),
+        farshore_api::ramen::crds::hub(),
+    ];
+    let mut all = Vec::new();
+    for crd in kinds.iter().flatten() {
+        let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+        all.push((path, serde_json::to_vec(crd).unwrap()));
+    }
+    for object in chart(json!({})) {
+        if object["kind"] == "ClusterRole" {
+            let path = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
+            all.push((path, serde_json::to_vec(&object).unwrap()));
+        }
+    }
+    all
+});
 
 pub struct Setting {
     pub server: ApiServer,
@@ -97,26 +118,16 @@ impl Setting {
             dialled,
             router: farshore_console::router(&env, connector, Clock::system()).unwrap(),
         };
-        let kinds = [
-            farshore_api::crds::all(),
-            farshore_api::testudo::crds::all(),
-            farshore_api::ramen::crds::hub(),
-        ];
-        for crd in kinds.iter().flatten() {
-            setting
-                .put(
-                    "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
-                    json!(crd),
-                )
-                .await;
-        }
-        for role in chart(json!({}))
-            .into_iter()
-            .filter(|object| object["kind"] == "ClusterRole")
-        {
-            setting
-                .put("/apis/rbac.authorization.k8s.io/v1/clusterroles", role)
-                .await;
+        let admin = Client::new(
+            setting.server.service(Some(&setting.server.admin_token())),
+            "default",
+        );
+        for (path, body) in INSTALLED.iter() {
+            let request = Request::post(*path).header("content-type", "application/json");
+            admin
+                .request_text(request.body(body.clone()).unwrap())
+                .await
+                .unwrap();
         }
         setting.namespace("dr-metro").await;
         let cluster = |name: &str| json!({"name": name, "kubeconfigSecretRef": {"name": name}});

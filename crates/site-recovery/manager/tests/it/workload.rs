@@ -18,9 +18,9 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::world::{SHOP, admin, from, vmis, vms};
+use crate::world::{SHOP, admin, from, revisions, vmis, vms};
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct State {
     link: bool,
     /// Percent copied, by DRBDResource.
@@ -31,6 +31,7 @@ struct State {
 
 #[derive(Clone)]
 pub struct Workload {
+    servers: [ApiServer; 2],
     clusters: [(String, Client); 2],
     state: Arc<Mutex<State>>,
 }
@@ -67,6 +68,7 @@ impl Workload {
             ("west".to_string(), admin(west)),
         ];
         Self {
+            servers: [east.clone(), west.clone()],
             clusters,
             state: Arc::new(Mutex::new(state)),
         }
@@ -86,10 +88,16 @@ impl Workload {
     }
 
     pub async fn run(&self) {
+        let mut seen = None;
         loop {
-            for (cluster, client) in &self.clusters {
-                // A server that is down makes no move.
-                let _ = self.tick(cluster, client).await;
+            let state = self.state.lock().unwrap().clone();
+            let now = Some((revisions(&self.servers).await, state));
+            if now != seen {
+                seen = now;
+                for (cluster, client) in &self.clusters {
+                    // A server that is down makes no move.
+                    let _ = self.tick(cluster, client).await;
+                }
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
@@ -108,14 +116,10 @@ impl Workload {
                 self.agent(cluster, client, &resource).await?;
             }
         }
+        let resources = resources.list(&ListParams::default()).await?;
         for vm in vms(client).list(&ListParams::default()).await?.items {
             let name = vm.name_any();
-            let resource = resources
-                .list(&ListParams::default())
-                .await?
-                .items
-                .into_iter()
-                .find(|r| r.spec.vm_ref.name == name);
+            let resource = resources.iter().find(|r| r.spec.vm_ref.name == name);
             kubevirt(client, &serde_json::to_value(&vm).unwrap(), resource).await?;
         }
         for vmi in vmis(client).list(&ListParams::default()).await?.items {
@@ -297,12 +301,20 @@ fn staged(live: &DRBDResource) -> DRBDResourceStatus {
 }
 
 /// Starts and stops instances; a VM on replicated disks starts only where they are Primary.
-async fn kubevirt(client: &Client, vm: &Value, resource: Option<DRBDResource>) -> kube::Result<()> {
+async fn kubevirt(
+    client: &Client,
+    vm: &Value,
+    resource: Option<&DRBDResource>,
+) -> kube::Result<()> {
     let name = vm["metadata"]["name"].as_str().unwrap();
     let wanted = vm["spec"]["runStrategy"] == "Always" || vm["spec"]["running"] == true;
     let runs = vmis(client).get_opt(name).await?.is_some();
     let frontend = vm["spec"].to_string().contains("-drbd\"");
-    let primary = resource.is_some_and(|r| r.status.is_some_and(|s| s.role == Some(Role::Primary)));
+    let primary = resource.is_some_and(|r| {
+        r.status
+            .as_ref()
+            .is_some_and(|s| s.role == Some(Role::Primary))
+    });
     if wanted && !runs && (primary || !frontend) {
         let vmi = from(json!({
             "apiVersion": "kubevirt.io/v1", "kind": "VirtualMachineInstance", "metadata": {"name": name},

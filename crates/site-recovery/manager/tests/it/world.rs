@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -119,6 +119,29 @@ pub fn admin(server: &ApiServer) -> Client {
     Client::new(server.service(Some(&server.admin_token())), "default")
 }
 
+/// Installs Site Recovery's CRDs. They are generated once, since that costs more than most tests.
+pub async fn install_crds(server: &ApiServer) {
+    static BODIES: LazyLock<Vec<Vec<u8>>> = LazyLock::new(|| {
+        let all = farshore_site_recovery_api::crds::all();
+        Vec::from_iter(all.iter().map(|crd| serde_json::to_vec(crd).unwrap()))
+    });
+    let crds = kube::core::Request::new(CustomResourceDefinition::url_path(&(), None));
+    for body in BODIES.iter() {
+        let request = crds.create(&PostParams::default(), body.clone()).unwrap();
+        admin(server).request_text(request).await.unwrap();
+    }
+}
+
+/// The revision of each server that responds. A simulator has nothing new to read until these change.
+pub async fn revisions(servers: &[ApiServer]) -> Vec<Option<u64>> {
+    let mut all = Vec::new();
+    for server in servers {
+        let responds = admin(server).apiserver_version().await.is_ok();
+        all.push(responds.then(|| server.revision()));
+    }
+    all
+}
+
 async fn create<K>(api: &Api<K>, object: Value)
 where
     K: Clone + Serialize + DeserializeOwned + std::fmt::Debug,
@@ -159,10 +182,7 @@ impl World {
         let (hub, east, west) = (server("hub"), server("east"), server("west"));
         for server in [&hub, &east, &west] {
             server.spawn(shutdown.clone());
-            let crds: Api<CustomResourceDefinition> = Api::all(admin(server));
-            for crd in farshore_site_recovery_api::crds::all() {
-                crds.create(&PostParams::default(), &crd).await.unwrap();
-            }
+            install_crds(server).await;
         }
         for server in [&east, &west] {
             let crds: Api<CustomResourceDefinition> = Api::all(admin(server));

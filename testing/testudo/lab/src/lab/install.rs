@@ -1,7 +1,7 @@
 //! Installs what a user would: an object store, Velero and the operator's access on each site, and the chart.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context, Result};
 use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, documents, namespace, secret};
@@ -226,9 +226,15 @@ async fn cluster(lab: &Lab, name: &str, velero_namespace: &str) -> Result<[Value
 }
 
 async fn operator(lab: &Lab) -> Result<()> {
-    for definition in farshore_testudo_api::crds::all() {
-        lab.apply("hub", &json!(definition)).await?;
-    }
+    // Generated once for all labs of a process.
+    static CRDS: LazyLock<Vec<Value>> = LazyLock::new(|| {
+        Vec::from_iter(
+            farshore_testudo_api::crds::all()
+                .iter()
+                .map(|crd| json!(crd)),
+        )
+    });
+    lab.apply_each("hub", &CRDS).await?;
     lab.until_all("hub", "CustomResourceDefinition", "Established")
         .await?;
     lab.install_chart(

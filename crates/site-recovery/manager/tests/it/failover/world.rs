@@ -25,6 +25,8 @@ use kube::core::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::world::{install_crds, revisions};
+
 pub const NS: &str = "dr-m";
 /// The servers' clocks start here.
 const EPOCH: i64 = 1_767_225_600;
@@ -76,10 +78,7 @@ impl World {
         let clock = Clock::virtual_from(Timestamp::from_second(EPOCH).unwrap());
         let client = admin(&hub);
         for server in std::iter::once(&hub).chain(workload.values()) {
-            let crds = Api::all(admin(server));
-            for crd in farshore_site_recovery_api::crds::all() {
-                crds.create(&PostParams::default(), &crd).await.unwrap();
-            }
+            install_crds(server).await;
         }
         make(
             &client,
@@ -236,9 +235,20 @@ impl World {
     /// The workload side, for as long as the runtime lives.
     pub fn animate(&self) {
         let world = self.clone();
+        let servers = Vec::from_iter(self.servers().map(|(_, server)| server.clone()));
         tokio::spawn(async move {
+            let mut seen = None;
             loop {
-                world.live().await;
+                let Habits {
+                    never_stops,
+                    never_promotes,
+                } = &*world.habits;
+                let habits = [never_stops, never_promotes].map(|it| it.load(Ordering::Relaxed));
+                let now = Some((revisions(&servers).await, habits));
+                if now != seen {
+                    seen = now;
+                    world.live().await;
+                }
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
         });
