@@ -18,7 +18,7 @@ mod upgrade {
 mod worst_night;
 
 use anyhow::Result;
-use farshore_lab::scenario::options;
+use farshore_lab::lab::LabOptions;
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_lab::plans::{Planner, task};
 use farshore_plan_lab::workloads::{GROUP, protect_application, protect_shop, protect_vm};
@@ -43,6 +43,14 @@ const RAMEN: Engines = Engines {
     ramen: true,
     ..NONE
 };
+
+/// The scenarios' options with calm guests and rare heartbeats, since nothing reads the nodes' Leases.
+fn options() -> LabOptions {
+    let mut options = farshore_lab::scenario::options();
+    options.timings.node_heartbeat = std::time::Duration::from_secs(120);
+    options.timings.guest_write = std::time::Duration::from_millis(500);
+    options
+}
 
 /// A lab with the plan operator, in which each engine protects one workload on east.
 async fn lab(engines: Engines) -> Result<(CombinedLab, Planner)> {

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use anyhow::Result;
-use farshore_lab::scenario::options;
 use farshore_plan_lab::ransomware::ENGINES;
 use farshore_plan_lab::{CombinedLab, Options, demo};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+use crate::options;
 
 #[tokio::test(start_paused = true)]
 async fn the_shop_is_restored_to_the_points_that_a_test_has_verified() -> Result<()> {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::objects::{condition, items};
-use farshore_lab::scenario::{options, pass};
+use farshore_lab::scenario::pass;
 use farshore_plan_api::run::Phase;
 use farshore_plan_lab::pgctl::pgctl;
 use farshore_plan_lab::plans::{Planner, example};
@@ -17,6 +17,8 @@ use futures::StreamExt;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+use crate::options;
 
 #[tokio::test(start_paused = true)]
 async fn the_shop_is_recovered_from_west_alone_and_every_write_is_accounted_for() -> Result<()> {

@@ -37,8 +37,16 @@ use anyhow::Result;
 use farshore_ramen_lab::{Options, User};
 use tokio_util::sync::CancellationToken;
 
+use farshore_lab::lab::LabOptions;
 use farshore_lab::profile::Profile;
-use farshore_lab::scenario::{options, pass};
+use farshore_lab::scenario::pass;
+
+/// The scenarios' options with rare heartbeats, since nothing reads the nodes' Leases.
+fn options() -> LabOptions {
+    let mut options = farshore_lab::scenario::options();
+    options.timings.node_heartbeat = std::time::Duration::from_secs(120);
+    options
+}
 
 /// A user whose lab's invariants are checked when the test ends.
 struct CheckedUser(User);

@@ -11,7 +11,7 @@ use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams
 use kube::core::GroupVersionKind;
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, lab_with_group, refusal, user};
+use super::{assert_no_data_loss, lab_with_group, lab_with_vm, refusal, user};
 
 /// Asks as a person with all rights, and expects a refusal.
 async fn refused(lab: &SiteRecoveryLab, cluster: &str, manifest: Value) -> String {
@@ -62,7 +62,7 @@ where
 #[tokio::test(start_paused = true)]
 async fn what_makes_no_sense_is_refused_on_the_hub() {
     // C9, C10, C26
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let policy = json!({
         "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "DRBDReplicationPolicy",
         "metadata": { "name": "asynchronous", "namespace": "dr-metro" },
@@ -139,7 +139,7 @@ async fn a_dry_run_tells_what_a_failover_would_do() {
 #[tokio::test(start_paused = true)]
 async fn nobody_starts_migrates_or_deletes_by_hand_what_is_protected() {
     // C15
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let start = &Patch::Merge(json!({ "spec": { "runStrategy": "Always" } }));
     let standby = &user(&lab).machines("west", "shop");
     let said = hears(|dry_run| async move {
@@ -224,7 +224,7 @@ async fn nobody_starts_migrates_or_deletes_by_hand_what_is_protected() {
 /// A disaster may have taken the very process that is to be asked.
 #[tokio::test(start_paused = true)]
 async fn a_failover_is_accepted_while_nobody_answers_and_other_requests_are_not() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.set_node("hub", "hub-1", false).await.unwrap();
     let mut second = user(&lab).protection_manifest(&vms[0], "east", "Online");
     second["metadata"]["name"] = json!("again");
@@ -245,7 +245,7 @@ async fn a_failover_is_accepted_while_nobody_answers_and_other_requests_are_not(
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_takes_its_webhooks_with_it() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let groups: Api<farshore_site_recovery_api::ProtectionGroup> = user(&lab).api();
     groups
         .delete("shop", &DeleteParams::default())

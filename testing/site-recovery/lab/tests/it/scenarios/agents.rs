@@ -9,11 +9,11 @@ use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 
-use super::{lab_with_group, pass, user};
+use super::{lab_with_vm, pass, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_without_its_module_is_reported_and_replicates_again_when_it_is_loaded() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let leases: Api<Lease> = Api::namespaced(lab.cluster("west").admin.clone(), WORKLOAD_NAMESPACE);
     let requests: Api<ProtectionRequest> = user(&lab).api();
     let nodes = ["west-1", "west-2"];

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use super::{ZONE, assert_no_data_loss, lab_of, lab_without_guards, pass, user, with_zone};
+use super::{ZONE, assert_no_data_loss, lab_of, lab_with_unguarded_vm, pass, user, with_zone};
 
 /// Waits until a zone is not validated for a reason.
 async fn zone_refused(lab: &SiteRecoveryLab, reason: &str) -> Condition {
@@ -284,7 +284,7 @@ async fn failover_refused(lab: &SiteRecoveryLab, manifest: &Value) -> (FailoverS
 
 #[tokio::test(start_paused = true)]
 async fn failovers_that_make_no_sense_end_with_the_reason() {
-    let (lab, vms) = lab_without_guards().await;
+    let (lab, vms) = lab_with_unguarded_vm().await;
     let cases = [
         (
             "to-active",
@@ -314,7 +314,7 @@ async fn failovers_that_make_no_sense_end_with_the_reason() {
 #[tokio::test(start_paused = true)]
 async fn a_second_failover_of_the_group_waits_for_the_lock() {
     // C18
-    let (lab, vms) = lab_without_guards().await;
+    let (lab, vms) = lab_with_unguarded_vm().await;
     user(&lab)
         .apply(
             "hub",
@@ -375,7 +375,7 @@ async fn a_second_failover_of_the_group_waits_for_the_lock() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_of_a_failover_request_can_be_changed_but_abort_once() {
-    let (lab, _) = lab_without_guards().await;
+    let (lab, _) = lab_with_unguarded_vm().await;
     let requests: Api<FailoverRequest> = user(&lab).api();
     let hook = |command: &str| {
         json!({"preFailover": [{"name": "quiesce", "namespace": "shop", "jobTemplate": {"spec": {

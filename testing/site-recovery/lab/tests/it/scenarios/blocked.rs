@@ -7,7 +7,10 @@ use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, lab_with_group, lab_with_zone, lab_without_guards, pass, user};
+use super::{
+    assert_no_data_loss, lab_with_group, lab_with_unguarded_vm, lab_with_vm, lab_with_zone, pass,
+    user,
+};
 
 /// A zone with the group `shop` of these VMs, whose manifests are edited first.
 pub(super) async fn group_of(
@@ -94,7 +97,7 @@ fn one_gibibyte(machine: &mut Value) {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_stopped_while_an_agent_or_a_workload_manager_is_dead() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     for (process, words) in [
         ("drbd-node-agent", "drbd-node-agent"),
         ("workload-manager", "workload manager"),
@@ -146,7 +149,7 @@ async fn a_quota_that_fits_each_vm_but_not_all_is_found_before_the_stop() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_stopped_for_a_namespace_that_is_being_deleted() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     user(&lab)
         .terminate_namespace("west", "shop")
         .await
@@ -190,7 +193,7 @@ async fn a_group_that_does_not_start_on_the_target_runs_on_the_source_again() {
 
 #[tokio::test(start_paused = true)]
 async fn an_instance_that_does_not_go_away_is_named() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     user(&lab)
         .apply("east", &broken_webhook("UPDATE"))
         .await
@@ -234,7 +237,7 @@ async fn a_hung_guest_gets_its_grace_period_and_fails_no_unplanned_failover() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lock_whose_holder_does_not_exist_blocks_nothing() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let lease = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "failover-lock-shop", "namespace": "dr-metro"},
         "spec": {"holderIdentity": "gone", "renewTime": "2099-01-01T00:00:00.000000Z", "leaseDurationSeconds": 300},
@@ -291,7 +294,7 @@ async fn an_unplanned_failover_to_a_drained_node_waits_for_the_uncordon() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_from_a_backup_or_from_git_starts_no_failover() {
-    let (lab, vms) = lab_without_guards().await;
+    let (lab, vms) = lab_with_unguarded_vm().await;
     let (user, requests) = (user(&lab), user(&lab).hub("FailoverRequest"));
     let delete = async || {
         requests.delete("go").await.unwrap();
@@ -363,7 +366,7 @@ async fn a_group_fails_over_from_a_deleted_namespace_and_is_protected_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_site_whose_webhook_is_down_with_its_nodes_does_not_hold_up_the_start() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let mut webhook = broken_webhook("*");
     webhook["webhooks"][0]["rules"] = json!([{
         "apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"],

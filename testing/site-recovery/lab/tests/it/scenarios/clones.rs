@@ -5,7 +5,7 @@ use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use super::{lab_with_group, pass, plain};
+use super::{lab_with_vm, pass, plain};
 
 async fn create(api: &Api<DynamicObject>, object: Value) -> Value {
     let object = serde_json::from_value(object).unwrap();
@@ -37,7 +37,7 @@ async fn serve(lab: &SiteRecoveryLab, group: &str, kind: &str) -> Api<DynamicObj
 
 #[tokio::test(start_paused = true)]
 async fn a_pending_clone_gets_a_snapshot_of_the_backing_claims() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     let clones = serve(&lab, "clone.kubevirt.io", "VirtualMachineClone").await;
     let snapshots = serve(&lab, "snapshot.kubevirt.io", "VirtualMachineSnapshot").await;
     let contents = serve(

@@ -6,7 +6,7 @@ use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_lab::{SYSTEM_NAMESPACE, SiteRecoveryLab};
 use serde_json::json;
 
-use super::{assert_no_data_loss, lab_with_group, lab_without_guards, pass, user};
+use super::{assert_no_data_loss, lab_with_group, lab_with_unguarded_vm, lab_with_vm, pass, user};
 
 const CRD: &str = "CustomResourceDefinition";
 
@@ -93,7 +93,7 @@ async fn without_webhooks_a_deleted_crd_or_namespace_leaves_vms_and_replicas_alo
         (CRD, "protectiongroups.siterecovery.trilio.io"),
         ("Namespace", "dr-metro"),
     ] {
-        let (lab, vms) = lab_without_guards().await;
+        let (lab, vms) = lab_with_unguarded_vm().await;
         let before = production(&lab).await;
         lab.objects("hub", kind, "").delete(name).await.unwrap();
         pass(90).await;
@@ -104,7 +104,7 @@ async fn without_webhooks_a_deleted_crd_or_namespace_leaves_vms_and_replicas_alo
 
 #[tokio::test(start_paused = true)]
 async fn a_group_restored_from_an_outdated_manifest_stops_nothing() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let before = production(&lab).await;
     let groups = user(&lab).hub("ProtectionGroup");
     lab.set_node("hub", "hub-1", false).await.unwrap();

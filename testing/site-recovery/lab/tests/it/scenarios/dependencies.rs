@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, lab_with_group, user};
+use super::{assert_no_data_loss, lab_with_vm, user};
 
 /// Definitions of the instance types of KubeVirt and of Multus' networks, on both workload clusters.
 pub async fn install_kinds(lab: &SiteRecoveryLab) {
@@ -109,7 +109,7 @@ pub async fn lacks(lab: &SiteRecoveryLab, request: &str, something: bool) {
 /// A kind that the standby does not serve is missing there, and hides nothing else that is.
 #[tokio::test(start_paused = true)]
 async fn a_kind_that_nobody_serves_is_missed_with_the_others() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let keys = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "keys", "namespace": "shop" } });
     user(&lab).apply("east", &keys).await.unwrap();
     let network = json!({ "template": { "spec": { "networks": [{ "name": "vlan7", "multus": { "networkName": "vlan7" } }] } } });
@@ -129,7 +129,7 @@ async fn a_kind_that_nobody_serves_is_missed_with_the_others() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_vm_refers_to_is_missed_before_the_failover_and_copied_when_asked() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let keys = |text: &str| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "keys", "namespace": "shop" }, "stringData": { "key": text } });
     let conf = |text: &str| json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "conf", "namespace": "shop" }, "data": { "site": text } });
     user(&lab).apply("east", &keys("old")).await.unwrap();

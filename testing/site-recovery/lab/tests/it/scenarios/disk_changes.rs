@@ -10,7 +10,7 @@ use farshore_site_recovery_lab::SiteRecoveryLab;
 use serde_json::{Value, json};
 
 use super::disks::restart;
-use super::{assert_no_data_loss, lab_with_group, pass, request_says, user};
+use super::{assert_no_data_loss, lab_with_vm, pass, request_says, user};
 
 const PVC: &str = "PersistentVolumeClaim";
 
@@ -52,7 +52,7 @@ async fn fail_over(lab: &SiteRecoveryLab, to: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_disk_is_removed_and_added_again_with_its_data() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(2).await;
     let second = ("db01-1", "db01-1-drbd");
     set(&lab, "east", &[second]).await;
     restart(&lab, &vms[0]).await;
@@ -78,7 +78,7 @@ async fn the_first_disk_is_removed_and_added_again_with_its_data() {
 
 #[tokio::test(start_paused = true)]
 async fn an_image_and_a_cd_rom_are_added_after_a_failover_and_removed_after_the_failback() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(2).await;
     fail_over(&lab, "west").await;
     let content = Bytes::from(vec![7; BLOCK_BYTES]);
     for name in ["image", "iso"] {
@@ -125,7 +125,7 @@ async fn an_image_and_a_cd_rom_are_added_after_a_failover_and_removed_after_the_
 
 #[tokio::test(start_paused = true)]
 async fn an_ejected_data_volume_leaves_its_drive_and_the_last_copy_of_its_data() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     let machines = lab.objects("east", "VirtualMachine", "shop");
     let own = machines.get("db01").await.unwrap()["spec"]["template"]["spec"]["volumes"].clone();
     let mut more = Vec::from_iter(items(&own).cloned());
@@ -161,7 +161,7 @@ async fn an_ejected_data_volume_leaves_its_drive_and_the_last_copy_of_its_data()
 #[tokio::test(start_paused = true)]
 async fn the_copy_of_a_read_only_claim_is_enlarged_on_both_sites() {
     for (mode, bytes) in [("Block", 1_i64 << 30), ("Filesystem", 832 << 20)] {
-        let (lab, _) = lab_with_group().await;
+        let (lab, _) = lab_with_vm(2).await;
         let claim = json!({
             "apiVersion": "v1", "kind": PVC, "metadata": {"name": "iso", "namespace": "shop"},
             "spec": {"storageClassName": "lab-block", "accessModes": ["ReadWriteOnce"], "volumeMode": mode,
@@ -193,7 +193,7 @@ async fn the_copy_of_a_read_only_claim_is_enlarged_on_both_sites() {
 
 #[tokio::test(start_paused = true)]
 async fn the_refusal_to_enlarge_a_frontend_names_the_backing_claim() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let larger = json!({"spec": {"resources": {"requests": {"storage": "1Gi"}}}});
     let claims = lab.objects("east", PVC, "shop");
     let said = format!(

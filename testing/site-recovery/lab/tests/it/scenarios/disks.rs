@@ -11,7 +11,7 @@ use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use super::protection::{protected_says, set_volumes};
-use super::{assert_no_data_loss, lab_with_group, pass, plain, user};
+use super::{assert_no_data_loss, lab_with_group, lab_with_vm, pass, plain, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_detached() {
@@ -166,7 +166,7 @@ pub(super) async fn restart(lab: &SiteRecoveryLab, vm: &Vm) {
 /// The copy of the first one has begun, and the VM has it open: nothing of it may pass for the second.
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_takes_the_place_of_another_is_copied_itself() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let requests: Api<ProtectionRequest> = user(&lab).api();
     let machines = user(&lab).machines("east", "shop");
     let before =
@@ -227,7 +227,7 @@ async fn a_disk_that_takes_the_place_of_another_is_copied_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_is_half_copied_stays_on_the_site_that_is_lost() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let requests: Api<ProtectionRequest> = user(&lab).api();
     add_disk(&lab, "east", &vms[0], 16 * 1024).await;
     let resources: Api<DRBDResource> = Api::namespaced(lab.cluster("west").admin.clone(), "shop");
@@ -266,7 +266,7 @@ async fn a_disk_that_is_half_copied_stays_on_the_site_that_is_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_is_grown_grows_on_both_sides_while_the_vm_runs() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(2).await;
     let requests: Api<ProtectionRequest> = user(&lab).api();
     let claim = requests.get("db01").await.unwrap().status.unwrap().volumes[0]
         .pvc
@@ -333,7 +333,7 @@ async fn a_disk_that_is_grown_grows_on_both_sides_while_the_vm_runs() {
 
 #[tokio::test(start_paused = true)]
 async fn a_volume_that_takes_the_place_of_a_copy_is_not_taken_for_it() {
-    let (lab, _vms) = lab_with_group().await;
+    let (lab, _vms) = lab_with_vm(2).await;
     let requests: Api<ProtectionRequest> = user(&lab).api();
     let status = requests.get("db01").await.unwrap().status.unwrap();
     let claims: Api<PersistentVolumeClaim> =

@@ -11,7 +11,7 @@ use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
 use super::{
-    assert_no_data_loss, dependencies, instance_uid, lab_with_group, pass, refusal, request,
+    assert_no_data_loss, dependencies, instance_uid, lab_with_vm, pass, refusal, request,
     request_says, user,
 };
 
@@ -64,7 +64,7 @@ async fn fail_over(lab: &SiteRecoveryLab, target: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn gitops_with_the_manuals_settings_works_before_and_after_a_failover() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let mut git = vms[0].manifests().pop().unwrap();
     assert_in_sync(&lab, &vms[0], &git).await;
     fail_over(&lab, "west").await;
@@ -115,7 +115,7 @@ async fn gitops_with_the_manuals_settings_works_before_and_after_a_failover() {
 
 #[tokio::test(start_paused = true)]
 async fn a_manifest_does_not_start_the_standby_while_its_webhook_is_down() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     for node in lab.objects("west", "Node", "").list("").await.unwrap() {
         lab.set_node("west", text(&node["metadata"]["name"]), false)
             .await
@@ -134,7 +134,7 @@ async fn a_manifest_does_not_start_the_standby_while_its_webhook_is_down() {
 
 #[tokio::test(start_paused = true)]
 async fn each_site_keeps_its_address_and_network_through_failover_and_failback() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     dependencies::install_kinds(&lab).await;
     let mut git = vms[0].manifests().pop().unwrap();
     git["metadata"] = example("VirtualMachine")["metadata"].take();
@@ -170,7 +170,7 @@ async fn each_site_keeps_its_address_and_network_through_failover_and_failback()
 
 #[tokio::test(start_paused = true)]
 async fn a_restored_backup_of_a_protected_vm_is_an_ordinary_vm() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let original = stored(&lab, "east", Value::is_object).await;
     let restore = |vm: &mut Value| {
         for map in ["labels", "annotations"] {

@@ -21,11 +21,14 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, WatchEvent, WatchParams};
 use serde_json::json;
 
-use super::{assert_no_data_loss, lab_with_group, lab_without_guards, pass, user};
+use super::{
+    assert_no_data_loss, lab_with_busy_group, lab_with_group, lab_with_vm, lab_without_guards,
+    pass, user,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_group_moves_to_the_other_site_and_back_without_losing_a_block() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_busy_group().await;
     pass(5).await;
     for (name, target) in [("to-west", "west"), ("to-east", "east")] {
         let user = user(&lab);
@@ -46,14 +49,22 @@ async fn a_group_moves_to_the_other_site_and_back_without_losing_a_block() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_completed_failover_tells_its_story_in_status() {
-    // C24, and the order of states that S1 and S2 give.
+async fn a_planned_failover_keeps_its_contracts() {
     let (lab, vms) = lab_with_group().await;
     let request = user(&lab)
         .fail_over("to-west", "shop", "west")
         .await
         .unwrap();
-    let status = request.status.unwrap();
+    a_completed_failover_tells_its_story_in_status(&request, &vms);
+    events_tell_the_story_of_a_failover(&lab, &request).await;
+    the_failover_controller_never_writes_a_vm(&lab);
+    the_sites_never_call_the_hub(&lab);
+    nothing_of_a_lock_is_left_when_its_group_is_deleted(&lab).await;
+}
+
+fn a_completed_failover_tells_its_story_in_status(request: &FailoverRequest, vms: &[Vm]) {
+    // C24, and the order of states that S1 and S2 give.
+    let status = request.status.clone().unwrap();
     let passed: Vec<FailoverState> = status
         .steps
         .iter()
@@ -100,7 +111,7 @@ async fn a_completed_failover_tells_its_story_in_status() {
 #[tokio::test(start_paused = true)]
 async fn a_failover_holds_its_lease_for_five_minutes_and_releases_it() {
     // C18
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let leases: Api<Lease> = user(&lab).api();
     user(&lab)
         .apply(
@@ -140,14 +151,8 @@ async fn a_failover_holds_its_lease_for_five_minutes_and_releases_it() {
     .unwrap();
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_failover_controller_never_writes_a_vm() {
+fn the_failover_controller_never_writes_a_vm(lab: &SiteRecoveryLab) {
     // C20
-    let (lab, _) = lab_with_group().await;
-    user(&lab)
-        .fail_over("to-west", "shop", "west")
-        .await
-        .unwrap();
     for cluster in CLUSTERS {
         for entry in lab.cluster(cluster).server.requests() {
             let on_vm = entry.group == "kubevirt.io" && entry.is_write();
@@ -156,14 +161,8 @@ async fn the_failover_controller_never_writes_a_vm() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_sites_never_call_the_hub() {
+fn the_sites_never_call_the_hub(lab: &SiteRecoveryLab) {
     // C31
-    let (lab, _) = lab_with_group().await;
-    user(&lab)
-        .fail_over("to-west", "shop", "west")
-        .await
-        .unwrap();
     for entry in lab.cluster("hub").server.requests() {
         let own = [
             "system:serviceaccount:site-recovery-system:",
@@ -180,7 +179,7 @@ async fn the_sites_never_call_the_hub() {
 #[tokio::test(start_paused = true)]
 async fn nothing_moves_without_a_failover_request_in_virtual_time() {
     // C33
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.set_site("east", false).await.unwrap();
     pass(900).await;
     let requests: Api<ProtectionRequest> = user(&lab).api();
@@ -195,7 +194,7 @@ async fn nothing_moves_without_a_failover_request_in_virtual_time() {
 #[tokio::test(start_paused = true)]
 async fn hooks_run_as_jobs_on_the_target() {
     // C25
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     user(&lab)
         .apply(
             "west",
@@ -239,7 +238,7 @@ async fn hooks_run_as_jobs_on_the_target() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_hook_before_the_failover_leaves_the_vms_where_they_are() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     user(&lab)
         .apply(
             "west",
@@ -278,7 +277,7 @@ async fn a_failing_hook_before_the_failover_leaves_the_vms_where_they_are() {
 #[tokio::test(start_paused = true)]
 async fn a_failover_that_cannot_go_on_ends_at_its_budget_with_the_vms_running() {
     // C27: without the link nothing can change sides, so the budget ends it and the source goes on.
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let mut manifest = user(&lab).failover_manifest("to-west", "shop", "west");
     manifest["spec"]["timeoutSeconds"] = json!(60);
     lab.inject(&"link cut".parse().unwrap()).await.unwrap();
@@ -335,7 +334,7 @@ async fn until_promoting(lab: &SiteRecoveryLab, manifest: &serde_json::Value) {
 
 #[tokio::test(start_paused = true)]
 async fn a_link_that_is_cut_between_the_role_changes_brings_the_group_back_to_the_source() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_busy_group().await;
     pass(5).await;
     let mut manifest = user(&lab).failover_manifest("to-west", "shop", "west");
     if !super::engine().is_virtual() {
@@ -399,7 +398,7 @@ async fn a_link_that_is_cut_between_the_role_changes_brings_the_group_back_to_th
 
 #[tokio::test(start_paused = true)]
 async fn a_spec_that_is_turned_between_the_role_changes_is_refused_or_not_followed() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let manifest = user(&lab).failover_manifest("to-west", "shop", "west");
     until_promoting(&lab, &manifest).await;
     let requests: Api<FailoverRequest> = user(&lab).api();
@@ -539,7 +538,7 @@ async fn a_source_whose_resource_is_deleted_between_the_role_changes_ends_it_wit
 
 #[tokio::test(start_paused = true)]
 async fn a_stopped_group_moves_and_stays_stopped_until_it_is_started() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let groups: Api<ProtectionGroup> = user(&lab).api();
     let wish = |state: &str| Patch::Merge(json!({ "spec": { "desiredState": state } }));
     groups
@@ -575,18 +574,12 @@ async fn a_stopped_group_moves_and_stays_stopped_until_it_is_started() {
     assert_no_data_loss(&lab, "west", &vms).await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn nothing_of_a_lock_is_left_when_its_group_is_deleted() {
-    let (lab, _) = lab_with_group().await;
-    user(&lab)
-        .fail_over("to-west", "shop", "west")
-        .await
-        .unwrap();
-    user(&lab).group_ready("shop").await.unwrap();
-    let leases: Api<Lease> = user(&lab).api();
+async fn nothing_of_a_lock_is_left_when_its_group_is_deleted(lab: &SiteRecoveryLab) {
+    user(lab).group_ready("shop").await.unwrap();
+    let leases: Api<Lease> = user(lab).api();
     let lock = names::failover_lock("shop");
     assert!(leases.get_opt(&lock).await.unwrap().is_some());
-    let groups: Api<ProtectionGroup> = user(&lab).api();
+    let groups: Api<ProtectionGroup> = user(lab).api();
     groups
         .delete("shop", &DeleteParams::default())
         .await
@@ -598,14 +591,8 @@ async fn nothing_of_a_lock_is_left_when_its_group_is_deleted() {
     .unwrap();
 }
 
-#[tokio::test(start_paused = true)]
-async fn events_tell_the_story_of_a_failover() {
-    let (lab, _) = lab_with_group().await;
-    let request = user(&lab)
-        .fail_over("to-west", "shop", "west")
-        .await
-        .unwrap();
-    let events: Api<k8s_openapi::api::core::v1::Event> = user(&lab).api();
+async fn events_tell_the_story_of_a_failover(lab: &SiteRecoveryLab, request: &FailoverRequest) {
+    let events: Api<k8s_openapi::api::core::v1::Event> = user(lab).api();
     // Events are written beside the status, and may come after it.
     let about = eventually("the events of the failover", || async {
         let mut all = events.list(&ListParams::default()).await?.items;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_lab::wait::eventually;
 
-use super::{assert_no_data_loss, lab_with_group, user};
+use super::{assert_no_data_loss, lab_with_busy_group, lab_with_vm, user};
 
 /// Kills a process at another moment of each failover, while the group goes back and forth.
 async fn survives(process: &str) {
@@ -14,7 +14,7 @@ async fn survives(process: &str) {
     } else {
         &[16]
     };
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_busy_group().await;
     for (tenths, target) in moments.iter().zip(["west", "east"].into_iter().cycle()) {
         let name = format!("after-{tenths}");
         let manifest = user(&lab).failover_manifest(&name, "shop", target);
@@ -61,7 +61,7 @@ async fn a_failover_survives_the_death_of_the_zone_controller() {
 
 #[tokio::test(start_paused = true)]
 async fn a_killed_process_starts_again_by_itself() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let names = lab.processes.names();
     for process in [
         "protectionzone",

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::json;
 
-use super::{assert_no_data_loss, assert_rule, lab_with_group, pass, user};
+use super::{assert_no_data_loss, assert_rule, lab_with_group, lab_with_vm, pass, user};
 
 #[tokio::test(start_paused = true)]
 async fn rpo_rises_while_the_link_is_down_and_returns_to_zero() {
@@ -81,7 +81,7 @@ async fn rpo_rises_while_the_link_is_down_and_returns_to_zero() {
 #[tokio::test(start_paused = true)]
 async fn the_loss_of_one_site_does_not_stop_the_other() {
     // C35: west is lost; the VMs on east go on, and east's own groups can still be stopped and started.
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.set_site("west", false).await.unwrap();
     pass(120).await;
     for vm in &vms {
@@ -146,7 +146,7 @@ async fn a_settled_zone_sends_no_write_and_no_list_in_virtual_time() {
 #[tokio::test(start_paused = true)]
 async fn a_returned_standby_site_catches_up_without_a_full_sync() {
     // C32: meanwhile its nodes take no new pods.
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.set_site("west", false).await.unwrap();
     pass(60).await;
     let mark = lab.cluster("west").server.mark();

@@ -13,8 +13,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{
-    ZONE, assert_no_data_loss, instance_uid, lab_with_group, lab_without_guards, pass,
-    request_says, user,
+    ZONE, assert_no_data_loss, instance_uid, lab_with_group, lab_with_unguarded_vm, lab_with_vm,
+    lab_without_guards, pass, request_says, user,
 };
 
 async fn all<K: DeserializeOwned>(
@@ -97,7 +97,7 @@ async fn bring_back(lab: &SiteRecoveryLab, site: &str, vms: &[Vm]) {
 
 #[tokio::test(start_paused = true)]
 async fn each_site_has_what_rebuilds_the_hubs_objects_and_no_credential() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let hook = json!({"name": "dns", "namespace": "shop", "jobTemplate": {"spec": {"template": {"spec": {
         "restartPolicy": "Never", "containers": [{"name": "dns", "image": "dns"}],
     }}}}});
@@ -206,7 +206,7 @@ async fn a_hub_that_never_reached_the_primary_site_fails_over_and_adopts_it_late
 
 #[tokio::test(start_paused = true)]
 async fn a_hub_that_is_rebuilt_from_the_primary_site_restarts_nothing() {
-    let (lab, vms) = lab_without_guards().await;
+    let (lab, vms) = lab_with_unguarded_vm().await;
     let instance = instance_uid(&lab, "east", &vms[0]).await;
     lab.set_site("west", false).await.unwrap();
     rebuild_hub(&lab, "east", &vms).await;
@@ -219,7 +219,7 @@ async fn a_hub_that_is_rebuilt_from_the_primary_site_restarts_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hub_that_is_rebuilt_from_an_outdated_site_promotes_nothing_there() {
-    let (lab, vms) = lab_without_guards().await;
+    let (lab, vms) = lab_with_unguarded_vm().await;
     lab.set_site("east", false).await.unwrap();
     user(&lab)
         .fail_over_unplanned("lost", "shop", "west")
@@ -240,7 +240,7 @@ async fn a_hub_that_is_rebuilt_from_an_outdated_site_promotes_nothing_there() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hub_that_was_replaced_on_one_site_starts_nothing_on_the_other_and_leaves_it() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.set_site("east", false).await.unwrap();
     let newer = json!({"metadata": {"annotations": {annotations::OWNER_ZONE_NAMESPACE_UID: "newer", CLAIM_EPOCH: "2"}}});
     let namespaces = lab.objects("west", "Namespace", "");
@@ -269,7 +269,7 @@ async fn a_hub_that_was_replaced_on_one_site_starts_nothing_on_the_other_and_lea
 
 #[tokio::test(start_paused = true)]
 async fn the_mirrors_of_a_site_that_was_cut_off_do_not_count_in_either_order() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let mut east = read(&lab, "east").await;
     user(&lab).fail_over("there", "shop", "west").await.unwrap();
     let (groups, change) = (
@@ -297,7 +297,7 @@ async fn the_mirrors_of_a_site_that_was_cut_off_do_not_count_in_either_order() {
 
 #[tokio::test(start_paused = true)]
 async fn a_group_that_a_failover_had_stopped_is_rebuilt_as_stopped() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let mut sites = [read(&lab, "east").await, read(&lab, "west").await];
     let at_rest = recovery::rebuild(&sites).unwrap();
     assert!(!at_rest.stops && !at_rest.groups[0].is_interrupted);

@@ -76,10 +76,15 @@ async fn lab() -> SiteRecoveryLab {
 
 /// A lab whose zones have admission webhooks, or not: then what they would refuse is told in conditions.
 async fn lab_of(webhooks: bool) -> SiteRecoveryLab {
-    let options = LabOptions {
-        webhooks,
-        ..options()
-    };
+    let mut options = options();
+    options.webhooks = webhooks;
+    options.timings.guest_write = Duration::from_millis(250);
+    lab_from(options).await
+}
+
+async fn lab_from(mut options: LabOptions) -> SiteRecoveryLab {
+    // Nothing reads the nodes' Leases.
+    options.timings.node_heartbeat = Duration::from_secs(60);
     SiteRecoveryLab::start(options, CancellationToken::new())
         .await
         .unwrap()
@@ -112,13 +117,36 @@ async fn lab_with_group() -> (SiteRecoveryLab, Vec<Vm>) {
     with_group(lab_with_zone().await).await
 }
 
-/// The same, where nobody keeps people from what breaks a pair.
+/// The same with guests that write twenty times a second, for what depends on the order of writes.
+async fn lab_with_busy_group() -> (SiteRecoveryLab, Vec<Vm>) {
+    with_group(with_zone(lab_from(options()).await).await).await
+}
+
+/// A lab whose group has only `db01`. It is cheaper, for tests in which a second VM has no part.
+async fn lab_with_vm(disks: usize) -> (SiteRecoveryLab, Vec<Vm>) {
+    with_vms(
+        lab_with_zone().await,
+        vec![Vm::new("shop", "db01", disks, 32)],
+    )
+    .await
+}
+
+/// The same with one disk, and without webhooks.
+async fn lab_with_unguarded_vm() -> (SiteRecoveryLab, Vec<Vm>) {
+    let lab = with_zone(lab_of(false).await).await;
+    with_vms(lab, vec![Vm::new("shop", "db01", 1, 32)]).await
+}
+
+/// A lab with the group `shop`, where nobody keeps people from what breaks a pair.
 async fn lab_without_guards() -> (SiteRecoveryLab, Vec<Vm>) {
     with_group(with_zone(lab_of(false).await).await).await
 }
 
 async fn with_group(lab: SiteRecoveryLab) -> (SiteRecoveryLab, Vec<Vm>) {
-    let vms = shop();
+    with_vms(lab, shop()).await
+}
+
+async fn with_vms(lab: SiteRecoveryLab, vms: Vec<Vm>) -> (SiteRecoveryLab, Vec<Vm>) {
     user(&lab).protect("east", &vms, "Online").await.unwrap();
     user(&lab).create_group("shop", &vms).await.unwrap();
     for vm in &vms {

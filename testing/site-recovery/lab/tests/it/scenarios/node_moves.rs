@@ -10,8 +10,8 @@ use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
 use super::{
-    SiteRecoveryLab, assert_no_data_loss, instance_uid, lab_with_group, lab_with_zone, pass,
-    request, request_says, user,
+    SiteRecoveryLab, assert_no_data_loss, instance_uid, lab_with_group, lab_with_vm, lab_with_zone,
+    pass, request, request_says, user,
 };
 
 const POLL: (Duration, Duration) = (Duration::from_millis(200), TIMEOUT);
@@ -176,7 +176,7 @@ async fn a_primary_moves_with_its_tpm_state_although_its_standby_is_lost_meanwhi
 
 #[tokio::test(start_paused = true)]
 async fn a_primary_leaves_a_node_that_is_out_of_service() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(2).await;
     let old = node(&lab, "east").await;
     pass(5).await;
     lab.set_node("east", &old, false).await.unwrap();
@@ -196,7 +196,7 @@ async fn a_primary_leaves_a_node_that_is_out_of_service() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_move_returns_to_its_node() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let old = node(&lab, "east").await;
     pass(5).await;
     replace(&lab, &format!("primary/{old}")).await;
@@ -213,7 +213,7 @@ async fn a_cancelled_move_returns_to_its_node() {
 
 #[tokio::test(start_paused = true)]
 async fn a_primary_returns_to_its_node_if_the_vm_cannot_start_on_the_new_one() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let old = node(&lab, "east").await;
     let new = if old == "east-1" { "east-2" } else { "east-1" };
     pass(5).await;

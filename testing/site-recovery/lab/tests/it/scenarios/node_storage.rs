@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::disks::{add_disk, restart};
 use super::protection::protected_says;
 use super::{
-    assert_no_data_loss, instance_uid, lab_with_group, lab_with_zone, pass, request, request_says,
+    assert_no_data_loss, instance_uid, lab_with_vm, lab_with_zone, pass, request, request_says,
     user,
 };
 
@@ -73,7 +73,7 @@ async fn all_causes_are_named_while_the_vm_runs_and_a_mere_risk_is_a_warning() {
 
 #[tokio::test(start_paused = true)]
 async fn a_planned_failover_stops_no_vm_whose_device_is_held() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let before = instance_uid(&lab, "east", &vms[0]).await;
     lab.drbd
         .change_storage("east", |east| east.device_holder = Some(guests_volume()));
@@ -118,7 +118,7 @@ async fn unprotecting_stops_no_vm_whose_device_is_held() {
 
 #[tokio::test(start_paused = true)]
 async fn a_vm_starts_with_an_added_disk_that_its_node_holds() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.drbd.change_storage("east", |east| {
         partitioned(east);
         east.head.extend(b"LABELONE");
@@ -142,7 +142,7 @@ async fn a_vm_starts_with_an_added_disk_that_its_node_holds() {
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_with_other_sectors_does_not_attach_a_disk_that_joins() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.drbd
         .change_storage("west", |west| west.backing.sector_bytes = Some(4096));
     add_disk(&lab, "east", &vms[0], 32).await;

@@ -6,7 +6,9 @@ use farshore_lab::objects::{condition, text};
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use serde_json::json;
 
-use super::{assert_no_data_loss, lab_with_group, pass, port, refusal, request_says, user};
+use super::{
+    assert_no_data_loss, lab_with_busy_group, lab_with_vm, pass, port, refusal, request_says, user,
+};
 
 const SKEWED: (&str, &str) = ("DisksSkewed", "True");
 const AGENT: &str = "farshore/drbd-node-agent";
@@ -34,7 +36,7 @@ async fn needs_force(lab: &SiteRecoveryLab) {
 
 #[tokio::test(start_paused = true)]
 async fn a_blocked_port_is_remembered_through_a_reboot_of_the_standby() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     block_one_port(&lab).await;
     pass(9).await;
     lab.set_site("east", false).await.unwrap();
@@ -48,7 +50,7 @@ async fn a_blocked_port_is_remembered_through_a_reboot_of_the_standby() {
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_has_caught_up_alone_needs_force() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     lab.drbd.link(false);
     pass(20).await;
     block_one_port(&lab).await;
@@ -61,7 +63,7 @@ async fn a_disk_that_has_caught_up_alone_needs_force() {
 #[tokio::test(start_paused = true)]
 async fn a_connected_site_is_left_without_force_although_its_disks_disconnect_apart() {
     for agent_restarts in [false, true] {
-        let (lab, vms) = lab_with_group().await;
+        let (lab, vms) = lab_with_busy_group().await;
         // An earlier skew ends when the disks are in sync.
         block_one_port(&lab).await;
         request_says(&lab, "db01", SKEWED, "one disk").await;

@@ -13,7 +13,9 @@ use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
 
 use super::metrics::{MANAGER, sample};
-use super::{assert_no_data_loss, assert_rule, lab_with_group, pass, request_says, user};
+use super::{
+    assert_no_data_loss, assert_rule, lab_with_group, lab_with_vm, pass, request_says, user,
+};
 
 const POLL: (Duration, Duration) = (Duration::from_secs(1), TIMEOUT);
 
@@ -198,7 +200,7 @@ async fn the_loser_of_a_split_brain_is_kept_as_a_point() {
 
 #[tokio::test(start_paused = true)]
 async fn points_that_are_invalid_refused_or_late_are_reported() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     assert_rule(
         set(&lab, "often", "1h").await,
         "spec.recoveryPoints.schedule",

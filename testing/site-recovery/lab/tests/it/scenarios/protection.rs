@@ -68,9 +68,22 @@ async fn phases_appear_in_order_offline_and_online() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_site_holds_one_resource_with_a_port_for_each_volume() {
-    // C12, C13
+async fn a_protected_group_keeps_its_contracts() {
     let (lab, vms) = lab_with_group().await;
+    each_site_holds_one_resource_with_a_port_for_each_volume(&lab, &vms).await;
+    the_standby_vm_is_there_and_stopped(&lab, &vms).await;
+    the_shared_secret_is_only_in_its_secrets(&lab).await;
+    every_kind_answers_a_wait_for_its_conditions_in_the_settled_state(&lab).await;
+    the_node_of_a_resource_is_fixed_for_life(&lab).await;
+    a_changed_vm_changes_its_standby(&lab).await;
+    the_group_is_mirrored_and_its_states_are_the_documented_ones(&lab, &vms).await;
+}
+
+async fn each_site_holds_one_resource_with_a_port_for_each_volume(
+    lab: &SiteRecoveryLab,
+    vms: &[Vm],
+) {
+    // C12, C13
     let hub: Api<Namespace> = Api::all(lab.cluster("hub").admin.clone());
     let uid = hub.get("dr-metro").await.unwrap().metadata.uid.unwrap();
     let mut by_site = Vec::new();
@@ -107,10 +120,8 @@ async fn each_site_holds_one_resource_with_a_port_for_each_volume() {
     assert_eq!(by_site[0], by_site[1]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_node_of_a_resource_is_fixed_for_life() {
+async fn the_node_of_a_resource_is_fixed_for_life(lab: &SiteRecoveryLab) {
     // C14
-    let (lab, _) = lab_with_group().await;
     let resources: Api<DRBDResource> = Api::namespaced(lab.cluster("east").admin.clone(), "shop");
     let resource = resources
         .list(&ListParams::default())
@@ -163,12 +174,10 @@ async fn every_volume_reports_full_sync_before_an_offline_vm_is_swapped() {
     user(&lab).protected(&vm).await.unwrap();
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_standby_vm_is_there_and_stopped() {
-    let (lab, vms) = lab_with_group().await;
-    for vm in &vms {
+async fn the_standby_vm_is_there_and_stopped(lab: &SiteRecoveryLab, vms: &[Vm]) {
+    for vm in vms {
         let standby = plain(
-            &user(&lab)
+            &user(lab)
                 .machines("west", "shop")
                 .get(&vm.name)
                 .await
@@ -183,19 +192,17 @@ async fn the_standby_vm_is_there_and_stopped() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_changed_vm_changes_its_standby() {
+async fn a_changed_vm_changes_its_standby(lab: &SiteRecoveryLab) {
     // C39
-    let (lab, _) = lab_with_group().await;
     let edit = Patch::Merge(
         json!({ "spec": { "template": { "spec": { "domain": { "memory": { "guest": "2Gi" } } } } } }),
     );
-    user(&lab)
+    user(lab)
         .machines("east", "shop")
         .patch("db01", &PatchParams::default(), &edit)
         .await
         .unwrap();
-    let standbys = user(&lab).machines("west", "shop");
+    let standbys = user(lab).machines("west", "shop");
     eventually("the standby in step", || async {
         let standby = plain(&standbys.get("db01").await?);
         Ok(
@@ -208,10 +215,11 @@ async fn a_changed_vm_changes_its_standby() {
     assert_eq!(lab.guests.places("shop/db01"), ["east"]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_group_is_mirrored_and_its_states_are_the_documented_ones() {
+async fn the_group_is_mirrored_and_its_states_are_the_documented_ones(
+    lab: &SiteRecoveryLab,
+    vms: &[Vm],
+) {
     // C34, C39
-    let (lab, vms) = lab_with_group().await;
     let group = |cluster: &str| {
         Api::<ProtectionGroup>::namespaced(lab.cluster(cluster).admin.clone(), "dr-metro")
     };
@@ -227,8 +235,8 @@ async fn the_group_is_mirrored_and_its_states_are_the_documented_ones() {
         .await
         .unwrap();
     }
-    let stray = user(&lab).group_manifest("stray", &vms);
-    user(&lab).apply("east", &stray).await.unwrap();
+    let stray = user(lab).group_manifest("stray", vms);
+    user(lab).apply("east", &stray).await.unwrap();
     eventually("the group that was made elsewhere told", || async {
         let status = group("east").get("stray").await?.status.unwrap_or_default();
         let mut told = status.conditions.iter();
@@ -381,13 +389,11 @@ where
     found
 }
 
-#[tokio::test(start_paused = true)]
-async fn every_kind_answers_a_wait_for_its_conditions_in_the_settled_state() {
-    let (lab, _) = lab_with_group().await;
+async fn every_kind_answers_a_wait_for_its_conditions_in_the_settled_state(lab: &SiteRecoveryLab) {
     pass(120).await;
     let told = [
         (
-            conditions_of::<ProtectionZone>(&lab, "hub").await,
+            conditions_of::<ProtectionZone>(lab, "hub").await,
             &[
                 "ClustersValidated",
                 "LeasesHeld",
@@ -400,11 +406,11 @@ async fn every_kind_answers_a_wait_for_its_conditions_in_the_settled_state() {
             ][..],
         ),
         (
-            conditions_of::<DRBDReplicationPolicy>(&lab, "hub").await,
+            conditions_of::<DRBDReplicationPolicy>(lab, "hub").await,
             &["Accepted"],
         ),
         (
-            conditions_of::<ProtectionRequest>(&lab, "hub").await,
+            conditions_of::<ProtectionRequest>(lab, "hub").await,
             &[
                 "Validated",
                 "DRBDCreated",
@@ -415,24 +421,24 @@ async fn every_kind_answers_a_wait_for_its_conditions_in_the_settled_state() {
             ],
         ),
         (
-            conditions_of::<ProtectionGroup>(&lab, "hub").await,
+            conditions_of::<ProtectionGroup>(lab, "hub").await,
             &["Synced", "MembersProtected", "Ready"],
         ),
         (
-            conditions_of::<ReplicationGroupStatus>(&lab, "hub").await,
+            conditions_of::<ReplicationGroupStatus>(lab, "hub").await,
             &["Reachable", "Healthy"],
         ),
-        (conditions_of::<DRBDVolume>(&lab, "hub").await, &["Synced"]),
+        (conditions_of::<DRBDVolume>(lab, "hub").await, &["Synced"]),
         (
-            conditions_of::<ProtectionGroup>(&lab, "east").await,
+            conditions_of::<ProtectionGroup>(lab, "east").await,
             &["Ready"],
         ),
         (
-            conditions_of::<ProtectionGroup>(&lab, "west").await,
+            conditions_of::<ProtectionGroup>(lab, "west").await,
             &["Ready"],
         ),
         (
-            conditions_of::<DRBDResource>(&lab, "east").await,
+            conditions_of::<DRBDResource>(lab, "east").await,
             &[
                 "NodeBound",
                 "BackingReady",
@@ -445,7 +451,7 @@ async fn every_kind_answers_a_wait_for_its_conditions_in_the_settled_state() {
             ],
         ),
         (
-            conditions_of::<DRBDResource>(&lab, "west").await,
+            conditions_of::<DRBDResource>(lab, "west").await,
             &[
                 "NodeBound",
                 "BackingReady",
@@ -475,9 +481,7 @@ async fn every_kind_answers_a_wait_for_its_conditions_in_the_settled_state() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_shared_secret_is_only_in_its_secrets() {
-    let (lab, _) = lab_with_group().await;
+async fn the_shared_secret_is_only_in_its_secrets(lab: &SiteRecoveryLab) {
     for cluster in ["east", "west"] {
         let client = lab.cluster(cluster).admin.clone();
         let secrets: Api<Secret> = Api::namespaced(client.clone(), "shop");

@@ -6,12 +6,12 @@ use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::json;
 
-use super::{assert_no_data_loss, lab_with_group, pass, port, request_says, user};
+use super::{assert_no_data_loss, lab_with_vm, pass, port, request_says, user};
 
 const STRICT: (&str, &str) = ("Strict", "True");
 
 async fn strict_lab() -> (SiteRecoveryLab, Vec<Vm>) {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(2).await;
     let policies = user(&lab).hub("DRBDReplicationPolicy");
     policies
         .patch("metro-default", json!({"spec": {"strict": true}}))

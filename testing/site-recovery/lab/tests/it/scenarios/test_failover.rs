@@ -11,7 +11,10 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::blocked::group_of;
-use super::{ZONE, assert_no_data_loss, engine, lab_with_group, lab_with_zone, pass, user};
+use super::{
+    ZONE, assert_no_data_loss, engine, lab_with_busy_group, lab_with_group, lab_with_zone, pass,
+    user,
+};
 
 pub(super) fn manifest(name: &str, spec: Value) -> Value {
     let mut whole = json!({
@@ -71,7 +74,7 @@ async fn left(lab: &SiteRecoveryLab, cluster: &str) -> Vec<String> {
 /// C28, C29.
 #[tokio::test(start_paused = true)]
 async fn copies_run_beside_production_which_goes_on_writing() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_busy_group().await;
     pass(5).await;
     let ledger = lab.guests.ledger();
     let gaps = |vm: &Vm| ledger.gaps(&vm.key()).len();
@@ -119,7 +122,7 @@ async fn copies_run_beside_production_which_goes_on_writing() {
 /// db01 writes to its disks in turn: number n to the first, then n to the second.
 #[tokio::test(start_paused = true)]
 async fn the_disks_of_a_copy_show_one_moment() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_busy_group().await;
     let (db01, ledger) = (&vms[0], lab.guests.ledger());
     for round in 0..3 {
         pass(2).await;

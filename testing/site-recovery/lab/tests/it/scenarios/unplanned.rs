@@ -14,11 +14,13 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::protection::{protected_says, set_volumes};
-use super::{assert_no_data_loss, lab_with_group, pass, plain, user};
+use super::{
+    assert_no_data_loss, lab_with_busy_group, lab_with_group, lab_with_vm, pass, plain, user,
+};
 
 #[tokio::test(start_paused = true)]
 async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_busy_group().await;
     pass(5).await;
     lab.set_site("east", false).await.unwrap();
     let moved = user(&lab)
@@ -58,7 +60,7 @@ async fn a_group_outlives_its_site_and_the_site_returns_as_its_standby() {
 /// group has left.
 #[tokio::test(start_paused = true)]
 async fn a_site_that_returns_alone_starts_nothing_that_has_left_it() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let partition = "wire partition --process tsr-manager --to east --for 1h";
     let nodes = ["east-1", "east-2"];
     lab.inject(&partition.parse().unwrap()).await.unwrap();
@@ -88,7 +90,7 @@ async fn a_site_that_returns_alone_starts_nothing_that_has_left_it() {
 /// The API server answers, but nothing runs there any more: nobody is left who could confirm anything.
 #[tokio::test(start_paused = true)]
 async fn a_group_leaves_nodes_that_are_lost() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     for up in [false, true] {
         for node in ["east-1", "east-2"] {
             lab.set_node("east", node, up).await.unwrap();
@@ -162,7 +164,7 @@ async fn after_a_split_the_chosen_side_is_kept() {
 /// Its API server is gone, and its disks are connected: nobody may write beside VMs that run.
 #[tokio::test(start_paused = true)]
 async fn a_site_that_merely_cannot_be_asked_keeps_its_vms() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     lab.cluster("east").server.set_down(true);
     let mut manifest = user(&lab).failover_manifest("too-bold", "shop", "west");
     manifest["spec"]["failoverType"] = json!("unplanned");
@@ -187,7 +189,7 @@ async fn a_site_that_merely_cannot_be_asked_keeps_its_vms() {
 
 #[tokio::test(start_paused = true)]
 async fn what_was_written_to_a_disk_without_a_copy_is_told_as_lost_with_its_site() {
-    let (lab, _vms) = lab_with_group().await;
+    let (lab, _vms) = lab_with_vm(1).await;
     let machines = user(&lab).machines("east", "shop");
     let machine = plain(&machines.get("db01").await.unwrap());
     let mut volumes = machine["spec"]["template"]["spec"]["volumes"].clone();
@@ -254,7 +256,7 @@ async fn a_vm_whose_request_was_deleted_by_mistake_still_leaves_its_lost_site() 
 
 #[tokio::test(start_paused = true)]
 async fn known_data_loss_outlives_the_site_and_the_manager() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     let monitors = user(&lab).hub("ReplicationGroupStatus");
     let poll = (Duration::from_millis(100), Duration::from_secs(60));
     let bytes = |monitor: &Value| monitor["status"]["outOfSyncBytes"].as_i64().unwrap_or(0);
@@ -289,7 +291,7 @@ async fn known_data_loss_outlives_the_site_and_the_manager() {
 
 #[tokio::test(start_paused = true)]
 async fn the_replication_status_does_not_lag_behind_a_request() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     for _ in 0..3 {
         lab.inject(&"link cut".parse().unwrap()).await.unwrap();
         protected_says(&lab, "db01", "PeerDisconnected").await;
@@ -312,7 +314,7 @@ async fn the_replication_status_does_not_lag_behind_a_request() {
 /// No agent is left that could report the loss, and the standby's last report says that all is well.
 #[tokio::test(start_paused = true)]
 async fn an_unreachable_primary_and_a_dead_standby_show_no_rpo_of_zero() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(1).await;
     lab.cluster("east").server.set_down(true);
     for node in ["west-1", "west-2"] {
         lab.set_node("west", node, false).await.unwrap();

@@ -6,7 +6,9 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, instance_uid, lab_with_group, pass, port, request_says, user};
+use super::{
+    assert_no_data_loss, instance_uid, lab_with_group, lab_with_vm, pass, port, request_says, user,
+};
 
 const EQUAL: (&str, &str) = ("ReplicasVerified", "True");
 const DIFFER: (&str, &str) = ("ReplicasVerified", "False");
@@ -47,7 +49,7 @@ async fn find_difference(lab: &SiteRecoveryLab) {
 
 #[tokio::test(start_paused = true)]
 async fn a_difference_blocks_a_planned_failover_until_it_is_resynced_on_request() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(2).await;
     let before = instance_uid(&lab, "east", &vms[0]).await;
     find_difference(&lab).await;
     request_says(&lab, "db01", ("Recoverable", "False"), "").await;
@@ -71,7 +73,7 @@ async fn a_difference_blocks_a_planned_failover_until_it_is_resynced_on_request(
 
 #[tokio::test(start_paused = true)]
 async fn an_unplanned_failover_reports_the_difference() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     find_difference(&lab).await;
     lab.set_site("east", false).await.unwrap();
     pass(60).await;
@@ -85,7 +87,7 @@ async fn an_unplanned_failover_reports_the_difference() {
 
 #[tokio::test(start_paused = true)]
 async fn a_strict_vm_is_resynced_only_with_permission_and_is_strict_again_afterwards() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     set_policy(&lab, json!({"strict": true})).await;
     request_says(&lab, "db01", ("Strict", "True"), "No write").await;
     find_difference(&lab).await;
@@ -100,7 +102,7 @@ async fn a_strict_vm_is_resynced_only_with_permission_and_is_strict_again_afterw
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_verification_starts_over() {
-    let (lab, _) = lab_with_group().await;
+    let (lab, _) = lab_with_vm(2).await;
     lab.drbd
         .corrupt("west", names::minor(port(&lab, "db01", 0).await.into()));
     annotate(&lab, VERIFY, "true").await;

@@ -13,8 +13,8 @@ use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
 use super::{
-    assert_no_data_loss, instance_uid, lab_with_group, lab_with_zone, pass, port, request_says,
-    user,
+    assert_no_data_loss, instance_uid, lab_with_group, lab_with_vm, lab_with_zone, pass, port,
+    request_says, user,
 };
 
 fn pod(namespace: &str, name: &str) -> Value {
@@ -57,7 +57,7 @@ async fn a_slow_standby_gets_no_request_while_the_vm_is_down_in_virtual_time() {
 
 #[tokio::test(start_paused = true)]
 async fn no_vm_is_stopped_while_a_pod_has_its_replicated_disk() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let before = instance_uid(&lab, "east", &vms[0]).await;
     let mut reader = pod("shop", "reader");
     let claim = json!({"claimName": frontend_pvc("db01-0")});

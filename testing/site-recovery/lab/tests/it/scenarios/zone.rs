@@ -9,7 +9,7 @@ use kube::api::{Api, ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::admission::hears_no;
-use super::{ZONE, assert_no_data_loss, lab, lab_with_group, lab_with_zone, pass, refusal, user};
+use super::{ZONE, assert_no_data_loss, lab, lab_with_vm, lab_with_zone, pass, refusal, user};
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_of_one_or_three_clusters_is_refused() {
@@ -226,7 +226,7 @@ async fn a_zone_without_protected_vms_can_be_deleted_and_made_again() {
 
 #[tokio::test(start_paused = true)]
 async fn swapped_kubeconfigs_are_refused_and_nothing_moves() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let store = async |east: &str, west: &str| {
         for (name, cluster) in [("east", east), ("west", west)] {
             let secret = json!({ "apiVersion": "v1", "kind": "Secret",
@@ -285,7 +285,7 @@ async fn swapped_kubeconfigs_are_refused_and_nothing_moves() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hub_whose_claims_were_handed_over_writes_nothing_to_the_clusters() {
-    let (lab, vms) = lab_with_group().await;
+    let (lab, vms) = lab_with_vm(1).await;
     let claim = json!({"metadata": {"annotations": {meta::annotations::OWNER_ZONE_NAMESPACE_UID: "new-hub"}}});
     // Paused, its zone stays validated, as on a hub that has just returned.
     let zones: Api<ProtectionZone> = user(&lab).api();

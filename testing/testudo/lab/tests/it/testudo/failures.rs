@@ -59,7 +59,7 @@ async fn a_terminating_namespace_is_named_and_gets_no_restore() -> Result<()> {
     user.install("west", &App::new("shop").with(blocker))
         .await?;
     user.objects("west", "Namespace", "").delete("shop").await?;
-    user.deploy("east", &App::shop()).await?;
+    user.deploy("east", &small_shop()).await?;
     user.create_instance("shop", json!({})).await?;
     let status = user
         .in_state("ResourceSync", "dr-rs-shop", "Failed")
@@ -92,7 +92,7 @@ async fn a_pod_that_cannot_start_makes_way_for_another_instance() -> Result<()> 
         options.velero.version = version;
         let user = lab_of(options).await?;
         user.register().await?;
-        user.protect(&App::shop(), json!({})).await?;
+        user.protect(&small_shop(), json!({})).await?;
         user.apps("west").refuse_image("mirror/busybox", true);
         let image = json!({"trafficlessConfig": {"image": "mirror/busybox"}});
         user.change("DataSync", DATA, image).await?;

@@ -543,7 +543,7 @@ async fn nothing_is_lost_while_api_servers_are_slow() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn a_folder_that_kopia_skips_is_named_and_the_failover_is_not_lossless() -> Result<()> {
     let user = lab().await?;
-    user.protect(&App::shop(), json!({})).await?;
+    user.protect(&super::small_shop(), json!({})).await?;
     let tag = "Signature: 8a477f597d28d172789f06886806bc55";
     let volume = user.volume("east", "shop", "web")?;
     volume.write("models/CACHEDIR.TAG", tag, user.lab.clock.now());

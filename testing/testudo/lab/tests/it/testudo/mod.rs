@@ -38,7 +38,15 @@ use farshore_testudo_lab::{App, Options, User};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use farshore_lab::scenario::{options, pass};
+use farshore_lab::lab::LabOptions;
+use farshore_lab::scenario::pass;
+
+/// The scenarios' options with rare heartbeats, since nothing reads the nodes' Leases.
+fn options() -> LabOptions {
+    let mut options = farshore_lab::scenario::options();
+    options.timings.node_heartbeat = std::time::Duration::from_secs(120);
+    options
+}
 
 /// A user whose lab's invariants are checked when the test ends.
 struct CheckedUser(User);
@@ -71,6 +79,11 @@ async fn lab() -> Result<CheckedUser> {
     let user = lab_of(Options::default()).await?;
     user.register().await?;
     Ok(user)
+}
+
+/// [`App::shop`] without its database, for tests in which a second volume has no part.
+fn small_shop() -> App {
+    App::new("shop").deployment("web")
 }
 
 /// A lab in which [`App::shop`] runs on east and its instance `shop` is Protected, without a schedule.

@@ -170,7 +170,7 @@ async fn a_point_from_snapshots_is_restored_without_its_cluster_and_a_failback_r
 async fn a_point_that_cannot_be_restored_costs_no_downtime_and_the_standby_catches_up() -> Result<()>
 {
     let user = lab().await?;
-    let point = protect(&user, &App::shop(), on()).await?;
+    let point = protect(&user, &small_shop(), on()).await?;
     damage(&user).await?;
     let named = json!({"point": point["name"]});
     assert!(user.begin("shop", "restore", json!({})).await.is_err());
@@ -204,7 +204,7 @@ async fn a_drill_isolates_its_point_keeps_it_from_expiring_and_marks_it() -> Res
         "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "open"},
         "spec": {"podSelector": {}, "policyTypes": ["Egress"], "egress": [{}]},
     });
-    let point = protect(&user, &App::shop().with(open), on()).await?;
+    let point = protect(&user, &small_shop().with(open), on()).await?;
     let good = user.files("east", "shop");
     damage(&user).await?;
     let verdict = |it: &str| json!({"name": "try", "annotations": {"farshore.io/verdict": it}});
@@ -291,7 +291,7 @@ async fn only_backups_after_the_opt_in_are_points_and_a_pause_is_reported() -> R
 #[tokio::test(start_paused = true)]
 async fn no_reprotect_deletes_files_that_the_undo_point_lacks() -> Result<()> {
     let user = lab().await?;
-    let point = protect(&user, &App::shop(), on()).await?;
+    let point = protect(&user, &small_shop(), on()).await?;
     let tag = "Signature: 8a477f597d28d172789f06886806bc55";
     user.volume("east", "shop", "web")?
         .write("models/CACHEDIR.TAG", tag, user.clock.now());
@@ -311,7 +311,7 @@ async fn no_reprotect_deletes_files_that_the_undo_point_lacks() -> Result<()> {
 async fn discarding_the_points_is_announced_and_a_deletion_removes_their_backups() -> Result<()> {
     for turns_off in [true, false] {
         let user = lab().await?;
-        protect(&user, &App::shop(), on()).await?;
+        protect(&user, &small_shop(), on()).await?;
         if turns_off {
             user.change(INSTANCE, "shop", json!({"recoveryPoints": null}))
                 .await?;

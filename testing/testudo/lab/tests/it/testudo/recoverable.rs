@@ -125,7 +125,7 @@ async fn helms_records_follow_a_selected_release_or_are_named() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn a_volume_with_a_kopiaignore_is_named_until_that_is_accepted() -> Result<()> {
     let user = lab().await?;
-    user.protect(&App::shop(), json!({})).await?;
+    user.protect(&super::small_shop(), json!({})).await?;
     for (rules, reason) in [
         ("*.tmp", "PartlyProtected"),
         ("*.tmp\n# testudo: accepted", "ChecksPassed"),
@@ -141,7 +141,7 @@ async fn a_volume_with_a_kopiaignore_is_named_until_that_is_accepted() -> Result
 #[tokio::test(start_paused = true)]
 async fn a_folder_that_a_default_sync_skips_is_named_until_that_is_accepted() -> Result<()> {
     let user = lab().await?;
-    user.protect(&App::shop(), json!({})).await?;
+    user.protect(&super::small_shop(), json!({})).await?;
     let tag = "Signature: 8a477f597d28d172789f06886806bc55";
     let volume = user.volume("east", "shop", "web")?;
     volume.write("models/CACHEDIR.TAG", tag, user.lab.clock.now());
@@ -161,7 +161,7 @@ async fn a_folder_that_a_default_sync_skips_is_named_until_that_is_accepted() ->
 #[tokio::test(start_paused = true)]
 async fn a_credential_that_may_not_read_logs_syncs_and_gets_the_command_to_search() -> Result<()> {
     let user = lab().await?;
-    user.protect(&App::shop(), json!({})).await?;
+    user.protect(&super::small_shop(), json!({})).await?;
     user.testudo.allow_forbidden(true);
     let roles = user.objects("east", "Role", "velero");
     let role = roles.get("testudo").await?;

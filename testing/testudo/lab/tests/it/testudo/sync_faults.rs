@@ -322,7 +322,7 @@ async fn a_live_target_is_left_alone_and_volumes_without_a_running_pod_are_named
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_without_room_or_node_agents_is_named_and_stays_whole() {
-    let user = paused(&App::shop()).await.unwrap();
+    let user = paused(&super::small_shop()).await.unwrap();
     let nodes: Vec<String> = list(&user, "west", "Node", "")
         .await
         .iter()
@@ -349,7 +349,7 @@ async fn a_standby_without_room_or_node_agents_is_named_and_stays_whole() {
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_of_velero_fails_only_what_is_in_progress() {
-    let user = paused(&App::shop()).await.unwrap();
+    let user = paused(&super::small_shop()).await.unwrap();
     for (cluster, phase, reason) in [
         ("east", "Queued", None),
         ("east", "ReadyToStart", None),
@@ -369,7 +369,7 @@ async fn a_restart_of_velero_fails_only_what_is_in_progress() {
 
 #[tokio::test(start_paused = true)]
 async fn a_sync_without_the_object_store_names_the_repository() {
-    let user = paused(&App::shop()).await.unwrap();
+    let user = paused(&super::small_shop()).await.unwrap();
     user.fault("store down").await.unwrap();
     user.in_state("StorageRepository", "lab", "Unavailable")
         .await
