@@ -165,9 +165,16 @@ impl Planner {
         run: &str,
         holds: impl Fn(&RecoveryRun) -> bool + Sync,
     ) -> Result<RecoveryRun> {
+        // Most polls find the version that the last one has decoded.
+        let last = std::sync::Mutex::new(Value::Null);
         let wanted = |run: &Value| {
-            serde_json::from_value::<RecoveryRun>(run.clone())
-                .is_ok_and(|run| holds(&run) || run.has_ended())
+            let version = &run["metadata"]["resourceVersion"];
+            let mut last = last
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            std::mem::replace(&mut *last, version.clone()) != *version
+                && serde_json::from_value::<RecoveryRun>(run.clone())
+                    .is_ok_and(|run| holds(&run) || run.has_ended())
         };
         Ok(serde_json::from_value(
             self.runs.until(run, self.patience, &wanted).await?,

@@ -67,8 +67,11 @@ impl Cluster {
             process,
         };
         let crds: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
-        for crd in farshore_site_recovery_api::crds::all() {
-            crds.create(&PostParams::default(), &crd).await.unwrap();
+        // Generated once for all tests.
+        static OWN: std::sync::LazyLock<Vec<CustomResourceDefinition>> =
+            std::sync::LazyLock::new(farshore_site_recovery_api::crds::all);
+        for crd in OWN.iter() {
+            crds.create(&PostParams::default(), crd).await.unwrap();
         }
         for (kind, plural) in [
             ("VirtualMachine", "virtualmachines"),

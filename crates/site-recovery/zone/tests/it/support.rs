@@ -358,7 +358,9 @@ impl World {
     /// Marks every Deployment and DaemonSet as rolled out, while the kubelets run.
     fn run_kubelets(&self) {
         let on = self.kubelets.clone();
-        let clients: Vec<Client> = self.servers.keys().map(|name| self.client(name)).collect();
+        let servers = self.servers.iter();
+        let mut servers =
+            Vec::from_iter(servers.map(|(name, it)| (it.clone(), self.client(name), 0)));
         let shutdown = self.shutdown.clone();
         tokio::spawn(async move {
             while !shutdown.is_cancelled() {
@@ -366,7 +368,11 @@ impl World {
                 if !on.load(Ordering::Relaxed) {
                     continue;
                 }
-                for client in &clients {
+                for (server, client, seen) in &mut servers {
+                    if *seen == server.revision() || client.apiserver_version().await.is_err() {
+                        continue;
+                    }
+                    *seen = server.revision();
                     roll_out::<Deployment>(client, &|_| json!({"replicas": 1, "updatedReplicas": 1, "readyReplicas": 1, "availableReplicas": 1})).await;
                     let nodes = |_: &DaemonSet| json!({"desiredNumberScheduled": 1, "currentNumberScheduled": 1, "updatedNumberScheduled": 1, "numberReady": 1, "numberMisscheduled": 0});
                     roll_out::<DaemonSet>(client, &nodes).await;

@@ -1,7 +1,7 @@
 //! Installs what a user would have: the foreign kinds and their controllers, classes, object stores, and the charts.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use anyhow::Result;
 use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, apply, namespace, secret};
@@ -131,21 +131,22 @@ impl Ramen {
 }
 
 async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
+    // Generated once for all labs of a process.
+    static HUB_CRDS: LazyLock<Value> = LazyLock::new(|| json!(farshore_ramen_api::crds::hub()));
+    static SITE_CRDS: LazyLock<Value> =
+        LazyLock::new(|| json!(farshore_ramen_api::crds::cluster()));
     for name in CLUSTERS {
         let (peers, own) = match name {
-            "hub" => (
-                crds::hub(options.transport),
-                json!(farshore_ramen_api::crds::hub()),
-            ),
+            "hub" => (crds::hub(options.transport), &*HUB_CRDS),
             // A site can become the hub.
             _ => (
                 [crds::site(), crds::hub(Transport::Direct)].concat(),
-                json!(farshore_ramen_api::crds::cluster()),
+                &*SITE_CRDS,
             ),
         };
         let peers = peers.into_iter().map(farshore_lab::upstream::or_own);
         let mut all = peers.collect::<Result<Vec<_>>>()?;
-        all.extend(items(&own).cloned().chain([namespace(NAMESPACE)]));
+        all.extend(items(own).cloned().chain([namespace(NAMESPACE)]));
         lab.apply_each(name, &all).await?;
     }
     for name in CLUSTERS {
