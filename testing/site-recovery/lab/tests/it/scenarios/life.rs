@@ -1,11 +1,11 @@
 //! The life of a group in the profile production, with default settings.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use farshore_lab::objects::{condition, text};
-use farshore_lab::profile::Profile;
+use farshore_lab::profile::{MIB, Profile};
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_lab::user::{User, Vm, wait_for_guest};
@@ -25,7 +25,7 @@ async fn follow(
     name: &str,
     is_done: fn(&Value) -> bool,
 ) -> Result<()> {
-    let (began, mut shown) = (Instant::now(), BTreeSet::new());
+    let (began, mut shown) = (Instant::now(), BTreeMap::new());
     let mut advanced = began;
     loop {
         pass(20).await;
@@ -35,14 +35,15 @@ async fn follow(
         }
         let status = &object["status"];
         let progress = ["bytesDone", "secondsLeft"].map(|field| status["progress"][field].as_i64());
-        if let [Some(done), Some(_)] = progress
-            && shown.insert(done)
+        if let [Some(done), Some(left)] = progress
+            && !shown.contains_key(&done)
         {
             advanced = Instant::now();
+            shown.insert(done, (advanced, left.unsigned_abs()));
         }
         let has_failed = status["phase"] == "Failed" || status["state"] == "Failed";
         ensure!(
-            !has_failed && advanced.elapsed() < 2 * DEFAULT_TIMEOUT,
+            !has_failed && advanced.elapsed() < 3 * DEFAULT_TIMEOUT,
             "{kind} {name}: {status:#}"
         );
     }
@@ -50,6 +51,13 @@ async fn follow(
     ensure!(
         took > DEFAULT_TIMEOUT && shown.len() > 3,
         "{kind} {name} took {took:?}, and showed {shown:?}"
+    );
+    let (at, predicted) = shown.values().nth(shown.len() * 2 / 3).unwrap();
+    let left = (advanced - *at).as_secs();
+    // A report can be a minute old.
+    ensure!(
+        predicted.abs_diff(left) <= left / 4 + 60,
+        "{kind} {name} predicted {predicted} s, and took {left} s"
     );
     Ok(())
 }
@@ -113,7 +121,7 @@ async fn a_group_with_a_disk_of_a_tib_lives_its_life_in_virtual_time() -> Result
     user.create_zone().await?;
     let vms = &[("db", 1024), ("app", 40), ("web", 10)]
         .map(|(name, gib)| Vm::new("shop", name, 1, gib << 10));
-    for (vm, class) in vms.iter().zip(["lab-block", "lab-local", "lab-block"]) {
+    for (vm, class) in vms.iter().zip(["lab-block", "lab-local", "lab-copy"]) {
         let in_class = |claim: &mut Value| claim["spec"]["storageClassName"] = json!(class);
         user.create_vm_with("east", vm, in_class, wait_for_guest)
             .await?;
@@ -123,11 +131,30 @@ async fn a_group_with_a_disk_of_a_tib_lives_its_life_in_virtual_time() -> Result
     for (vm, mode) in vms.iter().zip(["Online", "Offline", "Offline"]) {
         request(lab, vm, mode).await;
     }
+    let figures = lab.profile.figures();
+    let meanwhile = async {
+        follow(user, "ProtectionRequest", "app", is_protected).await?;
+        // The replica of a busy guest moves, although its resync crawls for longer than any default timeout.
+        lab.drbd.set_guest_write_rate(MIB);
+        let busy = async {
+            pass(DEFAULT_TIMEOUT.as_secs() + 30).await;
+            lab.drbd.set_guest_write_rate(figures.guest_write_rate);
+            // Only the disks limit the rest of the TiB, which spares the test an hour of polls.
+            lab.bandwidth.set_link_rate(None);
+        };
+        tokio::join!(move_replica(user, "app", "standby", "west"), busy).0
+    };
     tokio::try_join!(
         follow(user, "ProtectionRequest", "db", is_protected),
-        follow(user, "ProtectionRequest", "app", is_protected),
+        meanwhile
     )?;
-    user.create_group("shop", vms).await?;
+    lab.bandwidth.set_link_rate(figures.link_rate);
+    let mut group = user.group_manifest("shop", vms);
+    for order in 0..vms.len() {
+        group["spec"]["members"][order]["startOrder"] = json!(order);
+    }
+    user.apply("hub", &group).await?;
+    user.group_ready("shop").await?;
     assert_running(lab, "east", vms).await?;
 
     user.apply("hub", &test_failover::manifest("friday", json!({})))
@@ -153,10 +180,7 @@ async fn a_group_with_a_disk_of_a_tib_lives_its_life_in_virtual_time() -> Result
     .await?;
     assert_running(lab, "west", vms).await?;
 
-    tokio::try_join!(
-        move_replica(user, "app", "standby", "east"),
-        move_replica(user, "db", "primary", "west")
-    )?;
+    move_replica(user, "db", "primary", "west").await?;
     assert_running(lab, "west", vms).await?;
 
     user.hub("ProtectionGroup").delete("shop").await?;
