@@ -415,6 +415,23 @@ impl Inner {
         }
     }
 
+    /// A resync extends a deadline. Nothing does while a planned failover keeps its VMs down.
+    fn deadline_stays(&mut self, before: &Value, after: &Value) {
+        let state = text(before, "/status/state");
+        let is_down = matches!(
+            state,
+            "StoppingOnSource" | "RemovingTaints" | "PromotingTarget" | "StartingOnTarget"
+        );
+        let [old, new] = [before, after].map(|it| text(it, "/status/deadline"));
+        if is_down && new > old && text(after, "/spec/failoverType") == "planned" {
+            let what = format!(
+                "the deadline of {} moves from {old} to {new} in {state}",
+                key(after)
+            );
+            self.broken("ends", &what);
+        }
+    }
+
     fn guests_on_one_side(&mut self) {
         let now = self.clock.now();
         for vm in self.vms.keys() {
@@ -453,7 +470,10 @@ impl Inner {
             ("hub", "FailoverRequest", Some(_)) if commit.deleted => {
                 self.withdrawn.push(object.clone());
             }
-            ("hub", "FailoverRequest", Some(before)) => self.completes_on_target(before, object),
+            ("hub", "FailoverRequest", Some(before)) => {
+                self.deadline_stays(before, object);
+                self.completes_on_target(before, object);
+            }
             ("hub", "ProtectionGroup", before) => {
                 let stopped = |o| text(o, "/spec/desiredState") == "stopped";
                 if stopped(object) || before.is_some_and(stopped) {

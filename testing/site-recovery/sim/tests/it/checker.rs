@@ -474,6 +474,19 @@ async fn a_failover_that_does_not_end_within_its_budget_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deadline_moves_only_before_the_vms_are_stopped() {
+    for (state, violated) in [("Validating", vec![]), ("PromotingTarget", vec!["ends"])] {
+        let mut fixture = Fixture::new();
+        for seconds in [300, 400] {
+            let mut request = failover(state, fixture.in_seconds(seconds));
+            request["spec"]["failoverType"] = json!("planned");
+            fixture.put("hub", request);
+        }
+        assert_eq!(fixture.violated(), violated);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_a_person_leaves_behind_is_no_lie_unless_it_is_called_nothing() {
     for (copied, at_risk, strict, violated, left) in [
         (true, "False", "False", vec![], false),
