@@ -183,16 +183,17 @@ fn deadlines(scope: &Scope, tasks: &[Task]) -> Vec<String> {
             )
         };
         if timeout.is_chosen() {
-            lines.push(format!("{}, its timeoutSeconds.", after(timeout.limit())));
-            continue;
-        }
-        if let Some(limit) = timeout::while_others_are_stopped(timeout, task, tasks) {
             lines.push(format!(
-                "{}, because other workloads are stopped meanwhile.",
-                after(limit)
+                "{} at the latest, its timeoutSeconds.",
+                after(timeout.limit())
             ));
+        } else if let Some(limit) = timeout::while_others_are_stopped(timeout, task, tasks) {
+            lines.push(format!("{}, because other workloads are stopped meanwhile. If it is stopping by then, its engine's deadline applies.", after(limit)));
         }
-        if scope.mode.is_planned() {
+        // A chosen timeout replaces the engine's, except Ramen's: that is set on the DRPC, by its owner.
+        if scope.mode.is_planned()
+            && (!timeout.is_chosen() || !step.dr_placement_controls.is_empty())
+        {
             lines.extend(steps::engine_deadline(scope, step).map(|line| format!("{name}: {line}")));
         }
     }

@@ -1,9 +1,13 @@
 //! When an action times out, by the rule of [`farshore_common::progress`].
 
+use std::collections::BTreeSet;
+
 use farshore_common::progress::Timeout;
 use farshore_plan_api::plan::{DEFAULT_TIMEOUT_SECONDS, Step};
 use farshore_plan_api::run::{Action, Stage, State, Task};
 use jiff::SignedDuration;
+
+use crate::graph;
 
 /// A rollback or cleanup has at least this long, whatever the step's timeout.
 const UNDO_TIMEOUT: i32 = 600;
@@ -37,18 +41,25 @@ pub(crate) fn while_others_are_stopped(
     if task.action != Action::Stop {
         return None;
     }
-    // Each action comes after those that it depends on, so one pass backwards finds them all.
-    let mut earlier = Vec::from_iter(&task.depends_on);
-    for other in tasks.iter().rev() {
-        if other.action != Action::Stop || !earlier.contains(&&other.name) {
-            continue;
+    // Each action comes after those that it depends on, so one pass finds all that wait for this one.
+    let mut waiting = BTreeSet::from([&task.name]);
+    for other in tasks {
+        if other.depends_on.iter().any(|name| waiting.contains(name)) {
+            waiting.insert(&other.name);
         }
-        // In a preview, it is still pending.
-        if matches!(other.state, State::Pending | State::Completed) {
-            let predicted = SignedDuration::from_millis(task.predicted_milliseconds.unwrap_or(0));
-            return Some(timeout.while_stopped(predicted));
-        }
-        earlier.extend(&other.depends_on);
     }
-    None
+    let is_kept_down = |stop: &Task| {
+        stop.action == Action::Stop
+            && matches!(
+                stop.state,
+                State::Pending | State::Running | State::Completed
+            )
+            && !waiting.contains(&stop.name)
+            && waiting.contains(&graph::name(Action::Start, &stop.step))
+    };
+    let predicted = SignedDuration::from_millis(task.predicted_milliseconds.unwrap_or(0));
+    tasks
+        .iter()
+        .any(is_kept_down)
+        .then(|| timeout.while_stopped(predicted))
 }

@@ -111,7 +111,9 @@ async fn the_scheduler_sums_requests() {
 #[tokio::test(start_paused = true)]
 async fn snapshots_take_as_long_as_with_the_real_controller() {
     let east = East::start(Profile::Production).await;
-    east.claim("disk", "lab-block", "4Ti", None).await;
+    let largest = Profile::Production.figures().largest_disk.unwrap();
+    east.claim("disk", "lab-block", &largest.to_string(), None)
+        .await;
     let take = async |n| east.snapshot(&format!("s{n}"), "disk").await;
     futures::future::join_all((0..64).map(take)).await;
     pass(88).await;

@@ -27,6 +27,7 @@ use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::points::Chosen;
 use crate::steps::job::Cancelled;
 use crate::steps::request::was_on_target;
+use crate::steps::work::{self, Work};
 use crate::steps::{self, Context, Halt, Scope};
 use crate::{copies, graph, timeout};
 
@@ -252,16 +253,26 @@ impl<'a> Round<'a> {
             .start_time
             .as_ref()
             .map_or(self.scope.now, |time| time.0);
-        let (timeout, last_progress) = match step {
+        let (timeout, work) = match step {
             Some(step) => (
                 timeout::for_task(step, task),
-                self.note_progress(task, step, began),
+                work::observe(&self.context(step), task.action),
             ),
-            None => (timeout::from_seconds(check::TIMEOUT), None),
+            None => (timeout::from_seconds(check::TIMEOUT), Work::default()),
         };
-        if let Some(limit) = timeout::while_others_are_stopped(timeout, task, &self.tasks) {
-            let deadline = began.saturating_add(limit).unwrap_or(Timestamp::MAX);
-            return (deadline, format!("{} s", limit.as_secs()));
+        let rollback_time = work.rollback_time.unwrap_or(began);
+        let last_progress = self.note_progress(task, work, began);
+        if !timeout.is_chosen()
+            && let Some(limit) = timeout::while_others_are_stopped(timeout, task, &self.tasks)
+        {
+            let deadline = began
+                .saturating_add(limit)
+                .unwrap_or(Timestamp::MAX)
+                .max(rollback_time);
+            return (
+                deadline,
+                format!("{} s", deadline.duration_since(began).as_secs()),
+            );
         }
         let stalled = if last_progress.is_some() && !timeout.is_chosen() {
             " without progress"
@@ -275,13 +286,7 @@ impl<'a> Round<'a> {
     }
 
     /// Returns when an action last made progress. That is stored, because an engine drops it when a copy has ended.
-    fn note_progress(
-        &mut self,
-        task: &Task,
-        step: &'a Step,
-        began: Timestamp,
-    ) -> Option<Timestamp> {
-        let work = steps::work::observe(&self.context(step), task.action);
+    fn note_progress(&mut self, task: &Task, work: Work, began: Timestamp) -> Option<Timestamp> {
         self.copying.extend(work.copies);
         let times = &mut self.out.extension.last_progress_times;
         let stored = times.get(&task.name).map(|time| time.0);

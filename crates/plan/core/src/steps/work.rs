@@ -17,6 +17,8 @@ pub(crate) struct Work {
     /// The copies that are under way.
     pub copies: Vec<Progress>,
     pub last_progress: Option<Timestamp>,
+    /// The engine's fixed deadline, once it has begun to stop the workload.
+    pub rollback_time: Option<Timestamp>,
 }
 
 /// A request of any engine.
@@ -62,6 +64,12 @@ pub(crate) fn observe(cx: &Context, action: Action) -> Work {
         let Ok(Some(Request { status })) = cx.earlier::<Request>(&key) else {
             continue;
         };
+        // The deadline of a FailoverRequest is not fixed while it waits for a resync.
+        if key.kind != FAILOVER || status.progress.as_ref().is_none_or(Progress::is_complete) {
+            work.rollback_time = work
+                .rollback_time
+                .max(status.deadline.as_ref().map(|time| time.0));
+        }
         // Guests that shut down and arrays that sync report no bytes. Their engine decides how long they may take.
         let is_allowed = status.deadline.is_some_and(|deadline| now < deadline.0)
             || (key.kind == DRPC && conditions::is_true(&status.conditions, SYNCING));

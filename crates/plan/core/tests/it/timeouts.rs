@@ -127,7 +127,7 @@ fn a_stop_that_keeps_another_workload_down_ends_at_the_deadline_of_the_preview()
     let mut world = World::new([step("web", &[], web()), step("db", &["web"], db())]);
     let times = json!({ "expectedBackupSeconds": 100, "expectedRestoreSeconds": 200 });
     world.put("hub DisasterInstance dr/web", json!({ "status": times }));
-    let expected = "stop/web times out and rolls back after 35 min, because other workloads are stopped meanwhile.";
+    let expected = "stop/web times out and rolls back after 35 min, because other workloads are stopped meanwhile. If it is stopping by then, its engine's deadline applies.";
     assert_eq!(planned(&world).deadlines, [expected]);
     world.start("Planned");
     let held = json!({ "conditions": [condition("Held", "True", "Held")] });
@@ -165,5 +165,34 @@ fn a_prediction_counts_the_steps_that_copy_at_the_same_time() {
             json!({ "status": { "lastGroupSyncDuration": "4m0s" } }),
         );
         assert_eq!(planned(&world).prediction.rto_seconds, Some(expected));
+    }
+}
+
+#[test]
+fn a_stop_beside_another_has_a_fixed_deadline_if_both_starts_wait_for_it() {
+    let stopping = json!({ "rollbackDeadline": "2026-01-01T02:00:00Z" });
+    for (after, status, expected) in [
+        (&[][..], json!({}), State::Running),
+        (&["base"], json!({}), State::Failed),
+        (&["base"], stopping, State::Running),
+    ] {
+        let mut world = World::new([
+            step("base", &[], apps(&["one"])),
+            step("db", after, db()),
+            step("web", after, web()),
+        ]);
+        world.start("Planned");
+        for (kind, held) in [
+            ("FailoverRequest", condition("Held", "True", "Held")),
+            (
+                "DRPlacementControl",
+                condition("Available", "False", "Held"),
+            ),
+        ] {
+            world.patch_all(kind, "", json!({ "status": { "conditions": [held] } }));
+        }
+        world.patch_all("DisasterOperation", "", json!({ "status": status }));
+        copy(&mut world, "DisasterOperation", 2);
+        assert_eq!(world.task("stop/web").state, expected, "{}", world.record());
     }
 }
