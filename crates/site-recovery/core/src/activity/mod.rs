@@ -49,7 +49,7 @@ activities! {
     UnplannedFailover: "unplanned failover", "An unplanned FailoverRequest, also one with a recovery point.";
     Restore: "restore", "A planned FailoverRequest with a recovery point, and the writing that a site finishes after its abort.";
     HalfRestored: "half restored", "A restore has written a part of the disks.";
-    RoleChange: "role change", "A change of `spec.sourceCluster`, until the disks are promoted.";
+    RoleChange: "role change", "The request has a new source cluster, whose disks are not promoted yet.";
     MovePrimary: "primary move", "The primary moves to another node.";
     MoveStandby: "standby move", "The standby moves to another node, and resyncs.";
     AddDisk: "add disk", "A new disk of the VM gets its replica.";
