@@ -145,7 +145,8 @@ async fn operations_that_interrupt_a_restore_leave_consistent_volumes_in_virtual
         if aborted {
             user.delete("DisasterOperation", &name).await?;
         }
-        user.operate("shop", second, json!({})).await?;
+        user.operate("shop", second, json!({"skipFinalSync": aborted}))
+            .await?;
         if !aborted {
             assert_eq!(
                 user.ended(&name).await?["reason"],
