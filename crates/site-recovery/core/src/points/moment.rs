@@ -20,7 +20,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use crate::activity::{Activities, Activity, Verdict};
+use crate::activity::{Activities, Activity};
 use crate::digest;
 use crate::drbd::options::Options;
 use crate::drbd::point_due::Due;
@@ -61,11 +61,8 @@ pub(super) fn method(
     }
     // The lock is left to the schedule: a failover may be waiting for the resync that this point precedes.
     let blocker = Activities::on_site(None, resource, now).blocker(Activity::Point);
-    if let Some(other) = &blocker
-        && other.verdict(Activity::Point) == Verdict::Refuse
-    {
-        return Method::Never(group::POINT_FAILED, other.cause());
-    }
+    // Not even an agent's request gets a point of a mix of two states.
+if let Some(other) = &blocker && other.activity == Activity::HalfRestored { return Method::Wait(other.cause()); }
     let several = spec.volumes.len() > 1;
     // The loser of a split brain has written its disks itself.
     if several && spec.protocol == Protocol::A && reason != PointReason::BeforeDiscard {
