@@ -69,6 +69,11 @@ pub(super) const PARTS: &[Part] = &[
     )
     .tools(&["prometheus"]),
     Part::new(
+        "pairs",
+        "each operation on a protected VM during each other",
+        |shell| shell.tests(&["pairs::all_pairs"], &["--include-ignored"]),
+    ),
+    Part::new(
         "crash-points",
         "a fixed sample of each simulation's crash points",
         |shell| shell.simulate("dev", &CRASH_POINTS),

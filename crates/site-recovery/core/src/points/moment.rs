@@ -62,7 +62,11 @@ pub(super) fn method(
     // The lock is left to the schedule: a failover may be waiting for the resync that this point precedes.
     let blocker = Activities::on_site(None, resource, now).blocker(Activity::Point);
     // Not even an agent's request gets a point of a mix of two states.
-if let Some(other) = &blocker && other.activity == Activity::HalfRestored { return Method::Wait(other.cause()); }
+    if let Some(other) = &blocker
+        && other.activity == Activity::HalfRestored
+    {
+        return Method::Wait(other.cause());
+    }
     let several = spec.volumes.len() > 1;
     // The loser of a split brain has written its disks itself.
     if several && spec.protocol == Protocol::A && reason != PointReason::BeforeDiscard {

@@ -437,10 +437,14 @@ fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Fail
 fn go_on(ctx: &TestContext, decision: &mut Decision) {
     decision.status.expiry_time = Some(Time(progress::expiry(ctx, decision)));
     if ctx.target.is_empty() {
-decision.requeue = Some(STANDING);
-return wait(ctx, decision, "The test is waiting: no VM of the group is protected.".into());
-}
-if let Some(why) = ctx.seen.target.unknown_cause() {
+        decision.requeue = Some(STANDING);
+        return wait(
+            ctx,
+            decision,
+            "The test is waiting: no VM of the group is protected.".into(),
+        );
+    }
+    if let Some(why) = ctx.seen.target.unknown_cause() {
         // What is not known of the cluster is not taken for bad news of the copies.
         decision.requeue = Some(STANDING);
         let problem = ctx.unreachable("The test is waiting", why);

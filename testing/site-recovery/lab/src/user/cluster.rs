@@ -137,7 +137,8 @@ impl User<'_> {
         let (name, uid) = (name_of(instance), uid_of(instance));
         let objects = |kind| self.lab.objects(cluster, kind, namespace_of(instance));
         let has_ended = |it: &Value| matches!(text(&it["status"]["phase"]), "Succeeded" | "Failed");
-        if has_ended(instance) {
+        // A guest that is shutting down has its own launcher, if it is slow enough to need one.
+        if has_ended(instance) || instance["status"]["activePods"].is_object() {
             return Ok(());
         }
         // KubeVirt's own webhook. No instance of the lab can migrate.

@@ -253,7 +253,8 @@ impl<'a> Operation<'a> {
                 if self.activity == UnplannedFailover {
                     request["spec"]["failoverType"] = json!("unplanned");
                 } else if self.activity == Restore {
-                    request["metadata"]["annotations"][POINT] = it.points().await?.remove(0);
+                    request["metadata"]["annotations"][POINT] =
+                        it.points().await?.pop().unwrap_or(json!("gone"));
                 }
                 user.apply("hub", &request).await?;
             }
@@ -388,7 +389,11 @@ impl<'a> Operation<'a> {
                     && text(&moving["message"]).contains(&format!("replica on {site}"))
                 {
                     Running
-                } else if request.is_null() || status["nodes"][site] == self.node {
+                } else if request.is_null()
+                    || it.resource(site).await?["spec"]["nodeName"]
+                        .as_str()
+                        .is_none_or(|node| node == self.node)
+                {
                     Refused("the replica is still on its node".into())
                 } else {
                     Done

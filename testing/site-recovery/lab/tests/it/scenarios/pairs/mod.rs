@@ -93,6 +93,17 @@ impl Pair {
         )
     }
 
+    /// Whether the second may end with this message, and without its result.
+    fn explains(self, message: &str) -> bool {
+        // The first has done the same, has changed the disks since the point, or the node was uncordoned meanwhile.
+        let is_obsolete = ["AlreadyActive", "PointIncomplete", "not cordoned"]
+            .iter()
+            .any(|it| message.contains(it));
+        // These never wait, be it for a resync.
+        let is_immediate = [MovePrimary, MoveStandby, StartVm].contains(&self.second);
+        self.verdict() == Verdict::Refuse || self.first == Unprotect || is_obsolete || is_immediate
+    }
+
     /// A drain needs nodes that no other VM uses.
     fn own_nodes(self) -> usize {
         if self.has(&[DrainPrimary, DrainStandby]) {
@@ -176,6 +187,21 @@ async fn check_verdict(
         // In this order: a first one that runs afterwards has been running all the time.
         let state = second.state().await?;
         if first.state().await? != State::Running {
+            // These may end sooner than they can be read.
+            let is_brief = [
+                RoleChange,
+                MoveStandby,
+                AddDisk,
+                RemoveDisk,
+                Point,
+                Test,
+                Verify,
+            ]
+            .contains(&pair.first);
+            ensure!(
+                elapsed > 0 || is_brief || expected == Verdict::Preempt,
+                "the first has ended too early"
+            );
             break;
         }
         let agrees = match state {
@@ -230,17 +256,22 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
         .await?;
     }
     let mut second = Operation::start(subject, pair.second, 2).await?;
-    let began = (first.state().await?, Instant::now());
+    let began = Instant::now();
     let agrees = match pair.timing {
         Timing::During => check_verdict(pair, &mut first, &mut second).await,
         Timing::With | Timing::AfterAborted => Ok(()),
     };
-    let held = (began.1.elapsed().as_secs(), second.state().await?);
-    tokio::time::sleep_until(began.1 + Duration::from_secs(WINDOW)).await;
+    tokio::time::sleep_until(began + Duration::from_secs(WINDOW)).await;
     guests.set_shutdown_time(&key, Duration::from_secs(1));
     if pair.first == HalfRestored && [Restore, MovePrimary].contains(&pair.second) {
         until("the second to end", 2000, async || {
             Ok(second.state().await? == State::Done)
+        })
+        .await?;
+    }
+    if pair.timing == Timing::During && pair.verdict() == Verdict::Preempt {
+        until("the preemption", 1000, async || {
+            Ok(second.state().await? != State::Waiting)
         })
         .await?;
     }
@@ -257,23 +288,22 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
             && is_settled(subject).await?)
     })
     .await;
-    println!(
-        "{} ({:?}): {:?} {held:?} {} s {states:?}",
-        pair.name(),
-        pair.verdict(),
-        began.0,
-        began.1.elapsed().as_secs()
-    );
+    println!("{}: {states:?}", pair.name());
     ended.with_context(|| format!("{states:?}"))?;
-    check_data(pair, subject).await.and(agrees)
+    if let State::Refused(why) = &states[1] {
+        ensure!(pair.explains(why), "the second has failed: {why}");
+    }
+    let is_restored = [pair.first, pair.second]
+        .iter()
+        .zip(&states)
+        .any(|it| it == (&Restore, &State::Done))
+        || (pair.first, pair.timing) == (Restore, Timing::AfterAborted);
+    check_data(subject, is_restored).await.and(agrees)
 }
 
-/// The first disk, which no activity removes, has every acknowledged write on each site that keeps it.
-async fn check_data(pair: Pair, subject: &Subject) -> Result<()> {
-    // A restore discards writes on purpose.
-    if pair.has(&[Restore]) {
-        return Ok(());
-    }
+/// The first disk, which no activity removes, has every acknowledged write on each site that keeps it. A restore
+/// discards the last ones.
+async fn check_data(subject: &Subject, is_restored: bool) -> Result<()> {
     let vm = Vm {
         disks: subject.vm.disks[..1].to_vec(),
         ..subject.vm.clone()
@@ -285,7 +315,7 @@ async fn check_data(pair: Pair, subject: &Subject) -> Result<()> {
     for site in sites {
         for found in subject.user().verify(&site, &vm).await?.values() {
             ensure!(
-                found.is_complete() && found.present > 0,
+                found.is_complete() != is_restored && found.present > 0,
                 "on {site}: {found:?}"
             );
         }
@@ -373,6 +403,16 @@ fn run(mut pairs: Vec<Pair>) {
         );
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// A pair costs about a second, so the gate has every seventh of those that conflict.
+#[test]
+fn a_sample_of_the_pairs_in_virtual_time() {
+    let conflicts = Pair::all()
+        .into_iter()
+        .filter(|it| it.verdict() != Verdict::Allow);
+    // The second is the failover of a group whose member is still being protected.
+    run(conflicts.skip(1).step_by(7).collect());
 }
 
 #[test]
