@@ -82,6 +82,10 @@ impl Pair {
     }
 
     fn verdict(self) -> Verdict {
+        // The table lets a VM move that is off. This one runs, so it needs its standby in sync.
+        if (self.second, self.first) == (MovePrimary, DrainStandby) {
+            return Verdict::Refuse;
+        }
         // The roles change under a failover's lock.
         verdict(
             self.second,
