@@ -63,7 +63,7 @@ fn points(steps: &[Step], chosen: &BTreeMap<String, StepPoint>, without: &[Strin
     )
 }
 
-/// `is_brief` leaves out what each step waits for, and the checks that a lost source explains.
+/// `is_brief` leaves out what each step waits for, its deadline, and the checks that a lost source explains.
 pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String {
     let rows = preview.steps.iter().map(|task| {
         let after = match (task.stage, &task.depends_on[..]) {
@@ -88,7 +88,11 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
         ),
     });
     lines.push(predicted(&preview.prediction));
-    lines.extend(preview.deadlines.iter().map(|it| line(it)));
+    if !is_brief {
+        lines.extend(preview.deadlines.iter().map(|it| line(it)));
+    } else if !preview.deadlines.is_empty() {
+        lines.push("A stop that stalls rolls back; --dry-run shows the deadlines.".into());
+    }
     if let Some(found) = &preview.points {
         lines.push(points(&plan.spec.steps, &found.chosen, &found.without));
     }
