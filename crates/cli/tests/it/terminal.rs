@@ -87,8 +87,6 @@ impl Terminal {
         let mut up = Command::new(farshore())
             .args(["up", "--engine", &engine])
             .args(arguments)
-            // Several labs share each core, so more threads would only wake each other.
-            .env("TOKIO_WORKER_THREADS", "1")
             .current_dir(place.path())
             .stdout(Stdio::piped())
             .spawn()
