@@ -9,7 +9,7 @@ use farshore_common::progress::rounded;
 use farshore_common::{Cause, quantity, words};
 use farshore_site_recovery_core::drbd::sync::Link;
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
-use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
+use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::vm;
 use jiff::Timestamp;
 use kube::Client;

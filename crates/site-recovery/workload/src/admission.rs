@@ -17,7 +17,7 @@ use farshore_site_recovery_core::admission::{
 };
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::VM;
-use farshore_site_recovery_core::protection::copy;
+use farshore_site_recovery_core::protection::manifest::copy;
 use farshore_site_recovery_core::vm;
 use kube::{CustomResourceExt, ResourceExt};
 use serde_json::Value;

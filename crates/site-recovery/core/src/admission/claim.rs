@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{Asked, Change, Denial, Reviewed, Verdict, deletion};
 use crate::drbd::options::staged_disk;
-use crate::protection::{disks, volumes};
+use crate::protection::manifest::{disks, volumes};
 use crate::vm::{self, Source};
 
 /// A deletion of a claim, with the DRBDResources of its namespace.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::virtual_machine::{Facts, service_account};
 use super::{Asked, Change, Denial, Requester, Reviewed, Verdict, known, name, standby};
-use crate::protection::{copy, disks, reapply, site_values};
+use crate::protection::manifest::{copy, disks, reapply, site_values};
 use crate::run_state::{self, Guest};
 use crate::vm;
 

@@ -30,7 +30,8 @@ use super::{
 use crate::MOST_DISKS;
 use crate::activity::Activity;
 use crate::ignored;
-use crate::protection::{SIDE_EFFECTS, disks, policy};
+use crate::protection::manifest::disks;
+use crate::protection::{SIDE_EFFECTS, policy};
 use crate::vm::Source;
 
 /// Answers.

@@ -14,8 +14,9 @@ use super::virtual_machine::Protection;
 use super::{Asked, Change, Denial, Reason, Reviewed, Verdict, verdict};
 use crate::drbd::options::{Options, Origin};
 use crate::kinds::VM_SNAPSHOT;
-use crate::protection::blueprint::OUR_PREFIX;
-use crate::protection::{STATE_LABEL, copy};
+use crate::protection::STATE_LABEL;
+use crate::protection::manifest::blueprint::OUR_PREFIX;
+use crate::protection::manifest::copy;
 
 /// Namespace and name of the VM that a snapshot, its content, a clone or a restore is about.
 pub fn subject(asked: &Asked<Value>) -> Option<(&str, &str)> {

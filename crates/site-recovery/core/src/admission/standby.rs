@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::Denial;
 use crate::drbd::options::Options;
-use crate::protection::blueprint::Edit;
+use crate::protection::manifest::blueprint::Edit;
 
 /// Whether the VM of this resource is the standby. While it is staged, the VM runs on its own disks whatever the role.
 pub(super) fn is_standby(resource: &DRBDResource) -> bool {

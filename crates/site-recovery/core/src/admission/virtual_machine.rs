@@ -31,8 +31,8 @@ use super::{
     Asked, Change, Denial, OwnIdentities, Requester, Reviewed, Verdict, known, standby, vm_volumes,
 };
 use crate::activity::Activities;
-use crate::protection::blueprint::Edit;
-use crate::protection::{disks, site_values};
+use crate::protection::manifest::blueprint::Edit;
+use crate::protection::manifest::{disks, site_values};
 use crate::vm;
 
 /// What the answers depend on.

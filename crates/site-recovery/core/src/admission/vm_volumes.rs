@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Denial, known};
 use crate::drbd::options::{Options, Origin, staged_disk};
 use crate::placement::origin_claim;
-use crate::protection::{disks, volumes};
+use crate::protection::manifest::{disks, volumes};
 use crate::vm::{self, Source, Volume};
 
 /// Judges a change of a protected VM's volumes.

@@ -15,7 +15,10 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::context::{RequestContext, not_protected};
-use super::{Decision, Side, Step, backing, disks, is_half_adopted, leave, volumes};
+use super::disk_edit::leave;
+use super::manifest::{disks, volumes};
+use super::pair::backing;
+use super::{Decision, Side, Step, is_half_adopted};
 use crate::drbd::node::was_up_to_date;
 
 /// Choices that discard data. Each was made for a situation that the backup has outlived.

@@ -1,6 +1,9 @@
 //! Protecting one VM: from a ProtectionRequest to a replicated VM with a standby copy, and back.
 //!
-//! The VM is stopped last (`staging`), and runs again if a later step fails (`rollback`).
+//! Each activity has a folder: `protect`, `disk_edit`, `replace_node` and `unprotect`. Between them, `settled` keeps the
+//! pair in line, and `standby` the other site. All build on `pair` (DRBD and storage) and `manifest` (the VM).
+//!
+//! The VM is stopped last (`protect::staging`), and runs again if a later step fails (`protect::rollback`).
 //!
 //! Order of a protection: Pending → Validating → CreatingDRBD → Syncing → Protected. Each
 //! phase is written before anything is done in it, and what must not be lost (ports, role epoch) is
@@ -10,65 +13,27 @@
 //! out the steps after it.
 
 mod adopt;
-mod backing;
-mod block_tracking;
-pub mod blueprint;
-mod bring_up;
-mod claim_checks;
 mod context;
-pub mod copy;
-mod dependencies;
-mod disk_io;
-pub mod disks;
+mod disk_edit;
 mod downtime;
-pub mod drain;
-mod drbd_volumes;
-pub mod health;
-mod identity;
-mod join;
-mod join_checks;
-mod leave;
-mod lost_node;
-pub mod lost_ports;
-mod lost_site;
-mod namespace;
-mod node_storage;
-mod nodes;
-mod originals;
+pub mod manifest;
+pub mod pair;
 pub mod policy;
-pub mod ports;
-pub(crate) mod reapply;
-mod recoverable;
+pub mod protect;
 pub mod replace_node;
-mod report;
-pub mod resource;
-pub mod restore;
-pub mod revisions;
-pub mod role_change;
 pub mod roles;
-mod rollback;
-mod settled;
+pub mod settled;
 mod side;
-pub mod site_values;
-mod source_first;
-mod staging;
 mod standby;
-mod standby_vm;
-mod state;
-mod strict;
 #[cfg(test)]
 mod tests;
-mod unprotect;
-mod validate;
-mod verdict;
-mod verify;
-pub mod volumes;
+pub mod unprotect;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-pub use backing::STATE_LABEL;
 use context::RequestContext;
+pub use disk_edit::leave::removed_originals;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::progress::Progress;
 use farshore_common::{Note, Seen, meta};
@@ -81,11 +46,11 @@ use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone,
 };
 use jiff::Timestamp;
-pub use leave::removed_originals;
+pub use pair::backing::STATE_LABEL;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
-pub use source_first::needs_only_source;
+pub use unprotect::source_first::needs_only_source;
 
 use crate::activity::Lock;
 use crate::drbd::sync;
@@ -408,7 +373,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     } else {
         decision.status.phase = Some(ProtectionPhase::Pending);
     }
-    recoverable::not_protected(&mut decision);
+    standby::recoverable::not_protected(&mut decision);
     let (fields, generation) = (
         ignored::of_request(&seen.request),
         seen.request.metadata.generation,
@@ -442,15 +407,15 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
     match phase {
         ProtectionPhase::Pending => decision.status.phase = Some(ProtectionPhase::Validating),
         ProtectionPhase::Failed if is_rolled_back(&ctx.seen.request) => {
-            rollback::decide(ctx, decision)
+            protect::rollback::decide(ctx, decision)
         }
         ProtectionPhase::Validating | ProtectionPhase::Failed => {
             if !adopt::decide(ctx, decision) {
-                validate::decide(ctx, decision);
+                protect::validate::decide(ctx, decision);
             }
         }
         ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing => {
-            bring_up::decide(ctx, decision);
+            protect::bring_up::decide(ctx, decision);
             replace_node::forget_early(ctx, decision);
         }
         ProtectionPhase::Protected
@@ -459,7 +424,7 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
         | ProtectionPhase::Unprotecting => {
             adopt::complete(ctx, decision);
             settled::decide(ctx, decision);
-            source_first::order(ctx, &mut decision.steps);
+            unprotect::source_first::order(ctx, &mut decision.steps);
         }
     }
 }

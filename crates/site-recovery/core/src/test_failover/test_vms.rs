@@ -23,8 +23,9 @@ use crate::needs::{self, Need};
 use crate::new_condition::NewCondition;
 use crate::placement::{self, HOSTNAME, SELECTED_NODE};
 use crate::points::contents::clone_bytes;
-use crate::protection::blueprint::pin_node;
-use crate::protection::{STATE_LABEL, disks};
+use crate::protection::STATE_LABEL;
+use crate::protection::manifest::blueprint::pin_node;
+use crate::protection::manifest::disks;
 use crate::{binding, vm};
 
 /// Pods of a namespace with this label start only on a user-defined network.

@@ -8,7 +8,7 @@ use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::kinds::VM;
-use farshore_site_recovery_core::protection::volumes::{self, Fate, Planned};
+use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
 use farshore_site_recovery_core::protection::{
     is_changing_roles, removed_originals, replace_node, roles,

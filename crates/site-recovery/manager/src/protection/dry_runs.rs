@@ -6,7 +6,8 @@ use farshore_common::kind::POD;
 use farshore_common::{CauseKind, Seen};
 use farshore_site_recovery_core::failover::guest::{self, Guest};
 use farshore_site_recovery_core::kinds::VM;
-use farshore_site_recovery_core::protection::{DryRun, Observed, Side, restore};
+use farshore_site_recovery_core::protection::unprotect::restore;
+use farshore_site_recovery_core::protection::{DryRun, Observed, Side};
 
 use crate::hub::{Clusters, Hub};
 

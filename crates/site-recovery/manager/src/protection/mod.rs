@@ -163,11 +163,11 @@ async fn check_ports(
     seen: &mut protection::Observed,
     clusters: &Clusters,
 ) -> bool {
-    if !protection::lost_ports::are_checked(seen) {
+    if !protection::protect::lost_ports::are_checked(seen) {
         return false;
     }
     cx.ports.lock().await.add(hub, seen, clusters).await;
-    if protection::lost_ports::first(seen).is_none() {
+    if protection::protect::lost_ports::first(seen).is_none() {
         return false;
     }
     for (name, side) in &mut seen.sides {

@@ -27,7 +27,8 @@ use farshore_site_recovery_core::failover::accepted;
 use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
 use farshore_site_recovery_core::placement::{Binding, Held};
-use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy, volumes};
+use farshore_site_recovery_core::protection::manifest::volumes;
+use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt;
@@ -326,7 +327,7 @@ async fn group_lock(hub: &Hub, seen: &Observed) -> Result<Seen<Lock>, ReconcileE
     // Otherwise each state of a failover would wake all its members.
     let wakes = seen.request.metadata.deletion_timestamp.is_some()
         || protection::replace_node::is_due(seen)
-        || protection::drain::depends_on_failover(seen);
+        || protection::settled::drain::depends_on_failover(seen);
     for found in reads::groups_of(hub, &seen.request).await? {
         let name = found.name_any();
         let lease = hub

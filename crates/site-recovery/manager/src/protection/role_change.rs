@@ -4,7 +4,7 @@ use farshore_runtime::frame::Evidence;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, names};
 use farshore_site_recovery_core::protection::Side;
-use farshore_site_recovery_core::protection::role_change::{Next, RoleChange};
+use farshore_site_recovery_core::protection::pair::role_change::{Next, RoleChange};
 
 use super::evidence::RESOURCES;
 use crate::hub::{Hub, named};

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
 use crate::drbd::{is_promoted, volume_lost};
-use crate::protection::disks::unprotected_volumes;
+use crate::protection::manifest::disks::unprotected_volumes;
 use crate::vm::{self, Source};
 
 /// What the answers depend on.

@@ -15,7 +15,8 @@ use super::members::Member;
 use super::{Hub, SETTLED, Step, WAITING};
 use crate::message;
 use crate::new_condition::NewCondition;
-use crate::protection::{STANDBY_NODE_LOST, drain};
+use crate::protection::STANDBY_NODE_LOST;
+use crate::protection::settled::drain;
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {

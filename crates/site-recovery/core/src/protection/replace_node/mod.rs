@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use super::context::RequestContext;
-use super::health::{self, Degradation, Health};
+use super::pair::health::{self, Degradation, Health};
 use super::{Decision, Observed, Side, Step, downtime, roles};
 use crate::activity::Activity;
 pub use crate::drbd::node_move::MOVING_NODE;

@@ -17,9 +17,10 @@ use crate::drbd::node_move::{NodeMove, Place, Stage};
 use crate::drbd::sync::Link;
 use crate::placement::{self, Constraints, Misfit, Node, OUT_OF_SERVICE, Topology};
 use crate::protection::context::RequestContext;
-use crate::protection::health::{self, Health};
-use crate::protection::originals::Originals;
-use crate::protection::{Side, Site, backing};
+use crate::protection::manifest::originals::Originals;
+use crate::protection::pair::backing;
+use crate::protection::pair::health::{self, Health};
+use crate::protection::{Side, Site};
 use crate::zone::network::Cidr;
 
 /// How a replica leaves its node.

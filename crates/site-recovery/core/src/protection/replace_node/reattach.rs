@@ -11,9 +11,10 @@ use serde_json::Value;
 use super::{enter, finish, is_overdue, node, store};
 use crate::drbd::node_move::{self, NodeMove, Stage};
 use crate::placement::{Node, OUT_OF_SERVICE};
-use crate::protection::blueprint::pin_node;
 use crate::protection::context::RequestContext;
-use crate::protection::{Decision, Step, downtime, health, roles, state};
+use crate::protection::manifest::blueprint::pin_node;
+use crate::protection::pair::{health, state};
+use crate::protection::{Decision, Step, downtime, roles};
 use crate::{run_state, vm};
 
 /// Takes the next step. Returns what is happening, as a sentence.

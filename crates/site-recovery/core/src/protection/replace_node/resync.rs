@@ -8,8 +8,9 @@ use super::{current, enter, finish, store};
 use crate::activity::Activity;
 use crate::drbd::node_move::{NodeMove, Stage};
 use crate::protection::context::RequestContext;
-use crate::protection::health::{self, Health};
-use crate::protection::{Decision, Step, backing, resource, roles};
+use crate::protection::pair::health::{self, Health};
+use crate::protection::pair::{backing, resource};
+use crate::protection::{Decision, Step, roles};
 
 /// Whether the VM can do without its standby.
 pub(super) fn primary_has_the_data(ctx: &RequestContext, epoch: i64) -> bool {

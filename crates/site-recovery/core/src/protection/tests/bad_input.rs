@@ -6,7 +6,8 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, agrees, machine, observed, policy, request, stop_both};
-use crate::protection::{Observed, Side, decide, disks};
+use crate::protection::manifest::disks;
+use crate::protection::{Observed, Side, decide};
 use crate::vm;
 
 fn validating() -> Observed {

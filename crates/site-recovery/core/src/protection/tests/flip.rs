@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::bring_up::story;
 use super::world::{EAST, WEST, World, claim, observed, stop_both};
-use crate::protection::disks::OVERWRITTEN;
-use crate::protection::role_change::{Next, RoleChange};
+use crate::protection::manifest::disks::OVERWRITTEN;
+use crate::protection::pair::role_change::{Next, RoleChange};
 use crate::protection::{Step, decide};
 
 #[test]

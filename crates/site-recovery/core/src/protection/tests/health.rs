@@ -394,7 +394,7 @@ fn a_vm_that_was_made_anew_is_marked_and_copied_anew() {
     gives_up_its_copy_for_a_word(&mut world);
     assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
     let machine = world.seen.sides[EAST].vm.present().unwrap();
-    assert!(crate::protection::disks::owner(machine).is_some());
+    assert!(crate::protection::manifest::disks::owner(machine).is_some());
 }
 
 #[test]

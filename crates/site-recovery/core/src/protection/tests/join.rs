@@ -9,7 +9,8 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, agrees, claim, observed, stop_both};
-use crate::protection::{decide, disks};
+use crate::protection::decide;
+use crate::protection::manifest::disks;
 use crate::vm::{self, Source};
 
 /// A protected VM that gets a disk.

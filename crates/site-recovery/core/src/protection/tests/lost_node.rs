@@ -8,7 +8,8 @@ use serde_json::{from_value, json};
 use super::world::{EAST, WEST, World, claim, observed};
 use crate::drbd::node_move::{ANNOTATION, NodeMove, Stage};
 use crate::placement::{HOSTNAME, Held, Node, OUT_OF_SERVICE, Topology};
-use crate::protection::{Site, Step, decide, health, replace_node};
+use crate::protection::pair::health;
+use crate::protection::{Site, Step, decide, replace_node};
 
 fn settled() -> (World, String) {
     let mut world = World::new(observed());

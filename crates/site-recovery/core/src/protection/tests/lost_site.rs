@@ -7,7 +7,8 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, observed};
-use crate::protection::{Step, decide, disks};
+use crate::protection::manifest::disks;
+use crate::protection::{Step, decide};
 
 /// A deleted request whose primary has lost its peer.
 fn deleted() -> World {

@@ -215,7 +215,7 @@ proptest! {
         for cluster in [EAST, WEST] {
             prop_assert!(world.resource(cluster).is_none());
             let vm = world.seen.sides[cluster].vm.present();
-            prop_assert!(vm.is_none_or(crate::protection::disks::is_restored));
+            prop_assert!(vm.is_none_or(crate::protection::manifest::disks::is_restored));
         }
         check(&world);
     }

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, claim, observed};
 use crate::drbd::options::Options;
-use crate::protection::{Revision, backing, decide, disks, policy, volumes};
+use crate::protection::manifest::{disks, volumes};
+use crate::protection::pair::backing;
+use crate::protection::{Revision, decide, policy};
 
 fn machine<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
     let Seen::Present(vm) = &mut world.side(cluster).vm else {

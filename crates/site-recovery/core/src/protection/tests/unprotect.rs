@@ -10,7 +10,8 @@ use serde_json::json;
 
 use super::bring_up::story;
 use super::world::{EAST, WEST, World, agrees, machine, observed, stop_both};
-use crate::protection::{decide, disks};
+use crate::protection::decide;
+use crate::protection::manifest::disks;
 use crate::vm;
 
 #[test]

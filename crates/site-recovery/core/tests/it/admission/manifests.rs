@@ -3,7 +3,7 @@
 use farshore_common::Seen;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_core::admission::{Asked, Change, Refusal, manifest, virtual_machine};
-use farshore_site_recovery_core::protection::disks;
+use farshore_site_recovery_core::protection::manifest::disks;
 use farshore_site_recovery_core::run_state::{self, Guest};
 use farshore_site_recovery_core::vm;
 use serde_json::{Value, json};

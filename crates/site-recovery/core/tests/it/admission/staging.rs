@@ -5,7 +5,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_core::admission::{Verdict, drbd_resource, migration, virtual_machine};
-use farshore_site_recovery_core::protection::disks;
+use farshore_site_recovery_core::protection::manifest::disks;
 use serde_json::{Value, json};
 
 use super::machines::vm_facts;

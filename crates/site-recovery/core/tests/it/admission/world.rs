@@ -201,12 +201,12 @@ pub fn protected_machine() -> Value {
         .into_iter()
         .map(|n| parsed(json!({"name": n, "pvc": n, "sizeBytes": 1, "port": 7000})))
         .collect();
-    farshore_site_recovery_core::protection::disks::mark(
+    farshore_site_recovery_core::protection::manifest::disks::mark(
         &mut vm,
         "metro1/db01",
         &Default::default(),
     );
-    farshore_site_recovery_core::protection::disks::swap(&mut vm, &volumes, "n1");
+    farshore_site_recovery_core::protection::manifest::disks::swap(&mut vm, &volumes, "n1");
     vm
 }
 

@@ -1,0 +1,13 @@
+//! The two DRBDResources of a VM, their storage and their health. Every activity builds on these.
+
+pub(super) mod backing;
+pub(super) mod block_tracking;
+pub(super) mod drbd_volumes;
+pub mod health;
+pub(super) mod join_checks;
+pub(super) mod node_storage;
+pub mod ports;
+pub(super) mod report;
+pub mod resource;
+pub mod role_change;
+pub(super) mod state;

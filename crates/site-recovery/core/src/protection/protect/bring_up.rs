@@ -1,0 +1,319 @@
+//! CreatingDRBD and Syncing: the pair is staged, and the VM is stopped and moved onto its replicated disks.
+//!
+//! Offline: the VM stays stopped until every DRBDVolume has reported a full sync, or until the sync stalls. Online: it is
+//! stopped only until its own device is Primary, and runs on the replicated disks while they sync. In both, the backing
+//! disks are never written below DRBD once DRBD holds them.
+
+use farshore_common::conditions::{self, Truth};
+use farshore_common::kubevirt::Vm;
+use farshore_common::progress::Timeout;
+use farshore_common::{Problem, Seen};
+use farshore_site_recovery_api::conditions::{
+    request as condition, resource as resource_condition,
+};
+use farshore_site_recovery_api::drbd::{ConnectionState, Role};
+use farshore_site_recovery_api::names;
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
+use serde_json::Value;
+
+use super::{rollback, staging};
+use crate::drbd::sync;
+use crate::protection::context::{RequestContext, Which};
+use crate::protection::downtime::{self, AFTER_FAULT, Stage};
+use crate::protection::manifest::{disk_io, disks};
+use crate::protection::pair::health::{self, Health};
+use crate::protection::pair::{drbd_volumes, report, resource, state};
+use crate::protection::standby::{dependencies, recoverable};
+use crate::protection::{Decision, MOVING, Side, Step, roles};
+use crate::{message, run_state};
+
+/// Reason of waits without a better one.
+const WORKING: &str = "InProgress";
+
+pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
+    decision.requeue = Some(MOVING);
+
+    if decision.status.target_cluster.as_deref() == Some(ctx.source) {
+        let message = format!(
+            "spec.sourceCluster was changed before the VM was Protected. Set it back to {}.",
+            ctx.target
+        );
+        return ctx.not_protected(decision, "SourceClusterChanged", message);
+    }
+    let epoch = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
+    // The source alone is enough to get a stopped VM running again.
+    if let Some(machine) = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none())
+        && !move_vm(ctx, decision, machine, epoch)
+    {
+        return;
+    }
+    if let Some((cluster, why)) = ctx.unknown() {
+        if let Some(machine) = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none()) {
+            let swapped = disks::is_swapped(machine, &decision.status.volumes);
+            decision.steps.extend(changes(ctx, machine, swapped, epoch));
+        }
+        let both = conditions::get(&decision.status.conditions, condition::DRBD_CREATED)
+            .is_some_and(|c| c.status != "False");
+        if both {
+            report::created(ctx, decision);
+        }
+        let told = ctx.unreachable("Protection is waiting", cluster, why);
+        return ctx.report_problem(decision, condition::CLUSTER_UNREACHABLE, told);
+    }
+    let Seen::Present(machine) = &ctx.s.vm else {
+        let message = format!(
+            "VM {} is gone from {}. Delete this request, or recreate the VM from its disks.",
+            ctx.vm, ctx.source
+        );
+        return ctx.not_protected(decision, condition::VM_NOT_FOUND, message);
+    };
+    if super::lost_ports::replace(ctx, decision) {
+        return;
+    }
+    staging::create(ctx, decision, epoch);
+    let volumes = decision.status.volumes.clone();
+    let health = health::of(ctx, &volumes, epoch);
+    let swapped = disks::is_swapped(machine, &volumes);
+    decision.steps.extend(changes(ctx, machine, swapped, epoch));
+    if !staging::is_staged(ctx.s) {
+        decision.steps.extend(drbd_volumes::reports(ctx, &health));
+        report::progress(ctx, decision, &health);
+    }
+    let labels = state::use_replicated(ctx, ctx.target, &volumes);
+    let labelled = labels.as_ref().is_some_and(Vec::is_empty);
+    decision.steps.extend(labels.into_iter().flatten());
+    // KubeVirt before 1.6 refuses a VM whose instance type is missing, so its dependencies come first.
+    let dependencies = ctx
+        .t
+        .namespace
+        .present()
+        .and_then(|_| dependencies::decide(ctx, decision));
+    if staging::are_prepared(ctx) || swapped {
+        decision.steps.extend(staging::make_standby(ctx, &volumes));
+    }
+
+    let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
+    let down = conditions::is_true(&decision.status.conditions, condition::VM_STOPPED);
+    let moved = swapped && !downtime::awaits_restart(machine) && !down;
+    let standby = staging::has_standby(ctx) && health::frontend_ready(ctx.t) && labelled;
+    phase(ctx, decision, &health, synced && moved && standby, machine);
+    if let Some(dependencies) = dependencies {
+        recoverable::report(ctx, decision, &dependencies);
+    }
+}
+
+/// The changes of the DRBDResources, which end the staging of each when that is due.
+fn changes(ctx: &RequestContext, machine: &Value, swapped: bool, epoch: i64) -> Vec<Step> {
+    let prepared = staging::are_prepared(ctx);
+    // A VM that is down already does not wait for a target that has failed since.
+    let may_attach = staging::is_complete(ctx)
+        || downtime::awaits_restart(machine) && !staging::is_staged(ctx.t);
+    let at_rest = run_state::is_at_rest(machine, ctx.guest());
+    resource::changes(ctx, epoch, |which, _, options| {
+        options.staged &= match which {
+            Which::Target => !prepared,
+            Which::Source => !(may_attach && (at_rest || swapped)),
+        };
+    })
+}
+
+/// Marks the VM, stops it, moves it onto its replicated disks and starts it again, each when it is due. Returns false if
+/// the protection is rolled back instead.
+fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch: i64) -> bool {
+    let volumes = decision.status.volumes.clone();
+    let imported = state::frontend(&volumes).is_none()
+        || state::is_copied(ctx.s, resource_condition::IMPORTED);
+    let faulty = health::fault(ctx.source, ctx.s).is_some();
+    let ready = !faulty
+        && roles::seen(&ctx.s.resource, Role::Primary, epoch)
+        && health::frontend_ready(ctx.s)
+        && imported;
+    let switch = health::hostname(ctx.s)
+        .zip(state::use_replicated(ctx, ctx.source, &volumes))
+        .filter(|_| ready);
+    let may_switch = ctx.seen.request.spec.sync_mode == SyncMode::Online
+        || drbd_volumes::all_reported(ctx, &volumes)
+        || is_stalled(ctx, decision);
+    let stopped = match (faulty, switch.is_some() && may_switch) {
+        (true, _) => Stage::Faulty,
+        (false, true) => Stage::Switching,
+        (false, false) => Stage::Stopped,
+    };
+    let down = downtime::track(ctx, decision, machine, stopped);
+    if let Some(cause) = rollback::due(ctx, decision, machine, down, switch.is_some()) {
+        rollback::begin(ctx, decision, cause);
+        return false;
+    }
+    let mut new = machine.clone();
+    disks::mark(&mut new, &ctx.owner(), &ctx.labels());
+    let purpose = if disks::is_swapped(machine, &volumes) {
+        downtime::release(&mut new, ctx.guest());
+        "start it on its replicated disks"
+    } else if let Some((node, labels)) = switch.filter(|_| may_switch) {
+        decision.steps.extend(labels);
+        disks::swap(&mut new, &volumes, node);
+        disk_io::follow(ctx, &mut new);
+        downtime::release(&mut new, ctx.guest());
+        "switch it to its replicated disks"
+    } else if staging::is_staged(ctx.s)
+        && ctx.unknown().is_none()
+        && staging::is_complete(ctx)
+        && staging::obstacle(ctx, machine).is_none()
+    {
+        downtime::hold(&mut new, ctx.guest());
+        "stop it for the initial sync"
+    } else {
+        "mark it as protected"
+    };
+    decision
+        .steps
+        .extend(ctx.patch_vm(ctx.source, machine, &new, purpose));
+    true
+}
+
+/// Whether the initial sync cannot end as things are. The VM then does not wait for it.
+fn is_stalled(ctx: &RequestContext, decision: &Decision) -> bool {
+    let all = &decision.status.conditions;
+    let apart = message::since(all, condition::CONNECTED, Truth::False, ctx.now);
+    let timeout = Timeout::new(None, downtime::TIMEOUT);
+    let last_progress = decision.progress.as_ref().map(|it| it.last_progress());
+    ctx.t.unknown().is_some()
+        || last_progress.is_some_and(|at| ctx.now >= timeout.deadline(at, None))
+        || health::fault(ctx.target, ctx.t).is_some()
+        || ctx.now.duration_since(apart) >= AFTER_FAULT
+}
+
+/// Where the protection stands, and what it waits for.
+fn phase(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    health: &Health,
+    done: bool,
+    machine: &Value,
+) {
+    let (s, t) = (ctx.s.resource.present(), ctx.t.resource.present());
+    match (s, t) {
+        (Some(_), Some(_)) => report::created(ctx, decision),
+        _ => {
+            let truth = (condition::DRBD_CREATED, Truth::False, WORKING);
+            ctx.progress(decision, truth, staging::progress(ctx));
+        }
+    }
+    let connection = |side: &Side| side.status()?.connection_state;
+    let both_connected = [ctx.s, ctx.t].map(connection) == [Some(ConnectionState::Connected); 2];
+    let creating = decision.status.phase == Some(ProtectionPhase::CreatingDRBD);
+    if creating && both_connected {
+        decision.status.phase = Some(ProtectionPhase::Syncing);
+    }
+    if done && !creating {
+        return report::in_sync(ctx, decision, None);
+    }
+
+    if staging::is_staged(ctx.s) {
+        let truth = (condition::PROTECTED, Truth::False, WORKING);
+        return match staging::failed_check(ctx)
+            .or_else(|| staging::name_conflict(ctx))
+            .or_else(|| staging::obstacle(ctx, machine))
+        {
+            Some(problem) => ctx.wait(decision, truth, problem),
+            None if staging::is_complete(ctx) || downtime::awaits_restart(machine) => {
+                let cause =
+                    ctx.about_vm(ctx.source, "it is still running, and DRBD needs its disks");
+                ctx.progress(
+                    decision,
+                    truth,
+                    Problem::new(format!("Stopping the VM on {}", ctx.source), cause),
+                )
+            }
+            None => ctx.progress(decision, truth, staging::progress(ctx)),
+        };
+    }
+    let trouble = health.trouble.as_ref().map(|t| t.reason);
+    let reason = match trouble.filter(|r| *r == health::BEING_DELETED) {
+        _ if s.is_none() || t.is_none() => WORKING,
+        Some(leaving) => leaving,
+        None => condition::INITIAL_SYNC,
+    };
+    let truth = (condition::PROTECTED, Truth::False, reason);
+    match health
+        .trouble
+        .as_ref()
+        .filter(|_| health::bound(ctx.s) && health::bound(ctx.t))
+    {
+        // However long it takes, a running sync is not stuck.
+        Some(t) if t.reason == condition::RESYNCING && ctx.seen.trouble.is_none() => {
+            let done = sync::measured(decision.progress.as_ref())
+                .map_or_else(|| format!("{}%", health.percent), ToString::to_string);
+            let line = format!("Syncing the disks to {} ({done}).", ctx.target);
+            ctx.not_protected(decision, reason, line);
+        }
+        Some(t)
+            if t.reason == health::BEING_DELETED || t.reason == condition::SPLIT_BRAIN_DETECTED =>
+        {
+            ctx.wait(
+                decision,
+                truth,
+                Problem::new("The VM is not protected", &t.cause).advise(&t.advice),
+            )
+        }
+        _ => match staging::name_conflict(ctx).filter(|_| health.trouble.is_none()) {
+            Some(problem) => ctx.wait(decision, truth, problem),
+            None => ctx.progress(
+                decision,
+                truth,
+                waiting_to_protect(ctx, decision, health, machine),
+            ),
+        },
+    }
+}
+
+fn waiting_to_protect(
+    ctx: &RequestContext,
+    decision: &Decision,
+    health: &Health,
+    machine: &Value,
+) -> Problem {
+    for (cluster, side) in [(ctx.target, ctx.t), (ctx.source, ctx.s)] {
+        if side.resource.present().is_none() {
+            return staging::progress(ctx);
+        }
+        if !health::bound(side) {
+            return Problem::new(
+                format!("Placing the disks on {cluster}"),
+                ctx.about_resource(cluster, "the DRBDResource is not bound to a node"),
+            );
+        }
+    }
+    if let Some(trouble) = &health.trouble {
+        return Problem::new("Starting replication", &trouble.cause);
+    }
+    for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
+        if !health::frontend_ready(side) {
+            let first = decision
+                .status
+                .volumes
+                .first()
+                .map(|v| names::frontend_pvc(&v.pvc));
+            let cause = format!(
+                "PersistentVolumeClaim {}/{} is not ready",
+                ctx.vm.namespace,
+                first.unwrap_or_default()
+            );
+            return Problem::new(
+                format!("Provisioning the replicated disks on {cluster}"),
+                ctx.about_resource(cluster, cause),
+            );
+        }
+    }
+    if conditions::get(&decision.status.conditions, condition::VM_STOPPED)
+        .is_some_and(|c| c.reason == condition::STARTING)
+    {
+        let state = Vm(machine).printable_status().unwrap_or("not running");
+        let cause = ctx.about_vm(ctx.source, format!("it is {state}"));
+        return Problem::new(format!("Starting the VM on {}", ctx.source), cause);
+    }
+    Problem::new(
+        "Switching the VM to its replicated disks",
+        ctx.about_vm(ctx.source, "the VM or its standby is not updated yet"),
+    )
+}

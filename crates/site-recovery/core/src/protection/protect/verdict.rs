@@ -1,0 +1,28 @@
+//! The ways in which a check of a request fails.
+
+use farshore_common::{Cause, Problem};
+
+pub(crate) enum Verdict {
+    /// Not now.
+    Wait(&'static str, Box<Problem>),
+    /// Not like this.
+    Refuse(&'static str, Box<Problem>),
+    /// Refused in the exact words of admission.
+    Invalid(&'static str, String),
+}
+
+pub(crate) fn refuse<T>(reason: &'static str, problem: Problem) -> Result<T, Verdict> {
+    Err(Verdict::Refuse(reason, Box::new(problem)))
+}
+
+pub(crate) fn cannot(cause: impl Into<Cause>) -> Problem {
+    Problem::new("The VM cannot be protected", cause)
+}
+
+pub(crate) fn wait<T>(reason: &'static str, problem: Problem) -> Result<T, Verdict> {
+    Err(Verdict::Wait(reason, Box::new(problem)))
+}
+
+pub(crate) fn not_yet(cause: impl Into<Cause>) -> Problem {
+    Problem::new("Protection is waiting", cause)
+}

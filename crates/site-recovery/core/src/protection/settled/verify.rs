@@ -1,0 +1,139 @@
+//! Online verification: when a run is asked of the primary, and the condition `ReplicasVerified`.
+//!
+//! A resync is never automatic. DRBD cannot know which side is right, and the replica may be the only good one.
+
+use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::schedule::Schedule;
+use farshore_common::{Note, Problem, meta, words};
+use farshore_site_recovery_api::conditions::request as condition;
+use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
+use farshore_site_recovery_api::replication_policy::NetOptions;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::activity::Activity;
+use crate::drbd::options::VerifyRun;
+use crate::drbd::verification::{differing, latest, pending};
+use crate::protection::context::{RequestContext, Which};
+use crate::protection::{Decision, Step};
+
+fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
+    Some(Schedule::parse(ctx.seen.verify_schedule.as_ref()?, None))
+}
+
+fn sees_both_sides(ctx: &RequestContext) -> bool {
+    ctx.resources().count() == 2
+}
+
+/// The annotation names the cluster, so that a failover in between cannot reverse the direction.
+fn asks_for_resync(ctx: &RequestContext) -> bool {
+    meta::annotation(&ctx.seen.request.metadata, RESYNC_FROM) == ctx.source
+        && differing(ctx.resources()).is_some()
+}
+
+/// What a side is asked for. A role change ends the run, and with it the permission to overwrite.
+pub(crate) fn run(ctx: &RequestContext, which: Which) -> Option<VerifyRun> {
+    match which {
+        Which::Source => new_run(ctx).or_else(|| pending(ctx.s.resource.present()?)),
+        Which::Target => None,
+    }
+}
+
+/// The run that begins now, if one does.
+fn new_run(ctx: &RequestContext) -> Option<VerifyRun> {
+    let (metadata, resync) = (&ctx.seen.request.metadata, asks_for_resync(ctx));
+    let primary = ctx.s.resource.present()?;
+    if !sees_both_sides(ctx) || pending(primary).is_some_and(|run| run.resync || !resync) {
+        return None;
+    }
+    let last = latest(ctx.resources()).map(|v| v.requested_at.0);
+    let since = last.unwrap_or_else(|| meta::time_or(&metadata.creation_timestamp, ctx.now));
+    let due = schedule(ctx).and_then(|s| s.ok()?.due(since, ctx.now));
+    // The time identifies and orders the runs, also if the clock was set back.
+    let earliest = last.and_then(|at| at.checked_add(SignedDuration::from_secs(1)).ok());
+    let at = whole_second(ctx.now).max(earliest.unwrap_or(Timestamp::MIN));
+    let is_due = resync || due.is_some() || meta::annotation(metadata, VERIFY) == "true";
+    (is_due && ctx.blocker(Activity::Verify).is_none()).then_some(VerifyRun { at, resync })
+}
+
+/// Keeps the condition, and removes the annotations. It follows the step that passes [`new_run`] on.
+pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
+    // The last result matters most when the primary is lost.
+    if !sees_both_sides(ctx) {
+        return;
+    }
+    let value = |key: &str| meta::annotation(&ctx.seen.request.metadata, key).to_owned();
+    let may_begin = || ctx.blocker(Activity::Verify).is_none();
+    if value(VERIFY) == "true" && may_begin() {
+        decision.steps.push(Step::Forget { annotation: VERIFY });
+    }
+    if !value(RESYNC_FROM).is_empty() && may_begin() {
+        decision.steps.push(Step::Forget {
+            annotation: RESYNC_FROM,
+        });
+        if !asks_for_resync(ctx) {
+            let message = format!(
+                "The annotation resync-from was removed without effect. It applies only while the replicas differ, and must name the primary, {}.",
+                ctx.source
+            );
+            decision
+                .notes
+                .push(Note::warning(condition::RESYNC_REFUSED, message));
+        }
+    }
+    let type_ = condition::REPLICAS_VERIFIED;
+    match finding(ctx) {
+        Some((truth, reason, message)) => ctx.set(decision, type_, truth, reason, message),
+        None => conditions::remove(&mut decision.status.conditions, type_),
+    }
+}
+
+fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
+    let run = run(ctx, Which::Source);
+    if let Some(cause) = differing(ctx.resources()) {
+        let problem = remedy(ctx, run, Problem::new("The replicas differ", cause));
+        return Some((
+            Truth::False,
+            condition::REPLICAS_DIFFER,
+            problem.to_string(),
+        ));
+    }
+    if run.is_some() {
+        let message =
+            "Verifying the replicas. A node verifies one disk at a time, while it is in sync.";
+        return Some((Truth::Unknown, condition::VERIFYING, message.into()));
+    }
+    if let Some(Err(why)) = schedule(ctx) {
+        let message =
+            format!("spec.verifySchedule of the DRBDReplicationPolicy is invalid: {why}.");
+        return Some((Truth::Unknown, condition::SCHEDULE_INVALID, message));
+    }
+    if let Some(at) = latest(ctx.resources()).and_then(|v| v.completed_at.as_ref()) {
+        let message = format!("No difference remained at {}.", words::moment(at.0));
+        return Some((Truth::True, condition::REPLICAS_EQUAL, message));
+    }
+    let is_set = ctx.policy?.spec.net.verify_algorithm != NetOptions::default().verify_algorithm;
+    (is_set && ctx.seen.verify_schedule.is_none()).then(|| {
+        let message = format!(
+            "verifyAlgorithm alone starts no verification. Set spec.verifySchedule of the DRBDReplicationPolicy, or verify once. Run: {}",
+            ctx.annotate_command(VERIFY, "true")
+        );
+        (Truth::Unknown, condition::NOT_SCHEDULED, message)
+    })
+}
+
+fn remedy(ctx: &RequestContext, run: Option<VerifyRun>, problem: Problem) -> Problem {
+    let (source, target) = (ctx.source, ctx.target);
+    if !run.is_some_and(|run| run.resync) {
+        problem
+            .advise(format!("DRBD cannot know which side is right, so check the storage on {source} first. A resync overwrites the differing blocks on {target}"))
+            .run(ctx.annotate_command(RESYNC_FROM, source))
+    } else if ctx.s.options().strict {
+        problem
+            .advise(
+                "In strict mode, the resync waits until you allow writes with one consistent copy",
+            )
+            .run(ctx.annotate_command(ALLOW_SINGLE_SITE, "true"))
+    } else {
+        problem.advise(format!("Verifying and resyncing from {source}"))
+    }
+}
