@@ -7,7 +7,7 @@ use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_common::object::{self, items, text};
 use farshore_common::progress::rounded;
 use farshore_common::{Cause, quantity, words};
-use farshore_site_recovery_core::drbd::sync::Link;
+use farshore_site_recovery_core::drbd::sync::{Link, offline_limit};
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::vm;
@@ -270,7 +270,12 @@ fn downtime(vm: &FirstSync, link: &Link) -> Vec<String> {
         false => ", plus the guest's boot",
     };
     let restart = stop + SWITCH_SECONDS + start;
-    let (online, offline) = (rounded(restart), rounded(restart.saturating_add(sync)));
+    let bytes = vm.disks.iter().copied().fold(0, i64::saturating_add);
+    let limit = offline_limit(bytes, link.max_kibps).as_secs();
+    let (online, offline) = (
+        rounded(restart),
+        rounded(restart.saturating_add(sync.min(limit))),
+    );
     let (step, expected) = match vm.mode {
         SyncMode::Online => (
             format!(
@@ -280,7 +285,10 @@ fn downtime(vm: &FirstSync, link: &Link) -> Vec<String> {
             format!("about {online} (without --online: about {offline})"),
         ),
         SyncMode::Offline => (
-            "Start it again when the first sync ends, or has made no progress for 5 min.".into(),
+            format!(
+                "Start it again when the first sync ends or has made no progress for 5 min, and after {} at the latest.",
+                rounded(limit)
+            ),
             format!("about {offline} (with --online: about {online})"),
         ),
     };
@@ -354,6 +362,7 @@ mod tests {
             "Warning: volume scratch is a hostDisk",
             // The larger disk, of 59 GiB, takes 6042 s at 10 MiB/s.
             "Expected downtime: about 1 h 44 min (with --online: about 4 min)",
+            "after 3 h 30 min at the latest",
             "grace period of 180 s",
             "(the policy's maximum)",
             "VirtualMachineSnapshot",

@@ -1,17 +1,31 @@
 //! How far syncs have come, and how long they take on the link that they share.
 
-use farshore_common::progress::{Progress, rounded};
+use farshore_common::progress::{Progress, Timeout, rounded};
 use farshore_common::words;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::link_test::Throughput;
 
 /// Assumed where the link was not measured: about 1 Gbit/s.
 const ASSUMED_BYTES_PER_SECOND: i64 = 100 << 20;
+/// The share of the link that the deadline of an offline protection allows for.
+const OFFLINE_BYTES_PER_SECOND: i64 = 10 << 20;
+/// What it allows besides the copying.
+const OFFLINE_TIMEOUT: SignedDuration = SignedDuration::from_secs(300);
+
+/// The longest that a VM stays stopped for its first sync. It depends only on the VM's size and the policy's maximum rate,
+/// so that a preview can show it, and syncs that begin later cannot extend it.
+pub fn offline_limit(bytes: i64, max_kibps: i64) -> SignedDuration {
+    let rate = match max_kibps {
+        1.. => max_kibps.saturating_mul(1024).min(OFFLINE_BYTES_PER_SECOND),
+        _ => OFFLINE_BYTES_PER_SECOND,
+    };
+    Timeout::new(None, OFFLINE_TIMEOUT).while_stopped(SignedDuration::from_secs(bytes / rate))
+}
 
 fn entries(resource: &DRBDResource) -> impl Iterator<Item = &DRBDVolumeStatusEntry> {
     let status = resource.status.iter();

@@ -1,8 +1,8 @@
 //! CreatingDRBD and Syncing: the pair is staged, and the VM is stopped and moved onto its replicated disks.
 //!
-//! Offline: the VM stays stopped until every DRBDVolume has reported a full sync, or until the sync stalls. Online: it is
-//! stopped only until its own device is Primary, and runs on the replicated disks while they sync. In both, the backing
-//! disks are never written below DRBD once DRBD holds them.
+//! Offline: the VM stays stopped until every DRBDVolume has reported a full sync, or until the sync stalls or is overdue.
+//! Online: it is stopped only until its own device is Primary, and runs on the replicated disks while they sync. In both,
+//! the backing disks are never written below DRBD once DRBD holds them.
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::kubevirt::Vm;
@@ -133,7 +133,8 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         .filter(|_| ready);
     let may_switch = ctx.seen.request.spec.sync_mode == SyncMode::Online
         || drbd_volumes::all_reported(ctx, &volumes)
-        || is_stalled(ctx, decision);
+        || is_stalled(ctx, decision)
+        || is_overdue(ctx, decision);
     let stopped = match (faulty, switch.is_some() && may_switch) {
         (true, _) => Stage::Faulty,
         (false, true) => Stage::Switching,
@@ -169,6 +170,22 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         .steps
         .extend(ctx.patch_vm(ctx.source, machine, &new, purpose));
     true
+}
+
+/// Whether the VM has been stopped for as long as the preview allowed. The sync then continues while it runs.
+fn is_overdue(ctx: &RequestContext, decision: &Decision) -> bool {
+    let Some(stopped) = conditions::get(&decision.status.conditions, condition::VM_STOPPED) else {
+        return false;
+    };
+    let bytes = ctx.s.resource.present().map_or(0, sync::size);
+    let max_kibps = ctx.policy.map_or(0, |it| it.spec.resync_rate.max_kibps);
+    let waited = ctx.now.duration_since(stopped.last_transition_time.0);
+    match stopped.reason.as_str() {
+        condition::STOPPED => waited >= sync::offline_limit(bytes, max_kibps),
+        // This stage has restarted the condition's time.
+        condition::SWITCHING => true,
+        _ => false,
+    }
 }
 
 /// Whether the initial sync cannot end as things are. The VM then does not wait for it.

@@ -149,8 +149,7 @@ fn a_vm_that_did_not_run_is_not_started() {
     assert!(!world.runs(EAST));
 }
 
-#[test]
-fn a_vm_does_not_stay_down_for_a_sync_without_progress() {
+fn stopped_for_its_first_sync() -> World {
     let mut world = World::new(observed());
     for _ in 0..30 {
         world.reconcile();
@@ -161,6 +160,27 @@ fn a_vm_does_not_stay_down_for_a_sync_without_progress() {
         }
     }
     assert!(!world.runs(EAST));
+    world
+}
+
+#[test]
+fn a_vm_starts_at_its_deadline_although_its_sync_advances() {
+    let mut world = stopped_for_its_first_sync();
+    let switches = |seconds| {
+        let now = world.now + jiff::SignedDuration::from_secs(seconds);
+        // Without an earlier record, the last progress is now.
+        world.seen.progress = None;
+        let steps = decide(&world.seen, now).steps;
+        steps
+            .iter()
+            .any(|step| matches!(step, Step::PatchVm { cluster, .. } if cluster == EAST))
+    };
+    assert_eq!([400, 1000].map(switches), [false, true]);
+}
+
+#[test]
+fn a_vm_does_not_stay_down_for_a_sync_without_progress() {
+    let mut world = stopped_for_its_first_sync();
     world.seen.progress = decide(&world.seen, world.now).progress;
     let switches = |seconds| {
         let steps = decide(
