@@ -59,6 +59,8 @@ pub struct Observed {
     pub queued_ahead: Option<String>,
     /// The zone's limit of VMs in flight, if it leaves no room for this request ([`turn`](super::turn)).
     pub full_at: Option<usize>,
+    /// When a request of the zone that came before this one last ended.
+    pub queue_advanced_at: Option<jiff::Timestamp>,
     /// The last move of the group that completed, and for how long its VMs were down.
     pub last_move: Option<(String, SignedDuration)>,
     /// The cluster that the group leaves. Its mirror is read before its resources: resources seen

@@ -1,21 +1,42 @@
 //! Planned failovers of many groups roll: a group is stopped only when the zone has room for its VMs. So a VM's downtime does
 //! not grow with the number of groups that fail over at once. An unplanned failover takes room, and waits for none.
 
-use std::time::Duration;
-
 use farshore_common::conditions::{self, Truth};
 use farshore_common::hold::HELD;
+use farshore_common::progress::Timeout;
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::{FailoverState as State, FailoverType};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::journal::Journal;
 use super::observed::{Observed, turn};
 use super::unplanned;
 
-/// Longest wait for room. The failover's own timeout begins after it.
-pub const TURN_LIMIT: Duration = Duration::from_secs(3600);
+/// Longest wait for room in a queue that does not advance. The failover's own timeout begins after it.
+pub const TURN_LIMIT: SignedDuration = SignedDuration::from_secs(3600);
+/// The wait is extended in steps. Otherwise each failover that ends would cost a write for each that waits.
+const EXTENSION_STEP_SECONDS: i64 = 600;
+
+/// When a request that came before this one last ended.
+pub fn last_end_ahead<'a>(
+    request: &FailoverRequest,
+    all: impl IntoIterator<Item = &'a FailoverRequest>,
+) -> Option<Timestamp> {
+    all.into_iter()
+        .filter(|other| turn(other) < turn(request))
+        .filter_map(|other| Some(other.status.as_ref()?.completion_time.as_ref()?.0))
+        .max()
+}
+
+/// When a wait for room times out.
+pub(super) fn deadline(seen: &Observed, since: Timestamp) -> Timestamp {
+    let advanced = seen.queue_advanced_at.map(|at| {
+        let seconds = at.duration_since(since).as_secs();
+        since + SignedDuration::from_secs(seconds - seconds % EXTENSION_STEP_SECONDS)
+    });
+    Timeout::new(None, TURN_LIMIT).deadline(since, advanced)
+}
 
 /// Whether a request has passed its checks, and waits for room.
 pub fn waits(request: &FailoverRequest) -> bool {

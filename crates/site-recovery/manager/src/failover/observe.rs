@@ -74,6 +74,7 @@ pub(super) async fn observe(
         urgent: None,
         queued_ahead: None,
         full_at: None,
+        queue_advanced_at: None,
         last_move: None,
         progress: None,
         source: Side::unknown("", "it was not read"),
@@ -131,6 +132,7 @@ pub(super) async fn observe(
             (seen.request.status.as_ref()).and_then(|s| s.state) == Some(FailoverState::Blocked);
         seen.queued_ahead = first_queued(&seen.request, zone.all()).filter(|_| queues);
         seen.full_at = zone.full_for(&seen);
+        seen.queue_advanced_at = turn::last_end_ahead(&seen.request, zone.all());
     }
     if unplanned::is(&seen) {
         let monitors = hub.objects::<ReplicationGroupStatus>().unwatched();

@@ -72,7 +72,7 @@ fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
         .map_or(stage.since, |it| it.last_progress());
     let (command, until) = (
         seen.hub_command("get failoverrequests"),
-        stage.since.max(resynced) + turn::TURN_LIMIT,
+        turn::deadline(seen, stage.since.max(resynced)),
     );
     if stage.now >= until {
         turn::leave(seen, journal, stage.now);
@@ -82,7 +82,7 @@ fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
     }
     let problem = Problem::new("Waiting for other failovers", cause)
         .advise(format!(
-            "The group keeps running, and waits up to {seconds} s"
+            "The group keeps running, and waits up to {seconds} s for the queue to advance"
         ))
         .run(command);
     let message = problem.to_string();

@@ -35,6 +35,16 @@ fn the_wait_stops_nothing_and_leaves_the_whole_timeout() {
 }
 
 #[test]
+fn a_queue_that_advances_extends_the_wait() {
+    let mut world = waiting(3000);
+    world.seen.queue_advanced_at = Some(at(3100));
+    for (second, state) in [(3200, Validating), (6599, Validating), (6600, Failed)] {
+        round_at(&mut world, second);
+        assert_eq!(world.state(), state, "{second}");
+    }
+}
+
+#[test]
 fn the_wait_has_a_limit_of_its_own() {
     assert_eq!(waiting(3599).state(), Validating);
     let world = waiting(3600);

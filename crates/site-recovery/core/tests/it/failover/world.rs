@@ -77,6 +77,7 @@ impl World {
             }))),
             members: members.into_iter().map(Arc::new).collect(),
             full_at: None,
+            queue_advanced_at: None,
             former: vec![],
             unresolved: vec![],
             lease: None,
