@@ -283,7 +283,7 @@ fn no_sentence_about_source_cluster_came_unseen() {
         ("promote.rs", 2),
         ("health.rs", 2),
         ("context.rs", 1),
-        ("unprotect.rs", 3),
+        ("mod.rs", 3),
         ("validate.rs", 2),
     ];
     let known: BTreeMap<String, usize> = known.map(|(f, n)| (f.to_string(), n)).into();
