@@ -70,8 +70,18 @@ pub(super) const PARTS: &[Part] = &[
     .tools(&["prometheus"]),
     Part::new(
         "pairs",
-        "each operation on a protected VM during each other",
-        |shell| shell.tests(&["pairs::all_pairs"], &["--include-ignored"]),
+        "each operation of an engine during each other",
+        |shell| shell.tests(&["pairs::"], &["--include-ignored", "--skip=a_sample"]),
+    ),
+    Part::new(
+        "production",
+        "each engine's life, and the predictions, in the profile production",
+        |shell| {
+            shell.tests(
+                &["production::", "life::", "prediction::"],
+                &["--include-ignored"],
+            )
+        },
     ),
     Part::new(
         "crash-points",

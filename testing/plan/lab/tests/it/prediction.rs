@@ -39,6 +39,7 @@ fn predicted_minutes(printed: &str, vm: &Vm) -> Option<u64> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
 async fn the_downtime_of_vms_that_share_the_link_is_predicted_within_a_quarter_in_virtual_time()
 -> Result<()> {
     let options = options().with_profile(Profile::Production);

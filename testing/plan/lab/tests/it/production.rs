@@ -9,6 +9,7 @@ use farshore_testudo_lab::App;
 use super::*;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
 async fn stops_that_copy_for_longer_than_the_default_timeout_end_as_predicted_in_virtual_time()
 -> Result<()> {
     let own = Options {

@@ -322,6 +322,7 @@ impl Case<'_> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify pairs"]
 async fn each_operation_during_each_other_ends_with_a_true_result_in_virtual_time() -> Result<()> {
     let options = Options {
         transport: Transport::Direct,

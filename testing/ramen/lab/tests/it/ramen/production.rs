@@ -63,6 +63,7 @@ async fn next_sync(user: &CheckedUser, app: &App) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
 async fn a_large_application_is_protected_relocated_lost_and_released_in_virtual_time() -> Result<()>
 {
     let user = production_lab(Options::default()).await?;

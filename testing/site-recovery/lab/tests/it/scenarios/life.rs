@@ -111,6 +111,7 @@ async fn move_replica(user: &User<'_>, vm: &str, role: &str, cluster: &str) -> R
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
 async fn a_group_with_a_disk_of_a_tib_lives_its_life_in_virtual_time() -> Result<()> {
     let mut options = options().with_profile(Profile::Production);
     // Hours pass, and each of these costs processor time.

@@ -74,6 +74,7 @@ async fn drill_over_a_slow_link(user: &User) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
 async fn an_application_lives_through_production_with_the_defaults_in_virtual_time() -> Result<()> {
     let user = production().await?;
     user.protect(&app("shop", "8Gi"), json!({})).await?;
@@ -120,6 +121,7 @@ async fn an_application_lives_through_production_with_the_defaults_in_virtual_ti
 
 /// The core's tests have all pairs. In these, the second operation meets a half-written volume, which the oracle checks.
 #[tokio::test(start_paused = true)]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
 async fn operations_that_interrupt_a_restore_leave_consistent_volumes_in_virtual_time() -> Result<()>
 {
     let user = production().await?;

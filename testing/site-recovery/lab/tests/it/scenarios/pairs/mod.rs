@@ -411,6 +411,7 @@ fn run(mut pairs: Vec<Pair>) {
 
 /// A pair costs about a second, so the gate has every seventh of those that conflict.
 #[test]
+#[ignore = "long, so the gate runs it apart: cargo xtask verify pairs"]
 fn a_sample_of_the_pairs_in_virtual_time() {
     let conflicts = Pair::all()
         .into_iter()
