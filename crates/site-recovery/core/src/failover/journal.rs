@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed::Observed;
 use super::step::{Decision, Step};
-use super::{accepted, lock, timeout};
+use super::{accepted, lock};
 use crate::drbd::sync;
 
 /// Why a failover ends or turns back.
@@ -152,7 +152,7 @@ impl Journal {
 
     /// Lets the whole timeout run from this time.
     pub fn restart_timeout(&mut self, seen: &Observed, from: Timestamp) {
-        let deadline = timeout::configured(seen).deadline(whole_second(from), None);
+        let deadline = seen.timeout().deadline(whole_second(from), None);
         self.status.deadline = Some(Time(deadline));
     }
 
@@ -168,16 +168,21 @@ impl Journal {
 
     /// Lets a default timeout run from this progress.
     pub(super) fn progressed(&mut self, seen: &Observed, at: Timestamp) {
-        let timeout = timeout::configured(seen);
+        let timeout = seen.timeout();
         if !timeout.is_chosen() {
             self.postpone(timeout.deadline(self.timed_from(), Some(at)));
         }
     }
 
     /// Fixes the deadline for the time in which the VMs are down. `released` is the end of a plan's hold.
-    pub(super) fn allow_for_guests(&mut self, seen: &Observed, released: Option<Timestamp>) {
-        let timeout = timeout::configured(seen);
-        let extra = timeout::while_stopped(seen) - timeout.limit();
+    pub(super) fn allow_for_guests(
+        &mut self,
+        seen: &Observed,
+        while_stopped: jiff::SignedDuration,
+        released: Option<Timestamp>,
+    ) {
+        let timeout = seen.timeout();
+        let extra = while_stopped - timeout.limit();
         if extra.is_positive() {
             let last = released.or(self.resync().map(Progress::last_progress));
             self.postpone(timeout.deadline(self.timed_from(), last.map(whole_second)) + extra);

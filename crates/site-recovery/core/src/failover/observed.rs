@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::progress::Progress;
+use farshore_common::progress::{Progress, Timeout};
 use farshore_common::{Cause, ObjectRef, Seen, meta};
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupMember};
+use farshore_site_recovery_api::zone::ZoneFailover;
 use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
 };
@@ -187,6 +188,20 @@ impl Side {
 }
 
 impl Observed {
+    /// The request's timeout, or else the zone's.
+    pub(super) fn timeout(&self) -> Timeout {
+        let duration = |seconds: i32| SignedDuration::from_secs(seconds.into());
+        let stored = self
+            .request
+            .spec
+            .timeout_seconds
+            .unwrap_or(self.zone.spec.failover.budget_seconds);
+        Timeout::new(
+            Some(duration(stored)),
+            duration(ZoneFailover::default().budget_seconds),
+        )
+    }
+
     /// UID of the request: its identity as holder of the lock.
     pub fn uid(&self) -> &str {
         self.request.metadata.uid.as_deref().unwrap_or_default()

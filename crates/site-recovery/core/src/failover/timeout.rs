@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use farshore_common::progress::Timeout;
-use farshore_site_recovery_api::zone::ZoneFailover;
 use jiff::SignedDuration;
 
 use super::observed::Observed;
@@ -17,20 +16,6 @@ const COVERED_SHUTDOWN_SECONDS: i64 = 30;
 const LONGEST_SHUTDOWN_SECONDS: i64 = 300;
 /// The expected boot of a start order, which the next one waits for.
 const BOOT_SECONDS: i64 = 150;
-
-/// The request's timeout, or else the zone's.
-pub(super) fn configured(seen: &Observed) -> Timeout {
-    let duration = |seconds: i32| SignedDuration::from_secs(seconds.into());
-    let stored = seen
-        .request
-        .spec
-        .timeout_seconds
-        .unwrap_or(seen.zone.spec.failover.budget_seconds);
-    Timeout::new(
-        Some(duration(stored)),
-        duration(ZoneFailover::default().budget_seconds),
-    )
-}
 
 /// How much longer than a small group this one is expected to take to stop and to start.
 fn restart_time(seen: &Observed) -> SignedDuration {
@@ -55,9 +40,9 @@ fn restart_time(seen: &Observed) -> SignedDuration {
 /// The timeout of a failover that is about to stop its VMs. An unplanned one powers slow guests off instead of waiting.
 pub(super) fn while_stopped(seen: &Observed) -> SignedDuration {
     if unplanned::is(seen) {
-        return configured(seen).limit();
+        return seen.timeout().limit();
     }
-    configured(seen).while_stopped(restart_time(seen))
+    seen.timeout().while_stopped(restart_time(seen))
 }
 
 /// The seconds for a rollback to start the source. Its guests may still be shutting down.

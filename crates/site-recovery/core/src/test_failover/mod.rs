@@ -29,6 +29,7 @@ mod progress;
 pub mod snapshots;
 mod state;
 pub mod test_vms;
+mod timeout;
 pub mod verify;
 
 use std::collections::BTreeMap;
@@ -435,7 +436,7 @@ fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Fail
 
 /// Goes through the phases as far as what is seen allows.
 fn go_on(ctx: &TestContext, decision: &mut Decision) {
-    decision.status.expiry_time = Some(Time(progress::expiry(ctx, decision)));
+    decision.status.expiry_time = Some(Time(timeout::expiry(ctx, decision)));
     if ctx.target.is_empty() {
         decision.requeue = Some(STANDING);
         return wait(

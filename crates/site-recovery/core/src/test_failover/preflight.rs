@@ -8,8 +8,8 @@ use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
 use farshore_site_recovery_api::{DRBDResource, VmRef, restore};
 
 use super::{
-    Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, progress,
-    snapshots,
+    Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, snapshots,
+    timeout,
 };
 use crate::activity::{Activities, Activity, Lock, Running};
 use crate::drbd::hold::held_by_test;
@@ -161,7 +161,7 @@ pub(super) fn ready(ctx: &TestContext, decision: &mut Decision) -> Next {
         Next::Fail(failure) => return Next::Fail(failure),
         Next::Wait(waits, _) => waits,
     };
-    if progress::has_stalled(ctx, decision, SNAPSHOT_LIMIT) {
+    if timeout::has_stalled(ctx, decision, SNAPSHOT_LIMIT) {
         let message = format!(
             "Timed out after {} s waiting to take snapshots: {waits}.",
             SNAPSHOT_LIMIT.as_secs()

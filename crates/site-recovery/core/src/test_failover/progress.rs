@@ -2,7 +2,7 @@
 
 use farshore_common::conditions;
 use farshore_common::object::items;
-use farshore_common::progress::{Progress, Timeout};
+use farshore_common::progress::Progress;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::TestFailoverStatus;
@@ -10,11 +10,9 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::objects::{INSTANCE, NAMESPACE, VM, text};
-use super::{Decision, TestContext, snapshots};
+use super::{TestContext, snapshots};
 use crate::drbd::sync;
 
-/// The default of `spec.ttlSeconds`.
-const DEFAULT_TTL: SignedDuration = SignedDuration::from_hours(1);
 /// Some storage copies a clone in full, and CSI reports no bytes of that. It is taken to copy at least this fast.
 const SLOWEST_CLONE_BYTES_PER_SECOND: i64 = 25 << 20;
 
@@ -33,28 +31,6 @@ fn work(ctx: &TestContext, status: &TestFailoverStatus) -> Work {
         Work::Snapshots
     } else {
         Work::Start
-    }
-}
-
-/// Only stored progress counts, because an older CRD drops the field.
-fn deadline(ctx: &TestContext, decision: &Decision, timeout: Timeout) -> Timestamp {
-    let last = ctx.seen.progress.as_ref().map(Progress::last_progress);
-    timeout.deadline(ctx.since(decision), last)
-}
-
-/// Whether the test has made no progress for this long.
-pub(super) fn has_stalled(ctx: &TestContext, decision: &Decision, limit: SignedDuration) -> bool {
-    ctx.now >= deadline(ctx, decision, Timeout::new(None, limit))
-}
-
-/// When the test is cleaned up.
-pub(super) fn expiry(ctx: &TestContext, decision: &Decision) -> Timestamp {
-    let ttl = SignedDuration::from_secs(ctx.seen.test.spec.ttl_seconds.into());
-    let timeout = Timeout::new(Some(ttl), DEFAULT_TTL);
-    match &decision.status.expiry_time {
-        Some(stored) if timeout.is_chosen() => stored.0,
-        Some(stored) => stored.0.max(deadline(ctx, decision, timeout)),
-        None => timeout.deadline(conditions::whole_second(ctx.now), None),
     }
 }
 

@@ -16,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::objects::{self, SNAPSHOT, text};
-use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext, progress};
+use super::{Decision, Failure, Next, SNAPSHOT_LIMIT, Step, TestContext, timeout};
 use crate::drbd::hold::held_by_test;
 use crate::points::moment::{self, Cut};
 
@@ -130,7 +130,7 @@ pub(super) fn take(ctx: &TestContext, decision: &mut Decision) -> Next {
         decision.steps.extend(steps);
         return Next::Done;
     }
-    if progress::has_stalled(ctx, decision, SNAPSHOT_LIMIT * 2) {
+    if timeout::has_stalled(ctx, decision, SNAPSHOT_LIMIT * 2) {
         let message = format!(
             "Timed out after {} s waiting for the snapshots: {}.",
             2 * SNAPSHOT_LIMIT.as_secs(),

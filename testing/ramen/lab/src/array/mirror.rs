@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use farshore_lab::bandwidth::{Bandwidth, Channel, Transfer};
+use farshore_lab::bandwidth::{Bandwidth, Channel};
 use farshore_lab::lab::LabOptions;
 use tokio::time::Instant;
 
-use super::volume::{Replica, Role, Volume};
+use super::volume::{LastSync, Mirror, Replica, Role, Snapshot, Volume};
 use super::{Array, Group, WRITE_EVERY};
-use crate::{Records, SITES, peer_of};
+use crate::{SITES, peer_of};
 
 /// The longest time between two looks at a running sync, whose share of the link may grow.
 const LONGEST_POLL: Duration = Duration::from_secs(30);
@@ -20,34 +20,6 @@ pub(super) struct Rates {
     per_volume: u64,
     /// The changed bytes that one record stands for.
     per_record: u64,
-}
-
-/// One volume's part.
-#[derive(Default)]
-pub(super) struct Mirror {
-    size: u64,
-    interval: Duration,
-    /// When the next sync is due. `None` is at once.
-    next: Option<Instant>,
-    /// The site that was demoted, and still has writes to send.
-    pub flushing: Option<&'static str>,
-    running: Option<Snapshot>,
-    last: Option<LastSync>,
-}
-
-struct Snapshot {
-    from: &'static str,
-    taken: Instant,
-    records: Records,
-    transfer: Transfer,
-}
-
-/// What csi-addons reports of a completed sync.
-#[derive(Clone, Copy)]
-pub(crate) struct LastSync {
-    pub began: Instant,
-    pub took: Duration,
-    pub bytes: u64,
 }
 
 impl Mirror {

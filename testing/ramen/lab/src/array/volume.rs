@@ -3,13 +3,41 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use farshore_lab::bandwidth::Transfer;
 use tokio::time::Instant;
 
-use super::mirror::Mirror;
 use crate::{Records, SITES, peer_of};
 
 /// Where the one copy of a stretched volume is.
 pub(super) const BOTH: &str = "both";
+
+/// The state of a volume's syncs.
+#[derive(Default)]
+pub(super) struct Mirror {
+    pub size: u64,
+    pub interval: Duration,
+    /// When the next sync is due. `None` is at once.
+    pub next: Option<Instant>,
+    /// The site that was demoted, and still has writes to send.
+    pub flushing: Option<&'static str>,
+    pub running: Option<Snapshot>,
+    pub last: Option<LastSync>,
+}
+
+pub(super) struct Snapshot {
+    pub from: &'static str,
+    pub taken: Instant,
+    pub records: Records,
+    pub transfer: Transfer,
+}
+
+/// What csi-addons reports of a completed sync.
+#[derive(Clone, Copy)]
+pub(crate) struct LastSync {
+    pub began: Instant,
+    pub took: Duration,
+    pub bytes: u64,
+}
 
 /// What a copy is to the other.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

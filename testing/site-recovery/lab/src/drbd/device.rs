@@ -9,8 +9,7 @@ use farshore_lab::bandwidth::Transfer;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 
 use super::Shared;
-use super::rates::Load;
-use super::state::{Key, Place, State};
+use super::state::{Key, Load, Place, State};
 
 /// An open device of a Primary; dropping it closes it. It fails for good when its node crashes.
 pub struct Device {

@@ -21,17 +21,6 @@ const BUSY_RATE: u64 = 64 * 512 * 10;
 /// What the activity log covers with the agent's `al-extents`.
 const ACTIVITY_LOG_BLOCKS: u64 = 6007 * 4 * MIB / BLOCK;
 
-/// A guest's writes to one device that have no bytes in the lab.
-#[derive(Default)]
-pub(crate) struct Load {
-    /// Up to when they are counted.
-    counted: Option<Instant>,
-    /// The next block that they change.
-    next_block: u64,
-    /// Their share of the link, while they are replicated.
-    pub(super) replication: Option<Transfer>,
-}
-
 impl Drbd {
     /// The same with the rates of a profile. A quick one keeps those of its options.
     #[must_use]

@@ -17,7 +17,17 @@ use tokio::time::Instant;
 use super::Options;
 use super::metadata::{Generation, Metadata, served_blocks};
 use super::node_storage::NodeStorage;
-use super::rates::Load;
+
+/// A guest's writes to one device that have no bytes in the lab.
+#[derive(Default)]
+pub(crate) struct Load {
+    /// Up to when they are counted.
+    pub(super) counted: Option<Instant>,
+    /// The next block that they change.
+    pub(super) next_block: u64,
+    /// Their share of the link, while they are replicated.
+    pub(super) replication: Option<Transfer>,
+}
 
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -159,7 +159,7 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
     {
         return next;
     }
-    journal.allow_for_guests(seen, None);
+    journal.allow_for_guests(seen, timeout::while_stopped(seen), None);
     let left = Stage::new(seen, journal, stage.now).seconds_left(stage.now);
     grace::warn(seen, left, journal);
     if hooks::of(seen, When::Pre).is_empty() {
@@ -194,7 +194,7 @@ fn wait_for_resync(stage: &Stage, journal: &Journal, obstacle: Obstacle) -> Next
         reason,
         mut problem,
     } = obstacle;
-    let timeout = timeout::configured(stage.seen);
+    let timeout = stage.seen.timeout();
     let limit = match (timeout.limit().as_secs(), timeout.is_chosen()) {
         (seconds, true) => format!("{seconds} s"),
         (seconds, false) => format!("{seconds} s without progress"),

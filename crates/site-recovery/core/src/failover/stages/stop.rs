@@ -195,7 +195,11 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
         }
         _ if journal.reason_of(HELD) == Some(HELD) => {
             journal.restart_timeout(seen, stage.now);
-            journal.allow_for_guests(seen, Some(stage.now));
+            journal.allow_for_guests(
+                seen,
+                crate::failover::timeout::while_stopped(seen),
+                Some(stage.now),
+            );
             journal.fact(HELD, Truth::False, "Released", "The hold is released.");
         }
         _ => {}
