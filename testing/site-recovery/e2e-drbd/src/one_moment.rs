@@ -76,6 +76,7 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         },
         members: vec![member.into()],
         full_at: None,
+        progress: None,
         queue_advanced_at: None,
         agents: Seen::Absent,
         neighbours: Seen::Absent,
