@@ -60,7 +60,7 @@ fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() 
 #[test]
 fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
     let terminal = Terminal::open_with(&["--testudo"]);
-    Reader::of(&terminal, &["docs/quickstart.md#Testudo"]).follow("1-config.yaml", &[]);
+    Reader::of(&terminal, &["docs/quickstart/testudo.md"]).follow("1-config.yaml", &[]);
     // Without schedules, so that the hub is lost at the same point in every run.
     terminal.does(
         "kubectl --context east apply -f examples/testudo/2-shop.yaml
@@ -108,7 +108,7 @@ fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
 /// A lab whose two applications are protected, and whose west has a copy of that.
 fn protected_ramen(transport: &str) -> Terminal {
     let terminal = Terminal::open_with(&["--ramen", "--transport", transport]);
-    Reader::of(&terminal, &["docs/quickstart.md#Ramen"]).follow("1-policy.yaml", &[]);
+    Reader::of(&terminal, &["docs/quickstart/ramen.md"]).follow("1-policy.yaml", &[]);
     terminal.does(
         r#"for second in $(seq 60); do
           copy=$(pgctl --context west recover --from west --dry-run -o json || true)

@@ -6,7 +6,7 @@ use crate::reader::Reader;
 use crate::terminal::Terminal;
 
 pub const PLAN: &str = "docs/quickstart.md#A recovery plan";
-pub const PAGE: &str = "docs/quickstart.md#Site Recovery";
+pub const PAGE: &str = "docs/quickstart/site-recovery.md";
 
 #[needs(kubectl, script)]
 #[test]

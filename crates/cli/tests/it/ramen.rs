@@ -12,7 +12,7 @@ fn the_commands_of_the_ramen_pages_work_as_they_stand() {
     let mut pages = Reader::of(
         &terminal,
         &[
-            "docs/quickstart.md#Ramen",
+            "docs/quickstart/ramen.md",
             "docs/ramen/protect.md",
             "docs/ramen/failover.md",
             "docs/ramen/test.md",

@@ -12,7 +12,7 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     let mut pages = Reader::of(
         &terminal,
         &[
-            "docs/quickstart.md#Testudo",
+            "docs/quickstart/testudo.md",
             "docs/testudo/protect.md",
             "docs/testudo/failover.md",
             "docs/testudo/test.md",

@@ -99,7 +99,7 @@ fn whatif_predicts_the_losses_of_a_zone() {
 #[test]
 fn whatif_predicts_the_losses_of_a_testudo_instance() {
     let terminal = Terminal::open_with(&["--testudo"]);
-    let mut setup = Reader::of(&terminal, &["docs/quickstart.md#Testudo"]);
+    let mut setup = Reader::of(&terminal, &["docs/quickstart/testudo.md"]);
     setup.follow("1-config.yaml", &[]);
     setup.follow("3-instance.yaml", &[]);
     terminal.does("kubectl wait di/shop --for=condition=Recoverable --timeout=2m");
@@ -123,7 +123,7 @@ fn whatif_predicts_the_losses_of_a_testudo_instance() {
 #[test]
 fn whatif_predicts_the_losses_of_a_ramen_group() {
     let terminal = Terminal::open_with(&["--ramen"]);
-    Reader::of(&terminal, &["docs/quickstart.md#Ramen"]).follow("1-policy.yaml", &[]);
+    Reader::of(&terminal, &["docs/quickstart/ramen.md"]).follow("1-policy.yaml", &[]);
     follow_the_page(&terminal, "Ramen", "no longer reach west");
     let without_stores = "pgctl whatif --lose site east --lose store s3-east --lose store s3-west";
     says(
