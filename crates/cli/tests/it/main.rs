@@ -15,6 +15,7 @@ mod quickstart;
 mod ramen;
 mod reader;
 mod runbook;
+mod sample;
 mod setup;
 mod terminal;
 mod testudo;

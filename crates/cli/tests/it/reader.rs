@@ -1,46 +1,75 @@
-//! Runs the code blocks of the manual's pages.
+//! Runs the code blocks of the manual's pages, and checks the output that the pages show.
 
+use crate::sample::Sample;
 use crate::terminal::{Terminal, blocks, on_tty, page, says};
 
 /// The `sh` blocks and complete manifests of some pages. A test takes each once.
 pub struct Reader<'a> {
     terminal: &'a Terminal,
-    left: Vec<String>,
+    left: Vec<Step>,
+    /// The commands that were taken, with the samples that have not been compared yet.
+    unchecked: Vec<(String, Sample)>,
+    outdated: Vec<String>,
+}
+
+/// A command, and the `text` block after it.
+struct Step {
+    command: String,
+    sample: Option<Sample>,
 }
 
 impl<'a> Reader<'a> {
     /// `page.md#Heading` selects the text from that heading to the next one of the second level.
     pub fn of(terminal: &'a Terminal, pages: &[&str]) -> Self {
-        let text = String::from_iter(pages.iter().map(|path| match path.split_once('#') {
-            None => page(path),
-            Some((file, heading)) => {
-                let text = page(file);
-                let (_, rest) = text.split_once(&format!("# {heading}\n")).expect(path);
-                rest.split("\n## ").next().unwrap().to_owned()
-            }
-        }));
-        let left = blocks(&text).into_iter().filter_map(command).collect();
-        Self { terminal, left }
+        Self {
+            terminal,
+            left: pages.iter().copied().flat_map(steps).collect(),
+            unchecked: Vec::new(),
+            outdated: Vec::new(),
+        }
     }
 
     /// Leaves the blocks of these pages or sections to another test.
     pub fn without(mut self, pages: &[&str]) -> Self {
-        let others = Self::of(self.terminal, pages).left;
-        self.left.retain(|block| !others.contains(block));
+        for other in pages.iter().copied().flat_map(steps) {
+            self.left.retain(|step| step.command != other.command);
+        }
         self
     }
 
-    /// The first remaining block with these words.
+    /// The first remaining block with these words. If the page shows its output, pass the real one to [`Self::printed`].
     #[track_caller]
     pub fn take(&mut self, words: &str) -> String {
-        let place = self.left.iter().position(|block| block.contains(words));
-        self.left.remove(place.expect(words))
+        let place = self.left.iter().position(|it| it.command.contains(words));
+        let Step { command, sample } = self.left.remove(place.expect(words));
+        if let Some(sample) = sample {
+            self.unchecked.push((command.clone(), sample));
+        }
+        command
+    }
+
+    /// Compares the output of a block that was taken with what the page shows. [`Self::finish`] reports the result.
+    pub fn printed(&mut self, command: &str, output: &str) {
+        if let Some(place) = self.sample_of(command) {
+            let (_, sample) = self.unchecked.remove(place);
+            self.outdated.extend(sample.check(output));
+        }
+    }
+
+    fn sample_of(&self, command: &str) -> Option<usize> {
+        self.unchecked.iter().position(|(it, _)| it == command)
     }
 
     /// Runs a block, which must succeed and print each of `printed`.
     #[track_caller]
     pub fn follow(&mut self, words: &str, printed: &[&str]) -> String {
-        let out = self.terminal.does(&self.take(words));
+        let command = self.take(words);
+        let out = match self.sample_of(&command) {
+            // A page shows both streams in the order in which a terminal does.
+            Some(_) => self.terminal.does(&format!("exec 2>&1\n{command}")),
+            None => self.terminal.does(&command),
+        };
+        self.printed(&command, &out);
         says(&out, printed);
         out
     }
@@ -48,14 +77,60 @@ impl<'a> Reader<'a> {
     /// As [`Self::follow`], on a terminal where the user answers yes.
     #[track_caller]
     pub fn confirm(&mut self, words: &str, printed: &[&str]) {
-        let command = on_tty(100, "y", &self.take(words));
-        says(&self.terminal.does(&command), printed);
+        let command = self.take(words);
+        let out = self.terminal.does(&on_tty(100, "y", &command));
+        self.printed(&command, &out);
+        says(&out, printed);
     }
 
+    /// Fails unless every block was run, and every sample is current.
     #[track_caller]
     pub fn finish(self) {
-        assert_eq!(self.left, [""; 0], "these blocks were not run");
+        assert!(
+            self.outdated.is_empty(),
+            "{}\nTo replace the samples, run this test with UPDATE_DOCS=1.",
+            self.outdated.join("\n")
+        );
+        let left = Vec::from_iter(self.left.iter().map(|step| &*step.command));
+        assert_eq!(left, [""; 0], "these blocks were not run");
+        let unchecked = Vec::from_iter(self.unchecked.iter().map(|(command, _)| &**command));
+        assert_eq!(unchecked, [""; 0], "their output was not compared");
     }
+}
+
+/// The steps of `page.md` or of `page.md#Heading`.
+fn steps(path: &str) -> Vec<Step> {
+    let (file, heading) = path.split_once('#').unwrap_or((path, ""));
+    let text = page(file);
+    let (first, section) = if heading.is_empty() {
+        (0, &*text)
+    } else {
+        let (before, rest) = text.split_once(&format!("# {heading}\n")).expect(path);
+        (blocks(before).len(), rest.split("\n## ").next().unwrap())
+    };
+    let mut steps = Vec::<Step>::new();
+    for (index, block) in (first..).zip(blocks(section)) {
+        if let Some(text) = block.strip_prefix("text\n") {
+            let Some(Step {
+                sample: sample @ None,
+                ..
+            }) = steps.last_mut()
+            else {
+                panic!("{path} shows output without a command:\n{text}");
+            };
+            *sample = Some(Sample {
+                page: file.into(),
+                index,
+                text: text.into(),
+            });
+        } else if let Some(command) = command(block) {
+            steps.push(Step {
+                command,
+                sample: None,
+            });
+        }
+    }
+    steps
 }
 
 /// The shell command for a block. kubectl's `-w` is dropped, because a watch never ends.
