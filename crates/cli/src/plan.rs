@@ -14,7 +14,7 @@ pub async fn plan(hub: &Client, request: &FailoverRequest) -> anyhow::Result<Vec
     let lines = dry_run::warnings(hub, &path, &serde_json::to_value(request)?).await;
     let lines = lines.map_err(|error| match error {
         refusal @ kube::Error::Api(_) => refusal.into(),
-        error => anyhow::Error::from(error).context("requesting the plan"),
+        error => anyhow::Error::from(error).context("requesting the preview"),
     })?;
     complete(lines, namespace.unwrap_or_default())
 }
@@ -25,10 +25,10 @@ fn complete(lines: Vec<String>, namespace: &str) -> anyhow::Result<Vec<String>> 
     }
     if lines.is_empty() {
         bail!(
-            "no plan was returned: the zone manager is down, or {namespace} is not a zone's namespace (select it with -n). Run: kubectl -n {namespace} get protectionzones,pods"
+            "no preview was returned: the zone manager is down, or {namespace} is not a zone's namespace (select it with -n). Run: kubectl -n {namespace} get protectionzones,pods"
         );
     }
-    bail!("the plan is incomplete:\n{}", lines.join("\n"))
+    bail!("the preview is incomplete:\n{}", lines.join("\n"))
 }
 
 #[cfg(test)]

@@ -482,7 +482,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Plan the failover of everything that was active on an unreachable cluster */
+        /** Preview the failover of everything that was active on an unreachable cluster */
         get: {
             parameters: {
                 query?: never;
@@ -494,7 +494,7 @@ export interface paths {
             };
             requestBody?: never;
             responses: {
-                /** @description Plan the failover of everything that was active on an unreachable cluster */
+                /** @description Preview the failover of everything that was active on an unreachable cluster */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -774,7 +774,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Plan the restore of a recovery point */
+        /** Preview the restore of a recovery point */
         post: {
             parameters: {
                 query?: never;
@@ -792,7 +792,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description Plan the restore of a recovery point */
+                /** @description Preview the restore of a recovery point */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -974,7 +974,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Plan the failover or relocation of an application and its group */
+        /** Preview the failover or relocation of an application and its group */
         post: {
             parameters: {
                 query?: never;
@@ -991,7 +991,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description Plan the failover or relocation of an application and its group */
+                /** @description Preview the failover or relocation of an application and its group */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -1908,7 +1908,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Plan an operation */
+        /** Preview an operation */
         post: {
             parameters: {
                 query?: never;
@@ -1925,7 +1925,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description Plan an operation */
+                /** @description Preview an operation */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -2490,7 +2490,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Plan a failover */
+        /** Preview a failover */
         post: {
             parameters: {
                 query?: never;
@@ -2507,7 +2507,7 @@ export interface paths {
                 };
             };
             responses: {
-                /** @description Plan a failover */
+                /** @description Preview a failover */
                 200: {
                     headers: {
                         [name: string]: unknown;
@@ -3573,7 +3573,7 @@ export interface components {
         /** @description A failover or relocation of exactly these applications. */
         Moves: {
             action: components["schemas"]["Action"];
-            /** @description DRPlacementControls as `namespace/name`, as listed in the plan. */
+            /** @description DRPlacementControls as `namespace/name`, as listed in the preview. */
             applications: string[];
             targetCluster: string;
         };
@@ -3746,7 +3746,7 @@ export interface components {
             blockers: string[];
             /** @description What it would wait for, and what could not be checked. */
             cautions: string[];
-            /** @description The data that would or might be lost; empty if the plan does not cover that. */
+            /** @description The data that would or might be lost; empty if the preview does not cover that. */
             dataAtRisk: string[];
             /** @description Whether it can lose data. The console then asks you to type the workload's name. */
             destructive: boolean;
@@ -3768,13 +3768,13 @@ export interface components {
             /** @description The ids of the workloads that it fails over. */
             workloads: string[];
         };
-        /** @description The steps of a plan for one VM or application. */
+        /** @description The steps of a preview for one VM or application. */
         Planned: {
             /** @description `namespace/name`. */
             name: string;
             steps: string[];
         };
-        /** @description A recovery with its engine's plan. */
+        /** @description A recovery with its engine's preview. */
         PlannedRecovery: {
             /** @description Why it cannot be requested. */
             blocker: string | null;
@@ -4171,7 +4171,7 @@ export interface components {
             name: string;
             verdict: components["schemas"]["Verdict"];
         };
-        /** @description The recoveries to request, as listed in the plan. */
+        /** @description The recoveries to request, as listed in the preview. */
         SiteFailover: {
             /**
              * @description The reason, recorded with runs and with the failovers of groups.

@@ -34,7 +34,7 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
   const key = JSON.stringify([terms, plan?.blockers.length, plan?.workloads.length]);
   // In a disaster, a plan that is late or missing must not keep a failover out.
   const isDoubtful = !isRefusal(error) && (!plan || plan.blockers.length > 0);
-  const doubt = isPending ? "Start without waiting for the plan" : plan ? "Start anyway" : "Start without a plan";
+  const doubt = isPending ? "Start before the preview is ready" : plan ? "Start anyway" : "Start without a preview";
   return (
     <Dialog
       {...rest}
@@ -53,7 +53,7 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
       <div className="plan" aria-live="polite" aria-busy={isPending}>
         {isPending && (
           <p>
-            <Spinner size="md" aria-label="Planning" /> Planning. This takes a few seconds if a site is unreachable.
+            <Spinner size="md" aria-label="Checking" /> Checking. This takes a few seconds if a site is unreachable.
           </p>
         )}
         <Failure error={error} />

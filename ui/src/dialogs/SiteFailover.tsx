@@ -118,7 +118,7 @@ function SiteFailover({ cluster }: { cluster: string }) {
       <div className="plan" aria-busy={isPending}>
         {isPending && (
           <p>
-            <Spinner size="md" aria-label="Planning" /> Planning. This takes up to 10 seconds.
+            <Spinner size="md" aria-label="Checking" /> Checking. This takes up to 10 seconds.
           </p>
         )}
         <Failure error={error} />

@@ -36,8 +36,8 @@ pub struct Failover {
     /// Cluster to fail over to [default: the standby of each]
     #[arg(long, value_name = "CLUSTER")]
     to: Option<String>,
-    /// Print the plan and change nothing; exits with 4 if the failover would be refused
-    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    /// Print the preview and change nothing; exits with 4 if the failover would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     dry_run: bool,
     #[command(flatten)]
     start: StartOptions,
@@ -48,8 +48,8 @@ pub struct Failback {
     /// A group, instance, application or plan
     #[arg(value_name = "NAME")]
     name: Name,
-    /// Print the plan and change nothing; exits with 4 if the failback would be refused
-    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    /// Print the preview and change nothing; exits with 4 if the failback would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     dry_run: bool,
     #[command(flatten)]
     start: StartOptions,
@@ -90,7 +90,7 @@ fn check(
         (true, _) => None,
         (_, true) => start
             .site_recovery_flag()
-            .or(start.skip_plan.then_some("--skip-plan")),
+            .or(start.skip_preview.then_some("--skip-preview")),
         _ => start
             .site_recovery_flag()
             .or(start.options.reason.as_ref().map(|_| "--reason")),
@@ -301,14 +301,14 @@ impl Request<'_> {
     fn check_target(&self, group: &Object, to: &str) -> anyhow::Result<()> {
         let unusable = self.inventory.board.unusable(&group.pair);
         let target = match unusable.into_iter().find(|it| it.cluster == to) {
-            Some(target) if !self.start.skip_plan => target,
+            Some(target) if !self.start.skip_preview => target,
             _ => return Ok(()),
         };
         if let Some(message) = target.rejection {
             return Err(Exit::Refused.because(message));
         }
         Err(Exit::Refused.because(format!(
-            "the target {to} of {} is unreachable. To request the failover anyway, add --skip-plan",
+            "the target {to} of {} is unreachable. To request the failover anyway, add --skip-preview",
             group.reference
         )))
     }
@@ -335,7 +335,7 @@ impl Request<'_> {
         proposals.extend(self.propose(objects, to).await);
         for proposal in proposals
             .iter_mut()
-            .filter(|it| start.skip_plan && !it.writes.is_empty())
+            .filter(|it| start.skip_preview && !it.writes.is_empty())
         {
             proposal.warnings.append(&mut proposal.blockers);
         }

@@ -188,8 +188,8 @@ enum Command {
     Abort(WithArgs<pgctl::failover_status::Abort>),
     /// Site Recovery: the same as `failover --dry-run`
     // The checks of a plan name this command.
-    #[command(hide = true)]
-    Plan(WithArgs<pgctl::failover::Plan>),
+    #[command(hide = true, alias = "plan")]
+    Preview(WithArgs<pgctl::failover::Preview>),
     /// Print the completion script of the program kubectl-dr for a shell
     Completion {
         /// Your shell
@@ -318,7 +318,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Node(it) => (it.scope, Pgctl::InZone(InZone::Node(it.verb))),
         Command::SplitBrain(it) => (it.scope, Pgctl::InZone(InZone::SplitBrain(it.verb))),
         Command::Abort(it) => (it.scope, Pgctl::InZone(InZone::Abort(it.args))),
-        Command::Plan(it) => (it.scope, Pgctl::InZone(InZone::Plan(it.args))),
+        Command::Preview(it) => (it.scope, Pgctl::InZone(InZone::Preview(it.args))),
     };
     pgctl::run(scope.globals(&access), command).await
 }

@@ -174,7 +174,7 @@ pub async fn submit(hub: &Hub, proposals: &[Proposal], how: Submission) -> anyho
         _ => {
             let names = words::list_by(&blocked, |proposal| proposal.workload.clone());
             Err(Exit::Refused.because(format!(
-                "refused for {names}; see the plan above. {outcome}"
+                "refused for {names}; see the preview above. {outcome}"
             )))
         }
     };

@@ -30,7 +30,7 @@ const NAMESPACES: &str = "Namespaces (Testudo)";
 #[command(
     mut_arg("source", |arg| arg.help("Cluster that runs the VMs or the Placement's application [default for VMs: the zone's primary]")),
     mut_arg("policy", |arg| arg.help("For a Placement, the DRPolicy [default: the only one]; for VMs, the DRBDReplicationPolicy to record")),
-    mut_arg("dry_run", |arg| arg.help("Print the plan and change nothing; exits with 4 if it would be refused")),
+    mut_arg("dry_run", |arg| arg.help("Print the preview and change nothing; exits with 4 if it would be refused")),
     mut_args(|arg| match arg.get_id().as_str() {
         "online" | "copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
         _ => arg,

@@ -35,12 +35,12 @@ pub struct Restore {
     /// Site Recovery and plans: the reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// Print the plan and change nothing; exits with 4 if the restore would be refused
-    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    /// Print the preview and change nothing; exits with 4 if the restore would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     dry_run: bool,
-    /// Request it even if the plan shows that it would not complete now
-    #[arg(long)]
-    skip_plan: bool,
+    /// Request it even if the preview shows that it would not complete now
+    #[arg(long, visible_alias = "skip-plan")]
+    skip_preview: bool,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -85,7 +85,7 @@ impl Restore {
         let mut proposal = Proposal::new(name, title);
         proposal.steps.clone_from(&found.steps);
         proposal.add(name, &found);
-        if self.skip_plan {
+        if self.skip_preview {
             proposal.warnings.append(&mut proposal.blockers);
         }
         proposal.writes.push(Write::Create(request));
@@ -109,8 +109,8 @@ impl Restore {
     }
 
     async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
-        if self.kind != FailoverType::Planned || self.force || self.skip_plan {
-            return Err(Exit::Usage.because("--type unplanned, --force and --skip-plan apply only to the restore of one workload"));
+        if self.kind != FailoverType::Planned || self.force || self.skip_preview {
+            return Err(Exit::Usage.because("--type unplanned, --force and --skip-preview apply only to the restore of one workload"));
         }
         let start = run::Start {
             plan: plan.name.clone(),

@@ -38,10 +38,10 @@ pub struct Evacuate {
     #[arg(long, value_name = "CLUSTER")]
     cluster: String,
     /// Move the replicas to other nodes of the cluster instead of failing over; a VM that runs on the node restarts
-    #[arg(long, conflicts_with_all = ["skip_plan", "force", "queue", "budget", "reason"])]
+    #[arg(long, conflicts_with_all = ["skip_preview", "force", "queue", "budget", "reason"])]
     within_site: bool,
-    /// Print the plans, and change nothing
-    #[arg(long, conflicts_with = "skip_plan")]
+    /// Print the previews, and change nothing
+    #[arg(long, conflicts_with = "skip_preview")]
     dry_run: bool,
     #[command(flatten)]
     start: StartOptions,

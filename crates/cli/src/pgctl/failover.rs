@@ -1,4 +1,4 @@
-//! `pgctl plan`, `failover` and `failback`: show the plan, ask, and make the request.
+//! `pgctl preview`, `failover` and `failback`: show the plan, ask, and make the request.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use crate::output::{self, Confirmation};
 use crate::{plan, time};
 
 #[derive(clap::Args)]
-pub struct Plan {
+pub struct Preview {
     /// Name of the group
     #[arg(value_parser = name)]
     pub group: String,
@@ -56,8 +56,8 @@ pub struct Failback {
     /// Name of the group
     #[arg(value_parser = name)]
     pub group: String,
-    /// Print the plan and change nothing; exits with 4 if the failback would be refused
-    #[arg(long, conflicts_with_all = ["wait", "skip_plan"])]
+    /// Print the preview and change nothing; exits with 4 if the failback would be refused
+    #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     pub dry_run: bool,
     #[command(flatten)]
     pub start: StartOptions,
@@ -93,9 +93,9 @@ pub fn kind() -> impl TypedValueParser<Value = FailoverType> {
 pub struct StartOptions {
     #[command(flatten)]
     pub options: FailoverOptions,
-    /// Skip the plan, for example when the zone manager is down
-    #[arg(long)]
-    pub skip_plan: bool,
+    /// Skip the preview, for example when the zone manager is down
+    #[arg(long, visible_alias = "skip-plan")]
+    pub skip_preview: bool,
     #[command(flatten)]
     pub confirmation: Confirmation,
     #[command(flatten)]
@@ -138,9 +138,9 @@ impl FailoverOptions {
         Ok(draft(&session.namespace, metadata, json!(spec))?)
     }
 
-    /// Prints the plan, and changes nothing.
+    /// Prints the preview, and changes nothing.
     pub async fn plan(&self, session: &Session, group: &str, to: &str) -> anyhow::Result<()> {
-        let advice = "To fail over without a plan, add --skip-plan to the failover command.";
+        let advice = "To fail over without a preview, add --skip-preview to the failover command.";
         let lines = match planned(session, &self.request(session, group, to).await?).await {
             Err(error) if Exit::of(&error) == Exit::Error => return Err(advise(&error, advice)),
             lines => lines?,
@@ -162,15 +162,15 @@ async fn planned(session: &Session, request: &FailoverRequest) -> anyhow::Result
 }
 
 fn plan_text(steps: &[String]) -> String {
-    format!("Plan:\n- {}", steps.join("\n- "))
+    format!("Preview:\n- {}", steps.join("\n- "))
 }
 
 /// The line that keeps a plan from being sure to complete, and what that means.
 fn obstacle(lines: &[String]) -> Option<(String, &'static str)> {
     let found = assess(lines);
     let find = |severity| Some(found.first(severity)?.message.clone());
-    let blocked = "the failover would not complete now; see the plan above";
-    let undecided = "the outcome of the failover is not known yet; plan again in a few seconds";
+    let blocked = "the failover would not complete now; see the preview above";
+    let undecided = "the outcome of the failover is not known yet; preview again in a few seconds";
     let certain = find(Severity::Refused)
         .or_else(|| find(Severity::Stalls))
         .zip(Some(blocked));
@@ -241,7 +241,7 @@ fn check_plan(
         Err(error) => {
             return Err(advise(
                 &error,
-                "Nothing was changed. To fail over without a plan, add --skip-plan.",
+                "Nothing was changed. To fail over without a preview, add --skip-preview.",
             ));
         }
     };
@@ -258,7 +258,7 @@ fn check_plan(
     };
     if found.first(Severity::Refused).is_some() {
         return Err(Exit::Refused.because(format!(
-            "the failover would not complete, so it was not requested; see the plan above.{advice} To request it anyway, add --skip-plan."
+            "the failover would not complete, so it was not requested; see the preview above.{advice} To request it anyway, add --skip-preview."
         )));
     }
     Ok(found
@@ -286,7 +286,7 @@ impl StartOptions {
     pub async fn review(&self, session: &Session, group: &str, to: &str) -> anyhow::Result<Review> {
         let request = self.options.request(session, group, to).await?;
         let (mut steps, mut verdict) = (Vec::new(), Ok(None));
-        if !self.skip_plan {
+        if !self.skip_preview {
             let plan = planned(session, &request).await;
             steps.extend(plan.iter().flatten().map(|line| for_display(line)));
             verdict = check_plan(plan, self.options.kind, access_fault(&session.zone));
@@ -399,7 +399,7 @@ mod tests {
 
     #[test]
     fn the_lack_of_a_plan_does_not_keep_an_unplanned_failover_out_but_a_refusal_does() {
-        let none = || Err(anyhow::anyhow!("the plan is incomplete"));
+        let none = || Err(anyhow::anyhow!("the preview is incomplete"));
         let warning = check_plan(none(), FailoverType::Unplanned, None)
             .unwrap()
             .unwrap();
@@ -433,7 +433,7 @@ mod tests {
         let mut lines = vec!["Expected downtime: 5 s".to_owned()];
         assert_eq!(obstacle(&lines), None);
         lines.insert(0, format!("{UNDECIDED} east is lost is not known yet"));
-        assert!(obstacle(&lines).unwrap().1.contains("plan again"));
+        assert!(obstacle(&lines).unwrap().1.contains("preview again"));
     }
 
     #[test]
@@ -456,6 +456,6 @@ mod tests {
         let of = |line: &str| check_plan(Ok(vec![line.into()]), FailoverType::Unplanned, None);
         assert!(of(&format!("{UNDECIDED} east: {ENDS}Failed")).is_ok());
         let refusal = of(ENDS).unwrap_err().to_string();
-        assert!(refusal.contains("--skip-plan"), "{refusal}");
+        assert!(refusal.contains("--skip-preview"), "{refusal}");
     }
 }

@@ -80,7 +80,7 @@ pgctl config list
 pgctl config set-cluster quorum --context hub";
 
 /// Of the commands that `kubectl dr` has too.
-const SHARED_EXAMPLES: &str = "plan shop --to west
+const SHARED_EXAMPLES: &str = "preview shop --to west
 abort shop --wait
 group list
 group show shop
@@ -162,7 +162,8 @@ pub(crate) enum InZone {
     /// List changes in replication health
     Events(events::Events),
     /// Show what a failover would do, without changing anything
-    Plan(failover::Plan),
+    #[command(visible_alias = "plan")]
+    Preview(failover::Preview),
     /// Fail a group over to the other cluster
     Failover(failover::Failover),
     /// Fail a group back to the cluster that it came from
@@ -288,7 +289,7 @@ impl InZone {
             Self::Status(status) => status.run(session).await,
             Self::Explain { object } => explain::run(session, &object).await,
             Self::Events(events) => events.run(session).await,
-            Self::Plan(plan) => plan.options.plan(session, &plan.group, &plan.to).await,
+            Self::Preview(it) => it.options.plan(session, &it.group, &it.to).await,
             Self::Failover(failover) => failover.run(session).await,
             Self::Failback(it) => it.start.fail_back(session, &it.group, it.dry_run).await,
             Self::Abort(abort) => abort.run(session).await,

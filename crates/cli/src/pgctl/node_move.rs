@@ -65,7 +65,7 @@ impl Replica<'_> {
                 false => "may leave it with one copy until a full resync has ended",
             };
             plan.push(format!(
-                "The zone manager returned no plan for VM {}. The move {worst}.",
+                "The zone manager returned no preview for VM {}. The move {worst}.",
                 self.request.vm()
             ));
         }

@@ -66,7 +66,7 @@ pub struct ProtectOptions {
     /// Preferred node for the standby disks
     #[arg(long, value_name = "NODE", value_parser = name)]
     pub target_node: Option<String>,
-    /// Print the plan and change nothing; exits with 4 if a VM would be refused
+    /// Print the preview and change nothing; exits with 4 if a VM would be refused
     #[arg(long, conflicts_with = "wait")]
     pub dry_run: bool,
     #[command(flatten)]
@@ -226,7 +226,7 @@ impl Protect {
         let plans = self.plans(session, &all).await;
         output::note(&match &plans {
             Ok(plans) => plans_text(plans),
-            Err(error) => format!("warning: no plan is available: {error:#}"),
+            Err(error) => format!("warning: no preview is available: {error:#}"),
         });
         let is_new = |vm: &&VmRef| all.iter().all(|r| r.vm() != **vm);
         let refused = self.vms.iter().zip(plans.iter().flatten());
@@ -234,7 +234,7 @@ impl Protect {
         let refused = Vec::from_iter(refused.map(|(_, plan)| &plan.vm));
         if self.asks && !refused.is_empty() {
             return Err(Exit::Refused.because(format!(
-                "refused for {}; see the plan above. Nothing was changed",
+                "refused for {}; see the preview above. Nothing was changed",
                 words::list(&refused)
             )));
         }
@@ -388,7 +388,7 @@ impl Protect {
         Ok(plans)
     }
 
-    /// Prints the plans, with what the hub responds to a dry run of each request.
+    /// Prints the previews, with what the hub responds to a dry run of each request.
     async fn check(&self, session: &Session, all: &[ProtectionRequest]) -> anyhow::Result<()> {
         let mut plans = self.plans(session, all).await?;
         let path = rest::collection::<ProtectionRequest>(&session.namespace);
@@ -433,7 +433,7 @@ impl Protect {
             return Ok(());
         }
         Err(Exit::Refused.because(format!(
-            "{} would be refused; see the plan above",
+            "{} would be refused; see the preview above",
             words::list(&refused)
         )))
     }

@@ -234,7 +234,7 @@ impl Plan {
         let lines: Vec<String> = lines
             .map(|line| farshore_common::text::line(&line))
             .collect();
-        format!("Plan for {}:\n- {}", self.vm, lines.join("\n- "))
+        format!("Preview for {}:\n- {}", self.vm, lines.join("\n- "))
     }
 }
 

@@ -70,6 +70,13 @@ fn describe_command(command: &str, lines: &mut Lines) {
                 describe_command(&format!("{command} {entry}"), lines);
             }
         }
+        // A name that has become an alias is kept.
+        for alias in [noted(line, "alias"), noted(line, "aliases")].concat() {
+            match section {
+                "Commands:" => describe_command(&format!("{command} {alias}"), lines),
+                _ => drop(lines.insert(format!("{command} {alias}"))),
+            }
+        }
         for label in ["alias", "aliases", "env", "possible values"] {
             let items = noted(line, label).into_iter();
             lines.extend(items.map(|item| format!("{command} {entry} ({item})")));

@@ -50,7 +50,7 @@ fn table() -> Endpoints {
     api.read("/health/replication", "List protected workloads with their data at risk, worst first", read::overview);
     api.read("/health/components", "Get the health of the operators on the hub", read::components);
 
-    api.read("/outages/{cluster}/plan", "Plan the failover of everything that was active on an unreachable cluster", site_failover::plan);
+    api.read("/outages/{cluster}/plan", "Preview the failover of everything that was active on an unreachable cluster", site_failover::plan);
     api.batch("/outages/{cluster}/failover", "Fail the workloads of an unreachable cluster over", site_failover::start);
 
     api.read("/operations?state&type", "List the operations of all engines, newest first", read::operations);
@@ -59,7 +59,7 @@ fn table() -> Endpoints {
     api.raw("/operations/{kind}/{namespace}/{name}/report.html", "Get the report of an operation as a printable page", "text/html", report::as_html);
 
     api.read("/points/{kind}/{namespace}/{name}", "List the recovery points of a workload, newest first", points::list);
-    api.ask("/points/{kind}/{namespace}/{name}/plan", "Plan the restore of a recovery point", points::plan);
+    api.ask("/points/{kind}/{namespace}/{name}/plan", "Preview the restore of a recovery point", points::plan);
     api.change(Method::POST, "/points/{kind}/{namespace}/{name}/restore", "Restore a recovery point", points::restore);
 
     api.read("/zones", "List zones", read::zones);
@@ -77,7 +77,7 @@ fn table() -> Endpoints {
     api.change(Method::PUT, "/zones/{zone}/groups/{group}/state", "Stop or start the VMs of a group", protection::set_state);
     api.remove("/zones/{zone}/groups/{group}", "Delete a group", protection::delete_group);
     api.read("/zones/{zone}/groups/{group}/rpo", "Get the RPO history of a group", read::rpo_of_group);
-    api.ask("/zones/{zone}/groups/{group}/plan", "Plan a failover", failover::plan);
+    api.ask("/zones/{zone}/groups/{group}/plan", "Preview a failover", failover::plan);
     api.change(Method::POST, "/zones/{zone}/groups/{group}/failover", "Fail a group over", failover::start);
     api.change(Method::POST, "/zones/{zone}/groups/{group}/test-failover", "Start a test failover", failover::start_test);
     api.remove("/zones/{zone}/groups/{group}/test-failover/{name}", "Clean up a test failover", failover::end_test);
@@ -89,14 +89,14 @@ fn table() -> Endpoints {
     api.read("/testudo/policies/{namespace}", "List the enabled DisasterPolicies of a namespace", instances::schedules);
     api.change(Method::POST, "/testudo/instances/{namespace}", "Protect namespaces", instances::create);
     api.read("/testudo/instances/{namespace}/{name}/rpo", "Get the RPO history of an instance", read::rpo_of_instance);
-    api.ask("/testudo/instances/{namespace}/{name}/plan", "Plan an operation", testudo::plan);
+    api.ask("/testudo/instances/{namespace}/{name}/plan", "Preview an operation", testudo::plan);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/operations", "Start an operation", testudo::start);
     api.change(Method::POST, "/testudo/instances/{namespace}/{name}/drills", "Start a drill", testudo::start_drill);
     api.remove("/testudo/drills/{namespace}/{name}", "Clean up a drill", testudo::end_drill);
 
     api.read("/ramen/applications", "List DRPlacementControls", read::applications);
     api.read("/ramen/groups", "List global groups with the action that each member requests", read::global_groups);
-    api.ask("/ramen/applications/{namespace}/{name}/plan", "Plan the failover or relocation of an application and its group", ramen::plan);
+    api.ask("/ramen/applications/{namespace}/{name}/plan", "Preview the failover or relocation of an application and its group", ramen::plan);
     api.change(Method::POST, "/ramen/actions", "Fail applications over, or relocate them", ramen::start);
 
     api.read("/plans", "List recovery plans with their steps and readiness", read::plans);

@@ -19,7 +19,7 @@ response_types! {
         /// What it would wait for, and what could not be checked.
         pub cautions: Vec<String>,
         pub downtime: Option<String>,
-        /// The data that would or might be lost; empty if the plan does not cover that.
+        /// The data that would or might be lost; empty if the preview does not cover that.
         pub data_at_risk: Vec<String>,
         /// Whether it can lose data. The console then asks you to type the workload's name.
         pub destructive: bool,
@@ -28,7 +28,7 @@ response_types! {
         pub workloads: Vec<Planned>,
     }
 
-    /// The steps of a plan for one VM or application.
+    /// The steps of a preview for one VM or application.
     pub struct Planned {
         /// `namespace/name`.
         pub name: String,

@@ -39,7 +39,7 @@ pub struct Move {
 pub struct Moves {
     pub(super) action: Action,
     pub(super) target_cluster: String,
-    /// DRPlacementControls as `namespace/name`, as listed in the plan.
+    /// DRPlacementControls as `namespace/name`, as listed in the preview.
     pub(super) applications: Vec<String>,
 }
 

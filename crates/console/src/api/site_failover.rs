@@ -35,7 +35,7 @@ const CONCURRENCY: usize = 16;
 /// For the plans of all recoveries together. In a disaster, a late plan must not delay the failover.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The recoveries to request, as listed in the plan.
+/// The recoveries to request, as listed in the preview.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SiteFailover {
@@ -63,7 +63,7 @@ response_types! {
         recoveries: Vec<PlannedRecovery>,
     }
 
-    /// A recovery with its engine's plan.
+    /// A recovery with its engine's preview.
     pub struct PlannedRecovery {
         #[serde(flatten)]
         recovery: Recovery,
@@ -223,7 +223,7 @@ fn current<'a>(known: &'a [Recovery], chosen: &ChosenRecovery) -> Result<&'a Rec
         (Some(running), _) => Err(format!("It is already failing over: {running}.")),
         (_, Some(why)) => Err(why.clone()),
         _ if is_same => Ok(now),
-        _ => Err("Its target or its recovery plan has changed. Review the plan again.".into()),
+        _ => Err("Its target or its recovery plan has changed. Review the preview again.".into()),
     }
 }
 

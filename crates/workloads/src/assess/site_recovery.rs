@@ -10,8 +10,10 @@ pub fn assess(lines: &[String]) -> Assessment {
     let mut out = Assessment::default();
     if !lines.iter().any(|line| line == WHOLE) {
         let lack = match lines {
-            [] => "No plan is available: the zone manager is down, or its webhooks are disabled.",
-            _ => "The plan is incomplete.",
+            [] => {
+                "No preview is available: the zone manager is down, or its webhooks are disabled."
+            }
+            _ => "The preview is incomplete.",
         };
         out.add(Warning, format!(
             "{lack} You can still request the failover; the manager checks everything again when it starts."

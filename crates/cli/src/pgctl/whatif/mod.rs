@@ -63,7 +63,7 @@ impl WhatIf {
     }
 }
 
-/// As with `pgctl plan`, what is not known to work counts as refused.
+/// As with `pgctl preview`, what is not known to work counts as refused.
 fn exit(report: &Report) -> anyhow::Result<()> {
     let verdicts = report.workloads.iter().map(|one| one.outcome.verdict);
     let bad = verdicts.filter(|v| *v < Verdict::Recoverable).count();

@@ -26,7 +26,7 @@ fn lab() -> Terminal {
 fn a_vm_is_planned_protected_and_evacuated_from_its_node() {
     let t = lab();
     let plan = [
-        "Plan for shop/db01",
+        "Preview for shop/db01",
         "Replicate volume",
         "Expected downtime",
         "VirtualMachineSnapshot",

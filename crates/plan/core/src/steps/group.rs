@@ -164,7 +164,7 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
                 None if lines.iter().any(|line| line == plan::WHOLE) => return passed("DryRun"),
                 None => (
                     CheckResult::Warning,
-                    "The zone manager returned no plan.".into(),
+                    "The zone manager returned no preview.".into(),
                 ),
             }
         }
@@ -182,7 +182,7 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
             format!("kubectl dr -n {namespace} restore pg/{name} --point {point} --dry-run")
         }
         None => format!(
-            "pgctl -n {namespace} plan {name} --to {}",
+            "pgctl -n {namespace} preview {name} --to {}",
             scope.target.name
         ),
     };
@@ -201,7 +201,7 @@ pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
     let message = match group.status?.rpo_status.unwrap_or(RpoStatus::Unknown) {
         RpoStatus::Compliant => "None, while the sites stay connected.".into(),
         _ => format!(
-            "The writes since the sites were last in sync. Run: pgctl -n {} plan {} --to {} --type unplanned",
+            "The writes since the sites were last in sync. Run: pgctl -n {} preview {} --to {} --type unplanned",
             at.namespace, at.name, scope.target.name
         ),
     };

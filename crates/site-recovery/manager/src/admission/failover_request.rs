@@ -29,7 +29,7 @@ pub(super) async fn answer(look: &Look, asked: Asked<FailoverRequest>) -> Verdic
         let lines = timeout_at(deadline, planned(&look.hub, new)).await;
         let lines = lines.unwrap_or_else(|_| {
             Err(ReconcileError::new(
-                "the API servers are too slow for a plan within the webhook's timeout",
+                "the API servers are too slow for a preview within the webhook's timeout",
             ))
         });
         verdict.warnings.extend(

@@ -33,7 +33,7 @@ async fn downtime(user: &User<'_>, vm: &Vm) -> Result<u64> {
 }
 
 fn predicted_minutes(printed: &str, vm: &Vm) -> Option<u64> {
-    let (_, plan) = printed.split_once(&format!("Plan for {}:", vm.key()))?;
+    let (_, plan) = printed.split_once(&format!("Preview for {}:", vm.key()))?;
     let (_, figure) = plan.split_once("Expected downtime: about ")?;
     figure.split_once(" min")?.0.parse().ok()
 }

@@ -137,7 +137,7 @@ impl Plan {
         let mut lines = Vec::new();
         if self.if_lost.is_some() {
             lines.push(format!(
-                "{UNDECIDED} {} is lost is not confirmed. It is unreachable, but DRBD on {} is still connected to it. That is normal for a few seconds after a loss. If the connection lasts {} s more, the failover ends as {} and changes nothing. Otherwise this plan applies.",
+                "{UNDECIDED} {} is lost is not confirmed. It is unreachable, but DRBD on {} is still connected to it. That is normal for a few seconds after a loss. If the connection lasts {} s more, the failover ends as {} and changes nothing. Otherwise this preview applies.",
                 seen.source.cluster,
                 seen.target.cluster,
                 unplanned::STOP_LIMIT.as_secs(),

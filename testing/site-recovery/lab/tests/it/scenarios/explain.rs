@@ -112,7 +112,7 @@ async fn a_slow_site_is_not_planned_as_lost() {
     for (fault, expected) in [
         ("slow east 3000", "Start VMs shop/db01, shop/web01"),
         ("slow east 60000", "failoverType unplanned"),
-        ("slow west 4500", "too slow for a plan"),
+        ("slow west 4500", "too slow for a preview"),
     ] {
         lab.inject(&fault.parse().unwrap()).await.unwrap();
         let plan = plan::plan(&lab.cluster("hub").admin, &request).await;
