@@ -50,7 +50,12 @@ impl Progress {
             let gained = done.saturating_sub(before.bytes_done);
             let elapsed = time.0.duration_since(before.last_progress_time.0);
             if gained <= 0 || (elapsed < REPORT_INTERVAL && done < total) {
-                return before.clone();
+                let mut kept = before.clone();
+                // More work is no progress, but the record must not pass for complete.
+                if before.is_complete() && total > before.bytes_total {
+                    (kept.bytes_total, kept.seconds_left) = (total, None);
+                }
+                return kept;
             }
             let latest = gained / elapsed.as_secs().max(1);
             // Peers report in bursts, so one interval alone would make the time left jump.
@@ -76,9 +81,17 @@ impl Progress {
                 .filter(|one| !one.is_complete())
                 .filter_map(|one| one.bytes_per_second)
                 .reduce(i64::saturating_add),
-            seconds_left: sum.seconds_left.max(part.seconds_left),
+            seconds_left: sum.time_left().zip(part.time_left()).map(|(a, b)| a.max(b)),
             last_progress_time: sum.last_progress_time.max(part.last_progress_time),
         })
+    }
+
+    fn time_left(&self) -> Option<i64> {
+        if self.is_complete() {
+            Some(0)
+        } else {
+            self.seconds_left
+        }
     }
 
     /// Whether no known work remains.
@@ -211,6 +224,17 @@ mod tests {
     fn only_the_end_is_reported_at_once() {
         assert_eq!(after(&[(0, 0), (5, 1)]), after(&[(0, 0)]));
         assert!(after(&[(0, 0), (5, 1024)]).is_complete());
+    }
+
+    #[test]
+    fn work_that_has_not_begun_has_no_time_left() {
+        let finished = after(&[(0, 0), (100, 1024)]);
+        let beside = Progress::sum([&finished, &after(&[(0, 0)])]).unwrap();
+        let added = Progress::observe(Some(&finished), 1024 * GIB, 2048 * GIB, at(200));
+        for both in [beside, added] {
+            assert_eq!((both.bytes_total, both.seconds_left), (2048 * GIB, None));
+            assert_eq!(both.last_progress(), at(100));
+        }
     }
 
     #[test]
