@@ -16,6 +16,8 @@ use crate::{meta, words};
 const REPORT_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 /// How many times longer than predicted a copy may take while production is stopped.
 const PREDICTION_MARGIN: i32 = 2;
+/// The least rate that is assumed for storage that copies a clone in full.
+const SLOWEST_CLONE_BYTES_PER_SECOND: i64 = 25 << 20;
 
 /// How far a copy of data has come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -125,6 +127,13 @@ pub fn rounded(seconds: i64) -> String {
         (hours, 0) => format!("{hours} h"),
         (hours, minutes) => format!("{hours} h {minutes} min"),
     }
+}
+
+/// The last whole minute in which clones of this size may have been copying. CSI reports no bytes of that work.
+pub fn last_clone_progress(began: Timestamp, bytes: i64, now: Timestamp) -> Timestamp {
+    let elapsed = now.duration_since(began).as_secs();
+    let seconds = elapsed.min(bytes / SLOWEST_CLONE_BYTES_PER_SECOND);
+    began + SignedDuration::from_mins(seconds.div_euclid(60))
 }
 
 /// A time limit, and whether a user chose it.

@@ -2,19 +2,16 @@
 
 use farshore_common::conditions;
 use farshore_common::object::items;
-use farshore_common::progress::Progress;
+use farshore_common::progress::{Progress, last_clone_progress};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::TestFailoverStatus;
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::objects::{INSTANCE, NAMESPACE, VM, text};
 use super::{TestContext, snapshots};
 use crate::drbd::sync;
-
-/// Some storage copies a clone in full, and CSI reports no bytes of that. It is taken to copy at least this fast.
-const SLOWEST_CLONE_BYTES_PER_SECOND: i64 = 25 << 20;
 
 /// The pieces of work, each with a record of its own. Unlike the phases, they never go back.
 #[derive(Clone, Copy, PartialEq)]
@@ -113,10 +110,5 @@ fn cloning_at(ctx: &TestContext, bytes: i64) -> Option<Timestamp> {
     let began: Timestamp = text(namespace, "/metadata/creationTimestamp")
         .parse()
         .ok()?;
-    let seconds = ctx
-        .now
-        .duration_since(began)
-        .as_secs()
-        .min(bytes / SLOWEST_CLONE_BYTES_PER_SECOND);
-    Some(began + SignedDuration::from_mins(seconds.div_euclid(60)))
+    Some(last_clone_progress(began, bytes, ctx.now))
 }
