@@ -74,7 +74,7 @@ pub struct FailoverOptions {
     /// If another group blocks this one, wait for it instead of ending as Blocked
     #[arg(long)]
     pub queue: bool,
-    /// Timeout of the failover itself, from 1m to 1h [default: the zone's]
+    /// Timeout of the failover itself, from 1m to 24h [default: the zone's]
     #[arg(long, value_name = "DURATION", value_parser = time::duration)]
     budget: Option<Duration>,
     /// Reason, recorded for audits
@@ -121,7 +121,7 @@ impl FailoverOptions {
         session.peer_of(to)?;
         let budget = self
             .budget
-            .map(|it| time::within("--budget", it, "1m", "1h"));
+            .map(|it| time::within("--budget", it, "1m", "24h"));
         let spec = FailoverRequestSpec {
             protection_group_ref: LocalRef { name: group.into() },
             target_cluster: to.into(),

@@ -73,7 +73,7 @@ pub struct FailoverRequestSpec {
     pub queue: bool,
     /// Timeout of this failover in seconds. The default is the zone's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 60, max = 3600))]
+    #[schemars(range(min = 60, max = 86400))]
     pub timeout_seconds: Option<i32>,
     /// The reason for this failover, for the audit trail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -209,7 +209,7 @@ pub struct FailoverTerms {
     pub queue: bool,
     /// Timeout in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 60, max = 3600))]
+    #[schemars(range(min = 60, max = 86400))]
     pub timeout_seconds: Option<i32>,
     /// The reason for this failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -146,7 +146,7 @@ string_enum! {
 pub struct GroupFailover {
     /// Timeout in seconds for the VMs to stop on the source.
     #[serde(default = "two_minutes")]
-    #[schemars(range(min = 1, max = 3600))]
+    #[schemars(range(min = 1, max = 86400))]
     pub vm_stop_timeout_seconds: i32,
 }
 

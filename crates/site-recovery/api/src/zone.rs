@@ -163,7 +163,7 @@ impl Default for PortRange {
 pub struct ZoneFailover {
     /// Timeout of a failover in seconds, including its hooks.
     #[serde(default = "five_minutes")]
-    #[schemars(range(min = 60, max = 3600))]
+    #[schemars(range(min = 60, max = 86400))]
     pub budget_seconds: i32,
     /// Seconds after its last renewal at which a group's failover lock expires.
     #[serde(default = "five_minutes")]

@@ -55,7 +55,7 @@ fn mistakes(t: &Terminal) {
         (
             4,
             "failover shop --to west --budget 5s --yes",
-            "--budget must be between 1m and 1h",
+            "--budget must be between 1m and 24h",
         ),
         (
             4,
