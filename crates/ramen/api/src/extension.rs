@@ -53,6 +53,21 @@ pub struct VrgStatusExtension {
     /// On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<Needs>,
+    /// How far Velero has come with a long step of the running capture.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capture_progress: Option<CaptureProgress>,
+}
+
+/// The progress of Velero's backups of resources, which count objects instead of bytes.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct CaptureProgress {
+    /// The most objects that were backed up so far, summed over the S3 stores.
+    pub items_done: i64,
+    /// When that number last grew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_progress_time: Option<Time>,
 }
 
 impl Extensible for crate::DRClusterConfig {

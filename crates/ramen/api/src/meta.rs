@@ -70,6 +70,9 @@ pub mod annotations {
     pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
     /// On a DRPC, a duration such as `45m`: how long a relocation may keep the application stopped before it rolls back.
     pub const RELOCATION_TIMEOUT: &str = "ramendr.openshift.io/relocation-timeout";
+    /// On a DRPC, `<generation>/<seconds>`: the timeout of a recovery plan's step, for the relocation that this generation
+    /// asks for. [`RELOCATION_TIMEOUT`] takes precedence.
+    pub const STEP_TIMEOUT: &str = "farshore.io/step-timeout";
     /// On a VRG: a number that rises with each promotion of one of the application's VRGs.
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
     /// On a secondary VRG: `status.needs` of the primary, as JSON.

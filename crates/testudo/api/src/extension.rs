@@ -221,6 +221,10 @@ pub struct OperationStatusExtension {
     /// How long the last sync of a lossless failover takes, as predicted before the stop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub predicted_sync_seconds: Option<i64>,
+    /// The longest that the last sync was expected to take when the failover began. A later prediction does not extend the
+    /// deadline that follows from it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_sync_seconds: Option<i64>,
     /// While the application is stopped: when the current step times out, whatever its progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback_deadline: Option<Time>,

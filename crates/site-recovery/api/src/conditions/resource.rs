@@ -71,6 +71,9 @@ pub const FRONTEND_IN_USE: &str = "FrontendInUse";
 /// True while the agent keeps the disks disconnected for a recovery point. Its reason is that of the point.
 pub const POINT_DUE: &str = "PointDue";
 
+/// True while the primary compares a disk in a long verification. Its message has the bytes done and the time left.
+pub const VERIFYING: &str = "Verifying";
+
 // Reasons of `Prepared=False`.
 pub const MODULE_MISSING: &str = "ModuleMissing";
 pub const PORT_TAKEN: &str = "PortTaken";
