@@ -85,6 +85,7 @@ impl CombinedLab {
     ) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
             let webhooks = lab.webhooks;
+            let is_interactive = lab.dir.is_some();
             let array = engines.ramen.then(|| Ramen::prepare(&lab)).transpose()?;
             let prepare = || SiteRecoveryLab::prepare(&lab, &shutdown);
             let prepared = engines.site_recovery.then(prepare).transpose()?;
@@ -122,8 +123,9 @@ impl CombinedLab {
                     (own.base.clone(), Some(own))
                 }
                 None => {
-                    // Site Recovery brings the snapshot controller. Without it, production's storage would lack its snapshots.
-                    if !lab.profile.is_quick() {
+                    // Site Recovery brings the snapshot controller. Without it, production's storage would lack its snapshots,
+                    // and a user could not try Testudo's sync from snapshots.
+                    if !lab.profile.is_quick() || (is_interactive && engines.testudo) {
                         for site in SITES {
                             snapshots::start(&lab.cluster(site).sim).await?;
                         }

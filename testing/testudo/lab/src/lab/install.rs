@@ -8,7 +8,7 @@ use farshore_lab::lab::{Lab, LabOptions, STORE_ACCESS_KEY, documents, namespace,
 use farshore_lab::objects::{Objects, condition, items, name_of, namespace_of, text};
 use farshore_lab::processes::account_token;
 use farshore_lab::simulators::apps::{Apps, POD_SECURITY};
-use farshore_lab::simulators::{Sim, quotas, snapshots};
+use farshore_lab::simulators::{Sim, quotas};
 use farshore_velero_sim::{self as velero, Now, Velero};
 use futures::StreamExt;
 use serde_json::{Value, json};
@@ -27,14 +27,7 @@ impl Testudo {
         options: Options,
         shutdown: CancellationToken,
     ) -> Result<(Arc<Lab>, Arc<Self>)> {
-        let is_interactive = lab.dir.is_some();
         let mut lab = Lab::start(lab, &|_| Some(Apps::default()), shutdown).await?;
-        // A test that needs snapshots starts their controller itself.
-        if is_interactive {
-            for name in SITES {
-                snapshots::start(&lab.cluster(name).sim).await?;
-            }
-        }
         let testudo = Self::install(&mut lab, options).await?;
         Ok((Arc::new(lab), testudo))
     }
