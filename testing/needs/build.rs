@@ -15,12 +15,18 @@ const PROGRAMS: [&str; 9] = [
     "script",
 ];
 
+/// The system itself, and programs whose namesakes elsewhere take other options.
+const LINUX_ONLY: [&str; 2] = ["linux", "script"];
+
 fn main() {
     // The suites skip nothing, so their build must not depend on PATH, which differs between their parts.
     let strict = watched("CI").is_some_and(|value| value == "true");
     let is_skipped = |name: &&str| !strict && !is_installed(name);
-    let skipped = Vec::from_iter(PROGRAMS.into_iter().filter(is_skipped));
-    println!("cargo::rustc-env=NEEDS_KNOWN={}", PROGRAMS.join(" "));
+    let mut skipped = Vec::from_iter(PROGRAMS.into_iter().filter(is_skipped));
+    if !cfg!(target_os = "linux") {
+        skipped.extend(LINUX_ONLY);
+    }
+    println!("cargo::rustc-env=NEEDS_KNOWN=linux {}", PROGRAMS.join(" "));
     println!("cargo::rustc-env=NEEDS_SKIPPED={}", skipped.join(" "));
 }
 

@@ -115,25 +115,6 @@ impl Format {
     }
 }
 
-/// Resolves when stdout is a pipe that nobody reads any more, even if nothing is written to it.
-pub async fn reader_gone() {
-    #[cfg(unix)]
-    {
-        use std::os::fd::AsFd;
-
-        use tokio::io::Interest;
-        use tokio::net::unix::pipe::Sender;
-        // Unchecked leaves stdout blocking; nothing is written through this copy.
-        let copy = std::io::stdout().as_fd().try_clone_to_owned();
-        if let Ok(out) = copy.and_then(Sender::from_owned_fd_unchecked)
-            && out.ready(Interest::ERROR).await.is_ok()
-        {
-            return;
-        }
-    }
-    std::future::pending().await
-}
-
 /// Prints the script that completes a tool's commands and flags.
 pub fn completion(shell: clap_complete::Shell, mut tool: clap::Command) -> anyhow::Result<()> {
     // Not straight to stdout: the generator panics at a broken pipe.

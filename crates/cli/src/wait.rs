@@ -338,7 +338,7 @@ pub async fn watch(
     };
     tokio::select! {
         biased;
-        () = output::reader_gone() => Ok(()),
+        () = crate::os::reader_gone() => Ok(()),
         ended = repeat => ended,
     }
 }

@@ -45,6 +45,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
     async fn a_release_is_unpacked_unless_a_file_differs_from_its_checksum() {
         let place = run(Path::new("/"), "mktemp -d").await.unwrap();
         let place = Path::new(&place);

@@ -83,6 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
     fn a_process_with_many_threads_is_not_forked() {
         let (done, wait) = std::sync::mpsc::channel::<()>();
         #[expect(clippy::disallowed_methods, reason = "the test is about threads")]

@@ -11,6 +11,7 @@
 pub mod fork;
 
 use std::cell::Cell;
+#[cfg(target_os = "linux")]
 use std::ffi::{c_int, c_uint, c_void};
 
 thread_local! {
@@ -25,6 +26,7 @@ pub fn seed_thread(seed: Option<u64>) {
 }
 
 /// The `n`-th byte for a seed (SplitMix64).
+#[cfg(target_os = "linux")]
 fn byte(seed: u64, n: usize) -> u8 {
     let step = (n / 8 + 1) as u64;
     let mut z = seed.wrapping_add(step.wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -35,6 +37,7 @@ fn byte(seed: u64, n: usize) -> u8 {
 
 /// # Safety
 /// `buffer` points to `length` writable bytes.
+#[cfg(target_os = "linux")]
 unsafe fn fill(seed: u64, buffer: *mut u8, length: usize) {
     for n in 0..length {
         // SAFETY: n is below length, which the caller vouches for.
@@ -46,6 +49,7 @@ unsafe fn fill(seed: u64, buffer: *mut u8, length: usize) {
 ///
 /// # Safety
 /// As of libc's: `buffer` points to `length` writable bytes.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
     match SEED.with(Cell::get) {
@@ -63,6 +67,7 @@ pub unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_
 ///
 /// # Safety
 /// As of libc's: `buffer` points to `length` writable bytes.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn getentropy(buffer: *mut c_void, length: usize) -> c_int {
     // SAFETY: the caller's own promise.
@@ -88,6 +93,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs linux")]
     fn the_keys_of_maps_are_a_function_of_the_seed_on_threads_that_opted_in() {
         assert_eq!(key(Some(7)), key(Some(7)));
         assert_ne!(key(Some(7)), key(Some(8)));

@@ -5,7 +5,7 @@ use proc_macro::TokenStream;
 
 /// `#[needs(kubectl, helm)]` above `#[test]` ignores the test if one of the programs is missing, and names it as the reason.
 ///
-/// With `CI=true` nothing is ignored, so the test fails.
+/// `linux` stands for that kernel with GNU's tools. With `CI=true` nothing is ignored on Linux, so the test fails.
 #[proc_macro_attribute]
 pub fn needs(programs: TokenStream, test: TokenStream) -> TokenStream {
     let programs = programs.to_string();

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use farshore_chart::{Chart, Release, WORKLOAD_CONTROL_PLANE};
+use farshore_needs::needs;
 use serde_json::{Value, json};
 
 fn agent_pod(loader: &Value) -> Value {
@@ -143,6 +144,7 @@ impl Node {
     }
 }
 
+#[needs(linux)]
 #[test]
 fn the_loader_does_nothing_beside_a_module_and_never_keeps_the_agent_from_starting() {
     let node = Node::new();
@@ -154,6 +156,7 @@ fn the_loader_does_nothing_beside_a_module_and_never_keeps_the_agent_from_starti
     assert_eq!(run(), "A DRBD module is already loaded.\n");
 }
 
+#[needs(linux)]
 #[test]
 fn a_reboot_builds_nothing_for_the_last_three_kernels() {
     let node = Node::built();
@@ -168,6 +171,7 @@ fn a_reboot_builds_nothing_for_the_last_three_kernels() {
     assert!(node.boot("6.1", "v1").contains(FAILED));
 }
 
+#[needs(linux)]
 #[test]
 fn a_torn_or_unloadable_module_is_built_again() {
     for emptied in [
@@ -183,6 +187,7 @@ fn a_torn_or_unloadable_module_is_built_again() {
     }
 }
 
+#[needs(linux)]
 #[test]
 fn another_image_builds_again_and_falls_back_to_the_kept_module() {
     let node = Node::built();
@@ -192,6 +197,7 @@ fn another_image_builds_again_and_falls_back_to_the_kept_module() {
     assert!(log.contains(REUSED) && log.contains("one: v2"), "{log}");
 }
 
+#[needs(linux)]
 #[test]
 fn the_proxy_comes_from_an_optional_secret_and_its_password_is_not_logged() {
     let pod = agent_pod(&json!({"enabled": true, "image": "loader"}));

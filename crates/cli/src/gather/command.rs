@@ -1,8 +1,7 @@
 //! The command line, and the bundle on disk.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,17 +9,17 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
 use farshore_common::words::{bytes, count};
-use farshore_runtime::{CancellationToken, Clock, Connector};
+use farshore_runtime::{Clock, Connector};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use jiff::Timestamp;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::{Options, collect_with};
 use crate::cluster::Access;
 use crate::command_line::{finish, parse};
 use crate::exit::Exit;
 use crate::install::site::{self, SiteFlag};
+use crate::os;
 use crate::output;
 use crate::time::duration;
 
@@ -120,7 +119,7 @@ pub async fn run(cli: Args, access: &Access) -> anyhow::Result<()> {
             .or(cli.since.and_then(|since| now.checked_sub(since).ok())),
         timeout: cli.timeout,
         max_bytes: usize::from(cli.max_size) << 20,
-        stop: on_signal()?,
+        stop: os::on_signal()?,
     };
     output::note(&format!(
         "Reading the hub ({}) and its workload clusters. Press Ctrl-C to stop and keep what was read.",
@@ -162,18 +161,6 @@ pub async fn run(cli: Args, access: &Access) -> anyhow::Result<()> {
         .map_or(Ok(()), |error| Err(hub.failed(error)))
 }
 
-fn on_signal() -> std::io::Result<CancellationToken> {
-    let stop = CancellationToken::new();
-    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
-        let (mut signal, stop) = (signal(kind)?, stop.clone());
-        tokio::spawn(async move {
-            signal.recv().await;
-            stop.cancel();
-        });
-    }
-    Ok(stop)
-}
-
 fn unwritable(path: &Path, flag: &str) -> String {
     format!(
         "cannot write {} (choose another path with {flag})",
@@ -195,8 +182,7 @@ fn prepare(folder: &Path, archive: Option<&Path>) -> anyhow::Result<()> {
             )));
         }
     }
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.with_context(|| unwritable(folder, "--dest-dir"))
+    os::create_private_folder(folder).with_context(|| unwritable(folder, "--dest-dir"))
 }
 
 fn write(folder: &Path, files: &BTreeMap<String, String>) -> std::io::Result<()> {
@@ -209,11 +195,7 @@ fn write(folder: &Path, files: &BTreeMap<String, String>) -> std::io::Result<()>
 }
 
 fn pack(archive: &Path, files: &BTreeMap<String, String>, now: Timestamp) -> std::io::Result<()> {
-    let file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(archive)?;
+    let file = os::create_private_file(archive)?;
     let mut tar = tar::Builder::new(GzEncoder::new(file, Compression::default()));
     for (path, text) in files {
         let mut header = tar::Header::new_gnu();

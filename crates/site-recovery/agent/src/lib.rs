@@ -7,6 +7,8 @@ mod claims;
 mod context;
 mod disks;
 mod frontend;
+// The only part of the product that needs Linux. The lab gives the rest of the agent a simulated kernel.
+#[cfg(target_os = "linux")]
 pub mod host;
 pub mod kernel;
 mod lease;
@@ -83,6 +85,7 @@ pub fn run(process: Process, kernel: SharedKernel) -> BoxFuture<'static, Result<
 ///
 /// # Errors
 /// A sentence, when the environment is not complete or the agent's folder cannot be used.
+#[cfg(target_os = "linux")]
 pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     Box::pin(async move {
         let opening = host::Host::open(host::Options {
@@ -98,6 +101,16 @@ pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessErr
             ))),
         }
     })
+}
+
+/// Refuses to run: this machine can have no DRBD.
+///
+/// # Errors
+/// Always.
+#[cfg(not(target_os = "linux"))]
+pub fn run_on_host(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
+    let why = format!("{} cannot start: DRBD needs Linux", process.name);
+    Box::pin(std::future::ready(Err(ProcessError::new(why))))
 }
 
 async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError> {

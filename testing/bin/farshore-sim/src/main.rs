@@ -127,6 +127,9 @@ fn main() -> ExitCode {
 
 /// Returns whether there was no violation.
 fn run<E: Simulation>(cli: &Cli, generate: fn(u64) -> E::Schedule) -> anyhow::Result<bool> {
+    if !cfg!(target_os = "linux") {
+        bail!("the simulation needs Linux: elsewhere a seed would not repeat its run");
+    }
     if cli.worker {
         return Ok(serve::serve::<E>() == ExitCode::SUCCESS);
     }

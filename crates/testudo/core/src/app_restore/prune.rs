@@ -108,13 +108,12 @@ impl Report {
     }
 }
 
-// Two attributes: clippy recognizes test code by a plain `cfg(test)` only.
 #[cfg(test)]
-#[cfg(target_os = "linux")]
 mod tests {
     use std::process::Command;
 
     use farshore_common::object::text;
+    use farshore_needs::needs;
 
     use super::*;
 
@@ -177,18 +176,20 @@ mod tests {
         }
     }
 
+    #[needs(linux)]
     #[test]
     fn the_script_removes_what_the_restore_did_not_write_and_nothing_else() {
         prunes_with(&["sh"]);
     }
 
+    #[needs(linux)]
     #[test]
     fn hard_links_are_separated_before_a_restore_or_reported_after_it() {
         unlinks_with(&["sh"]);
     }
 
     /// BusyBox's shell prefers its own tools.
-    #[farshore_needs::needs(busybox)]
+    #[needs(linux, busybox)]
     #[test]
     fn the_scripts_do_the_same_in_busybox() {
         prunes_with(&["busybox", "sh"]);
@@ -196,6 +197,7 @@ mod tests {
         scans_with(&["busybox", "sh"]);
     }
 
+    #[needs(linux)]
     #[test]
     fn ignore_files_are_counted_unless_they_are_empty_or_accepted() {
         let scene = r"mkdir -p v/data/a v/data/b; touch pod; tick; cd v/data
@@ -204,6 +206,7 @@ mod tests {
         assert_eq!(Report::parse(&report, "data").unwrap().ignore_files, 1);
     }
 
+    #[needs(linux)]
     #[test]
     fn the_scan_names_markers_in_effect_and_a_search_that_failed() {
         scans_with(&["sh"]);

@@ -2,25 +2,30 @@
 
 use std::path::Path;
 
+use farshore_needs::needs;
 use farshore_ramen_sim::Ramen;
 use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_sim::SiteRecovery;
 
+#[needs(linux)]
 #[test]
 fn what_was_fixed_stays_fixed() {
     replay::<SiteRecovery>("site-recovery/sim/schedules", |_| true);
 }
 
+#[needs(linux)]
 #[test]
 fn what_was_fixed_in_ramen_stays_fixed() {
     replay::<Ramen>("ramen/sim/schedules", |_| true);
 }
 
+#[needs(linux)]
 #[test]
 fn the_schedule_of_a_mutation_passes_without_it() {
     replay::<SiteRecovery>("mutations", |name| !name.starts_with("ramen-"));
 }
 
+#[needs(linux)]
 #[test]
 fn the_schedule_of_a_mutation_of_ramen_passes_without_it() {
     replay::<Ramen>("mutations", |name| name.starts_with("ramen-"));

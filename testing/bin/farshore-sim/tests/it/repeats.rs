@@ -1,5 +1,6 @@
 //! One seed gives one log, in any process.
 
+use farshore_needs::needs;
 use farshore_simulation::outcome::{self, Outcome};
 use farshore_simulation::runner::Runner;
 use farshore_simulation::simulation::Simulation;
@@ -15,6 +16,7 @@ fn assert_same(one: &Outcome, two: &Outcome) {
 }
 
 // One seed here, as an unoptimized run takes its time; the binary compares each seed with itself.
+#[needs(linux)]
 #[test]
 fn a_seed_gives_one_log_whatever_was_forked_from_its_checkpoint_before() {
     let schedule = SiteRecovery::generate(1);
@@ -37,6 +39,7 @@ fn a_seed_gives_one_log_whatever_was_forked_from_its_checkpoint_before() {
 }
 
 /// With more threads than runs, the second round begins while the first still runs.
+#[needs(linux)]
 #[test]
 fn a_single_seed_is_run_twice_as_well() {
     let mut schedule = SiteRecovery::generate(1);
@@ -57,6 +60,7 @@ fn a_single_seed_is_run_twice_as_well() {
     assert!(report.failed.is_empty() && report.once.is_empty());
 }
 
+#[needs(linux)]
 #[test]
 fn a_panic_before_the_checkpoint_fails_every_run() {
     let mut schedule = SiteRecovery::generate(1);

@@ -14,6 +14,7 @@ mod scenarios;
 mod simulators;
 mod slow;
 mod upgrade {
+    #[cfg(target_os = "linux")]
     mod node;
     mod points;
     mod site_recovery;

@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::node;
 use farshore_lab::upgrade::{
     OBSERVATION, Recorder, created, ensure_survived, metrics, recorded, rolled_out, states,
 };
@@ -93,8 +92,9 @@ async fn no_vm_restarts_no_disk_resyncs_and_failovers_end_and_work() -> Result<(
     recorded::assert_kept("metrics-site-recovery", &served);
     // The agent's commands are real processes.
     tokio::time::resume();
+    #[cfg(target_os = "linux")]
     for (release, upgraded) in &nodes {
-        Box::pin(node::check(release, upgraded)).await?;
+        Box::pin(super::node::check(release, upgraded)).await?;
     }
     Ok(())
 }
