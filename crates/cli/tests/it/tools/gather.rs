@@ -6,7 +6,9 @@ use farshore_needs::needs;
 use serde_json::Value;
 
 use crate::reader::Reader;
-use crate::terminal::{Terminal, blocks, page, says};
+use crate::terminal::{Terminal, says};
+
+const WITH_RAMEN: &str = "docs/operations/support-bundle.md#With Ramen";
 
 /// A zone with two protected VMs, one of which has a password in its cloud-init. The zone's Secrets are applied, so
 /// that their annotations hold their values too.
@@ -23,6 +25,25 @@ kubectl -n dr-metro wait --for=condition=Ready protectionzone/metro --timeout=30
 kubectl apply -f examples/site-recovery/3-protection.yaml
 kubectl -n dr-metro wait --for=condition=Protected protectionrequest --all --timeout=300s
 "#;
+
+/// A group of those VMs, whose first recovery point is taken at once.
+const KEEP_POINTS: &str = r#"
+for c in east west; do kubectl --context $c apply -f charts/zone-points-access.yaml; done
+kubectl apply -f examples/site-recovery/4-group.yaml
+kubectl -n dr-metro patch pg/shop --type merge -p '{"spec":{"recoveryPoints":{"schedule":"@every 24h","retention":"48h"}}}'
+"#;
+
+/// This page shares the lab, so that it needs none of its own.
+fn points_are_deleted_by_hand(terminal: &Terminal) {
+    terminal.does("kubectl -n dr-metro wait pg/shop --for=jsonpath='{.status.recoveryPoints[0].name}' --timeout=5m");
+    let snapshots = || terminal.does("kubectl --context west get volumesnapshots -A -o name");
+    let before = snapshots();
+    let mut page = Reader::of(terminal, &["docs/operations/delete-points.md"]);
+    page.follow("delete", &[]);
+    page.finish();
+    let after = snapshots();
+    assert!(!before.lines().any(|it| after.contains(it)), "{after}");
+}
 
 /// Every value of every Secret of the lab, encoded and not, and every token; each with where it is from.
 fn secrets(terminal: &Terminal) -> Vec<(String, String)> {
@@ -67,14 +88,8 @@ fn secrets(terminal: &Terminal) -> Vec<(String, String)> {
 #[test]
 fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_down() {
     let terminal = Terminal::open();
-    let page = page("docs/operations/support-bundle.md");
-    let commands: Vec<&str> = blocks(&page)
-        .into_iter()
-        .filter(|b| b.starts_with("\ngather "))
-        .collect();
-    let [plain, narrow, without_hub] = commands[..] else {
-        panic!("{commands:?}")
-    };
+    let mut page =
+        Reader::of(&terminal, &["docs/operations/support-bundle.md"]).without(&[WITH_RAMEN]);
     let holds = |files: &str, what: &str| {
         let text = terminal.does(&format!("cat {files}"));
         assert!(text.contains(what), "{what} is not in {files}:\n{text}");
@@ -85,7 +100,8 @@ fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_d
     terminal.does("kubectl --context east -n trilio-site-recovery-system wait pod -l app.kubernetes.io/component=drbd-node-agent \
         --for=jsonpath='{.status.containerStatuses[0].restartCount}'=1 --timeout=120s");
 
-    terminal.does(plain);
+    page.follow("--archive", &[]);
+    terminal.does(KEEP_POINTS);
     terminal.does("tar xzf bundle.tar.gz && diff -r must-gather bundle");
     assert_eq!(terminal.does("cat bundle/errors.txt"), "");
     holds("bundle/summary.md", "had 1 restart");
@@ -146,7 +162,7 @@ fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_d
         kubectl --kubeconfig other config set-credentials expired --token=expired
         for user in nobody expired; do kubectl --kubeconfig other config set-context $user --cluster=hub --user=$user; done");
     for (code, command, says) in [
-        (2, plain, "already exists"),
+        (2, "gather --dest-dir bundle", "already exists"),
         (2, "gather --since 5", "with the unit"),
         (
             2,
@@ -170,15 +186,18 @@ fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_d
         assert!(out.contains(says), "{command}\n{out}");
     }
 
+    points_are_deleted_by_hand(&terminal);
+
     terminal.fault("east down");
-    let out = terminal.does(narrow);
+    let out = page.follow("--zone", &[]);
     assert!(
         out.contains("could not be read\n\n- workload/metro/east: "),
         "{out}"
     );
     holds("must-gather-*/workload/metro/west/vms.yaml", "db01");
     terminal.fault("hub down");
-    terminal.exits(3, without_hub);
+    terminal.exits(3, &page.take("--cluster"));
+    page.finish();
     holds("sites/workload/metro/west/vms.yaml", "db01");
     assert!(terminal.close());
 }
@@ -229,11 +248,9 @@ fn a_bundle_covers_every_engine_and_plans_without_their_credentials() {
         "kubectl -n disaster-system wait di/shop --for=condition=Protected --timeout=5m &&
         kubectl -n billing-ns wait drpc/billing --for=jsonpath='{.status.phase}'=Deployed --timeout=5m",
     );
-    let page = page("docs/operations/support-bundle.md");
-    let command = blocks(&page)
-        .into_iter()
-        .find(|b| b.starts_with("\nkubectl dr gather"));
-    terminal.does(command.unwrap());
+    let mut page = Reader::of(&terminal, &[WITH_RAMEN]);
+    page.follow("--site", &[]);
+    page.finish();
     says(
         &terminal.does("gather --dest-dir stored"),
         &["StorageRepository inline", "Add --site east"],

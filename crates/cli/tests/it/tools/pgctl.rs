@@ -1,4 +1,4 @@
-//! docs/reference/cli.md from top to bottom, by a person at a terminal who answers yes.
+//! docs/reference/cli.md from top to bottom, by a person at a terminal who answers yes. The pages on monitoring share its lab.
 
 use farshore_needs::needs;
 
@@ -55,8 +55,20 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
         &follow("pgctl plan"),
         &["Expected downtime", "Nothing was changed"],
     );
+    let mut monitoring = Reader::of(
+        &t,
+        &[
+            "docs/operations/prometheus.md#Read the metrics",
+            "docs/operations/monitoring.md",
+        ],
+    );
+    monitoring.follow("proxy/metrics", &[]);
     t.fault("link cut");
     requests("jsonpath='{.status.phase}'=Degraded pr/db01 pr/web01");
+    requests("condition=MembersProtected=false pg/shop");
+    t.does("for c in east west; do kubectl --context $c -n shop wait drbdresources --all --for=condition=Connected=false --timeout=180s; done");
+    monitoring.follow("explain", &[]);
+    monitoring.finish();
     says(&follow("abort"), &["The failover would wait in", "Aborted"]);
     assert_eq!((running("east"), running("west")), (2, 0));
 

@@ -1,4 +1,4 @@
-//! The life of a credential, as docs/operations/security.md tells it, and what goes wrong on the way.
+//! The life of a credential, as the manual tells it, and what goes wrong on the way.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use farshore_needs::needs;
@@ -71,7 +71,13 @@ fn is_revoked(t: &Terminal, cluster: &str, token: &str) {
 fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     let terminal = Terminal::open();
     let t = &terminal;
-    let mut page = Reader::of(t, &["docs/operations/security.md"]);
+    let mut page = Reader::of(
+        t,
+        &[
+            "docs/operations/zone-credentials.md",
+            "docs/operations/renew-a-credential.md",
+        ],
+    );
     // The lab has granted the rights already.
     t.does("kubectl --context east delete --ignore-not-found -f charts/zone-access.yaml");
     says(
@@ -97,9 +103,8 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     );
     assert_eq!(valid_tokens(t, "east"), 0);
 
-    let mut printed = t.does(&page.take("create"));
-    says(
-        &printed,
+    let mut printed = page.follow(
+        "create",
         &["secret/east-kubeconfig created in dr-metro (cluster east, expires 2"],
     );
     let first = token(t, "east");
@@ -123,7 +128,8 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
         &t.exits(4, &tsrctl("rotate --cluster east --source-context west")),
         &["is cluster west, not cluster east"],
     );
-    printed += &t.does(&page.take("inspect"));
+    printed += &page.follow("inspect", &[]);
+    printed += &t.does(&tsrctl("inspect --cluster east"));
     printed += &t.does(&tsrctl("inspect -o json"));
     says(
         &printed,
@@ -162,7 +168,7 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
         &t.does(&tsrctl("inspect --cluster east")),
         &["a rotation is unfinished"],
     );
-    printed += &t.does(&page.take("rotate"));
+    printed += &page.follow("rotate", &[]);
     for old in [&first, &second] {
         is_revoked(t, "east", old);
     }
@@ -179,11 +185,11 @@ fn a_credential_is_created_rotated_repaired_and_deleted_as_documented() {
     );
 
     each_fault_of_a_credential_is_named(t);
-    t.does(&page.take("--source-context west"));
+    page.follow("--source-context west", &[]);
     t.does(&tsrctl("inspect"));
 
-    t.does(&page.take("delete"));
-    t.does(&page.take("/dev/stdin"));
+    page.follow("delete", &[]);
+    page.follow("/dev/stdin", &[]);
     t.does(&tsrctl("inspect --cluster east"));
     says(
         &t.exits(4, &tsrctl("rotate --cluster east")),
