@@ -1,6 +1,7 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
 use farshore_api::ramen::conditions::{CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE};
+use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
@@ -181,10 +182,20 @@ fn add_downtime(
         None => "Unknown: the storage has reported no regular sync.".into(),
     };
     let mut crds = leaving.iter().filter_map(|it| it.condition(CRD_CURRENT));
-    out.downtime = Some(match crds.any(|it| it.status == "False") {
+    let mut sentences = match crds.any(|it| it.status == "False") {
         true => format!("{expected} It has no deadline until you update the hub's CRDs."),
         false => format!("{expected} It rolls back after {}.", rounded(limit)),
-    });
+    };
+    let hides_first_sync = |drpc: &&DRPlacementControl| {
+        drpc.recovery_point().is_none()
+            && policy(objects, drpc)
+                .is_some_and(|it| it.spec.scheduling_interval == UNSCHEDULED && !shares_storage(it))
+    };
+    if leaving.iter().any(hides_first_sync) {
+        sentences +=
+            " If a volume is new, check on the storage system that its first sync has ended.";
+    }
+    out.downtime = Some(sentences);
 }
 
 /// What is in the way of one DRPC, apart from its source. Without its source, no application is Protected.

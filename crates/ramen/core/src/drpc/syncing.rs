@@ -3,6 +3,8 @@
 //! csi-addons reports nothing about a sync before its end. So progress counts whole PVCs, and a sync is taken to advance
 //! for as long as the storage reports no error and its size can explain its duration.
 
+use std::collections::BTreeSet;
+
 use farshore_common::progress::Progress;
 use farshore_common::words::{bytes, list_by};
 use farshore_common::{conditions, quantity};
@@ -40,23 +42,41 @@ pub(super) fn names(all: &[&ProtectedPvc]) -> String {
     list_by(all, |pvc| format!("{}/{}", pvc.namespace, pvc.name))
 }
 
-/// The PVCs of a primary that wait for their first sync. Storage without a schedule reports no syncs, so none is known.
+fn interval(site: &Site) -> Option<&str> {
+    let spec = site.view.present()?.spec.async_.as_ref()?;
+    Some(&spec.scheduling_interval)
+}
+
+/// The PVCs of a primary that wait for their first sync.
+///
+/// csi-addons shows a first sync only by the lack of a sync time, and storage without a schedule need not report one at
+/// all. There the lack counts only if another PVC of the same class has a time.
 pub(super) fn unsynced(home: &Site) -> Vec<&ProtectedPvc> {
-    let Some(spec) = home.view.present().map(|vrg| &vrg.spec) else {
+    let role = home.view.present().and_then(|vrg| vrg.spec.role());
+    let (Some(interval), Some(Role::Primary)) = (interval(home), role) else {
         return Vec::new();
     };
-    let scheduled = spec
-        .async_
-        .iter()
-        .any(|it| it.scheduling_interval != UNSCHEDULED);
-    if !scheduled || spec.role() != Some(Role::Primary) {
-        return Vec::new();
-    }
+    let synced = pvcs(home).iter().filter(|pvc| pvc.last_sync_time.is_some());
+    let reporting = BTreeSet::from_iter(synced.map(|pvc| &pvc.storage_class_name));
+    let expects_time =
+        |pvc: &ProtectedPvc| interval != UNSCHEDULED || reporting.contains(&pvc.storage_class_name);
     // A PVC that is not ready has no sync time either, as while the rest of its global group is demoted.
     let is_ready = |pvc: &ProtectedPvc| conditions::is_true(&pvc.conditions, DATA_READY);
     let all = pvcs(home).iter();
-    all.filter(|pvc| pvc.last_sync_time.is_none() && is_ready(pvc))
+    all.filter(|pvc| pvc.last_sync_time.is_none() && is_ready(pvc) && expects_time(pvc))
         .collect()
+}
+
+/// Whether a first sync has lasted longer than its size explains. With a schedule, the VRG reports that as an error.
+fn is_first_sync_overdue(home: &Site, now: Timestamp) -> bool {
+    let pending = unsynced(home);
+    let ready = pending
+        .iter()
+        .filter_map(|pvc| conditions::get(&pvc.conditions, DATA_READY));
+    let began = ready.map(|it| it.last_transition_time.0).max();
+    interval(home) == Some(UNSCHEDULED)
+        && began
+            .is_some_and(|at| now.duration_since(at) > lateness::longest_copy(total_size(pending)))
 }
 
 /// The PVCs whose replicas a former primary is resyncing.
@@ -108,6 +128,8 @@ fn running<'a>(pass: &Pass<'a>, has_deadline: bool) -> Option<Running<'a>> {
         return None;
     } else if has_deadline && home.is_true(FINAL_SYNC_RUNNING) {
         (FINAL_SYNC, pvcs(home).iter().collect())
+    } else if is_first_sync_overdue(home, pass.report.now) {
+        return None;
     } else {
         (FIRST_SYNC, unsynced(home))
     };

@@ -358,3 +358,27 @@ fn a_first_sync_of_hours_is_waited_for_while_the_application_runs() {
         );
     }
 }
+
+#[test]
+fn without_a_schedule_a_first_sync_is_known_only_in_a_class_that_reports_syncs() {
+    for (class, waits) in [("reporting", true), ("other", false)] {
+        let mut env = DrpcEnv::declared();
+        env.o.policy.as_mut().unwrap().spec.scheduling_interval = "0m".into();
+        env.run();
+        let pvc = |name, class| json!({"name": name, "storageClassName": class, "conditions": [condition("DataReady", 1)], "resources": {"requests": {"storage": "1Ti"}}});
+        let mut synced = pvc("data", "reporting");
+        synced["lastSyncTime"] = json!(env.now);
+        env.shown("east").protected_pvcs = of(json!([synced, pvc("archive", class)]));
+        env.ask(RELOCATE, "west");
+        env.run();
+        assert_eq!(env.o.primary().unwrap().stage == Stage::Placed, waits);
+        if waits {
+            for (hours, syncing) in [(9, true), (200, false)] {
+                env.now += SignedDuration::from_hours(hours);
+                assert_eq!(env.run(), NOTHING);
+                env.assert_says(AVAILABLE, "False", "first sync of PVC /archive");
+                assert_eq!(env.says(SYNCING).starts_with("True"), syncing);
+            }
+        }
+    }
+}
