@@ -190,12 +190,20 @@ fn deadlines(scope: &Scope, tasks: &[Task]) -> Vec<String> {
         } else if let Some(limit) = timeout::while_others_are_stopped(timeout, task, tasks) {
             lines.push(format!("{}, because other workloads are stopped meanwhile. If it is stopping by then, its engine's deadline applies.", after(limit)));
         }
-        // A chosen timeout replaces the engine's, except Ramen's: that is set on the DRPC, by its owner.
-        if scope.mode.is_planned()
-            && (!timeout.is_chosen() || !step.dr_placement_controls.is_empty())
-        {
+        // A chosen timeout replaces the engine's.
+        if scope.mode.is_planned() && !timeout.is_chosen() {
             lines.extend(steps::engine_deadline(scope, step).map(|line| format!("{name}: {line}")));
         }
+    }
+    let moving = scope
+        .plan
+        .steps
+        .iter()
+        .filter(|step| scope.mode != Mode::Test && is_in(step, scope.mode));
+    for step in moving {
+        lines.extend(
+            steps::differing_timeout(scope, step).map(|line| format!("Step {}: {line}", step.name)),
+        );
     }
     lines
 }

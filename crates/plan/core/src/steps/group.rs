@@ -26,6 +26,8 @@ use crate::timeout;
 const LONGEST_TEST: i32 = 604_800;
 /// How long it lives after its last progress by default.
 const DEFAULT_TEST: i32 = 3600;
+/// The least timeout that a FailoverRequest accepts.
+pub(super) const SHORTEST_FAILOVER: i32 = 60;
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
@@ -244,7 +246,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let mut spec = spec(&cx.scope, at);
         // A restore's clones report no progress, and the engine's default would leave them less time than the step has.
         if timeout::chosen(cx.step).is_some() || cx.scope.mode == Mode::Restore {
-            spec["timeoutSeconds"] = cx.step.timeout_seconds.clamp(60, 3600).into();
+            spec["timeoutSeconds"] = cx.step.timeout_seconds.max(SHORTEST_FAILOVER).into();
         }
         spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
         Ok(manifest(cx, &key, task, spec))

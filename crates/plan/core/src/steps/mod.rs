@@ -107,6 +107,22 @@ pub(crate) fn engine_deadline(scope: &Scope, step: &Step) -> Option<String> {
     }
 }
 
+/// A sentence if the engine gets another timeout than the one that the step has chosen.
+pub(crate) fn differing_timeout(scope: &Scope, step: &Step) -> Option<String> {
+    let chosen = crate::timeout::chosen(step)?;
+    match (&step.protection_group, &step.disaster_instance) {
+        (Some(_), _) if chosen < group::SHORTEST_FAILOVER => Some(format!(
+            "Site Recovery gets its least timeout, {} s, instead of {chosen} s.",
+            group::SHORTEST_FAILOVER
+        )),
+        (_, Some(_)) if chosen % 60 != 0 => Some(format!(
+            "Testudo gets {chosen} s rounded up to whole minutes."
+        )),
+        _ if scope.mode.is_planned() => drpc::own_timeouts(scope, &step.dr_placement_controls),
+        _ => None,
+    }
+}
+
 /// Takes an action of a step one round further.
 pub(crate) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
     let scope = cx.scope;

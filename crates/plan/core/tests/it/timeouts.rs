@@ -196,3 +196,33 @@ fn a_stop_beside_another_has_a_fixed_deadline_if_both_starts_wait_for_it() {
         assert_eq!(world.task("stop/web").state, expected, "{}", world.record());
     }
 }
+
+#[test]
+fn a_chosen_timeout_reaches_each_engine_or_the_preview_names_the_difference() {
+    let group = ("FailoverRequest", "/spec/timeoutSeconds");
+    let instance = ("DisasterOperation", "/spec/timeoutMinutes");
+    for (workload, (kind, field), seconds, sent, differs) in [
+        (db(), group, 7200, 7200, false),
+        (db(), group, 30, 60, true),
+        (web(), instance, 7200, 120, false),
+        (web(), instance, 90, 2, true),
+    ] {
+        let workload = with(workload, json!({ "timeoutSeconds": seconds }));
+        let mut world = World::new([step("it", &[], workload)]);
+        assert_eq!(
+            planned(&world).deadlines.concat().contains(" gets "),
+            differs
+        );
+        world.start("Planned");
+        assert_eq!(world.only(kind).pointer(field), Some(&json!(sent)));
+    }
+
+    let workload = with(apps(&["one"]), json!({ "timeoutSeconds": 7200 }));
+    let mut world = World::new([step("it", &[], workload)]);
+    let own = json!({ "ramendr.openshift.io/relocation-timeout": "45m" });
+    world.put(&drpc("one"), json!({ "metadata": { "annotations": own } }));
+    assert!(planned(&world).deadlines.concat().contains("one (45m)"));
+    world.start("Planned");
+    let annotations = &world.get(&drpc("one"))["metadata"]["annotations"];
+    assert_eq!(annotations["farshore.io/step-timeout"], "2/7200");
+}

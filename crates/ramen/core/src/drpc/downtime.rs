@@ -4,11 +4,12 @@ use farshore_common::meta::{annotation, path};
 use farshore_common::progress::Timeout;
 use farshore_ramen_api::conditions::{PROTECTED, SYNCING};
 use farshore_ramen_api::drpc::Stage;
-use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
+use farshore_ramen_api::meta::annotations::{RELOCATION_TIMEOUT, STEP_TIMEOUT};
 use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::{DRPlacementControl, DRPolicy};
 use jiff::{SignedDuration, Timestamp};
 
+use super::underway::is_under_way;
 use crate::policy::interval_seconds;
 
 /// For all but the last sync. GitOps alone may take minutes to notice a placement.
@@ -18,6 +19,14 @@ const ROLE_CHANGE_SECONDS: i64 = 8;
 
 fn last_sync_duration(drpc: &DRPlacementControl) -> Option<SignedDuration> {
     drpc.status.as_ref()?.last_group_sync_duration.parse().ok()
+}
+
+/// The timeout of the plan's step that asked for the running relocation. The annotation outlives it, and binds no later one.
+fn step_timeout(drpc: &DRPlacementControl) -> Option<SignedDuration> {
+    let (generation, seconds) = annotation(&drpc.metadata, STEP_TIMEOUT).split_once('/')?;
+    let seconds: u32 = seconds.parse().ok()?;
+    (drpc.metadata.generation == Some(generation.parse().ok()?) && is_under_way(drpc))
+        .then(|| SignedDuration::from_secs(seconds.into()))
 }
 
 /// The timeout that the user chose, or why it is invalid.
@@ -32,11 +41,19 @@ pub fn chosen_timeout(drpc: &DRPlacementControl) -> Result<Option<SignedDuration
     }
 }
 
+/// The chosen timeout that is in effect: that of the DRPC's owner, else that of a plan's step.
+pub(super) fn fixed_limit(drpc: &DRPlacementControl) -> Option<SignedDuration> {
+    chosen_timeout(drpc)
+        .ok()
+        .flatten()
+        .or_else(|| step_timeout(drpc))
+}
+
 /// How long the application may stay stopped. It allows for the writes of a whole interval, so that it does not depend on
 /// the moment of the request.
 pub fn limit(drpc: &DRPlacementControl, all: &[&DRPlacementControl]) -> SignedDuration {
     // Nothing defaults the annotation, so every value is a choice.
-    if let Ok(Some(chosen)) = chosen_timeout(drpc) {
+    if let Some(chosen) = fixed_limit(drpc) {
         return chosen;
     }
     let alone = last_sync_duration(drpc).unwrap_or_default().as_secs_f64();

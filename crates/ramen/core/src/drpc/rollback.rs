@@ -185,7 +185,7 @@ fn deadline(o: &Observed, added: &DrpcStatusExtension) -> Option<Timestamp> {
 }
 
 fn has_chosen_timeout(o: &Observed) -> bool {
-    matches!(downtime::chosen_timeout(&o.drpc), Ok(Some(_)))
+    downtime::fixed_limit(&o.drpc).is_some()
 }
 
 /// Records since when a relocation keeps the application stopped, and when it will roll back.

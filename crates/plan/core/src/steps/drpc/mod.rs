@@ -9,6 +9,7 @@ use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, ROLLED_BACK};
 use farshore_ramen_api::drpc::Stage;
+use farshore_ramen_api::meta::annotations::{RELOCATION_TIMEOUT, STEP_TIMEOUT};
 use farshore_ramen_api::{Action as DrAction, DRPlacementControl, DRPolicy};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -20,6 +21,7 @@ use super::request::{
     with_command,
 };
 use crate::facts::{Command, DR_POLICY, DRPC, Facts, Key};
+use crate::timeout;
 
 /// How long a step waits for a target whose pods cannot be read. Ramen may reach it although the plan does not.
 const UNREAD_FOR: SignedDuration = SignedDuration::from_secs(60);
@@ -409,13 +411,38 @@ fn progress(key: &Key, drpc: &DRPlacementControl) -> Halt {
     ))
 }
 
+/// The value of [`STEP_TIMEOUT`], with the generation that the DRPC has once it asks for the relocation.
+fn step_timeout(cx: &Context, drpc: &DRPlacementControl) -> Option<String> {
+    if action(&cx.scope) != DrAction::Relocate {
+        return None;
+    }
+    let is_asked =
+        drpc.spec.action == Some(DrAction::Relocate) && drpc.spec.target() == cx.scope.target.name;
+    let generation = drpc.metadata.generation? + i64::from(!is_asked);
+    Some(format!("{generation}/{}", timeout::chosen(cx.step)?))
+}
+
+/// A sentence for the DRPCs whose owners have chosen a timeout, which Ramen prefers to the step's.
+pub(super) fn own_timeouts(scope: &Scope, all: &[ObjectRef]) -> Option<String> {
+    let own = Vec::from_iter(all.iter().filter_map(|at| {
+        let drpc: DRPlacementControl = scope.find(&Key::of(DRPC, at)).ok()?;
+        let value = meta::annotation(&drpc.metadata, RELOCATION_TIMEOUT);
+        (!value.is_empty()).then(|| format!("{}/{} ({value})", at.namespace, at.name))
+    }));
+    listed(
+        "Ramen keeps the annotation relocation-timeout of these DRPCs",
+        &own,
+    )
+}
+
 fn request(cx: &mut Context, task: &Task, key: &Key, drpc: &DRPlacementControl) -> Outcome<()> {
     let target = cx.scope.target.name.as_str();
     let (action, is_own) = (action(&cx.scope), is_own(cx, drpc));
     if !is_own && !task.requested && task.action != Action::Start {
         cx.accepted(key)?;
         let hold = (task.action == Action::Stop).then(|| cx.scope.hold_until());
-        let annotations = json!({ RUN: cx.run_uid(), HOLD_UNTIL: hold });
+        let annotations =
+            json!({ RUN: cx.run_uid(), HOLD_UNTIL: hold, STEP_TIMEOUT: step_timeout(cx, drpc) });
         patch(cx, key, drpc, annotations, action.spec(target));
         return Err(Halt::Wait(format!(
             "Setting the action of {}.",
@@ -448,7 +475,8 @@ fn roll_back(cx: &mut Context, key: &Key, drpc: &DRPlacementControl) -> Outcome<
             true => json!({}),
             false => json!({ "action": null, "preferredCluster": source }),
         };
-        patch(cx, key, drpc, json!({ RUN: null, HOLD_UNTIL: null }), spec);
+        let marks = json!({ RUN: null, HOLD_UNTIL: null, STEP_TIMEOUT: null });
+        patch(cx, key, drpc, marks, spec);
         return Err(Halt::Wait(format!(
             "Cancelling the relocation of {}.",
             key.object()

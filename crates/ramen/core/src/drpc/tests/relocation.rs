@@ -262,12 +262,19 @@ fn a_member_that_turns_invalid_is_no_longer_ready() {
 
 #[test]
 fn a_stopped_application_returns_at_a_deadline_that_allows_for_its_last_sync() {
-    for (by_hand, chosen, minutes) in [(false, "", 55), (false, "15m", 15), (true, "", 55)] {
+    // The relocation is the DRPC's second generation.
+    for (by_hand, chosen, of_step, minutes) in [
+        (false, "", "1/1200", 55),
+        (false, "", "2/1200", 20),
+        (false, "15m", "2/1200", 15),
+        (true, "", "", 55),
+    ] {
         let mut env = DrpcEnv::deployed();
         if by_hand {
             env.o.placement = Placement::Manual;
         }
         env.annotate(annotations::RELOCATION_TIMEOUT, chosen);
+        env.annotate(annotations::STEP_TIMEOUT, of_step);
         // Another application's first sync halves the rate.
         let mut other = env.o.drpc.clone();
         other.metadata.name = Some("other".into());
