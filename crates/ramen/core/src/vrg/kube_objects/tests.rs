@@ -449,3 +449,30 @@ fn a_standby_names_a_recipe_that_ramendr_has_copied() {
     world.after(0);
     world.reports(RECIPE_SUPPORTED, "False/NotUpdated", "ManifestWork");
 }
+
+#[test]
+fn a_backup_times_out_only_without_progress_unless_the_application_is_quiesced() {
+    for (quiesces, old_crd, ends) in [(false, false, 250), (false, true, 70), (true, false, 20)] {
+        let mut recipe = recipe("any-error");
+        if !quiesces {
+            recipe["spec"]["workflows"][0]["sequence"] = json!([{"group": "main"}]);
+        }
+        let mut world = World::new(recipe);
+        let is_created = (0..20).any(|_| {
+            world.reconcile();
+            !world.o.kube_objects.backups.is_empty()
+        });
+        assert!(is_created);
+        let ended = (10..400).step_by(10).find(|minute: &i64| {
+            world.o.kube_objects.backups[0]["status"] =
+                json!({"phase": "InProgress", "progress": {"itemsBackedUp": minute.min(&180)}});
+            if old_crd {
+                world.o.added.capture_progress = None;
+            }
+            world.now += SignedDuration::from_mins(10);
+            world.reconcile();
+            world.o.run().is_none_or(|run| !run.error.is_empty())
+        });
+        assert_eq!(ended, Some(ends));
+    }
+}

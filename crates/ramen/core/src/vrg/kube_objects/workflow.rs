@@ -1,10 +1,12 @@
 //! Takes a workflow through its steps. The status records a step before it starts, so a restart repeats no command.
 
 use farshore_common::object::{find, items, name, namespace, path};
+use farshore_common::progress::Timeout;
+use farshore_ramen_api::extension::CaptureProgress;
 use farshore_ramen_api::kube_objects::Run;
 use farshore_velero::kinds::{BACKUP, RESTORE};
 use farshore_velero::stored::{BACKUP_OBJECT, backup_file};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::super::{Observed, Pass};
@@ -14,9 +16,12 @@ use super::{Attempt, Source, Step, Task, age, last_capture, now};
 use crate::recipe::hook::{Operation, Purpose, Work};
 use crate::recipe::{Action, Entry, FailOn, Group, Plan, Workflow};
 
-/// How long a Backup may take, while a hook has quiesced the application and otherwise.
+/// How long a Backup may take while a hook has quiesced the application, whatever its progress.
 const QUIESCED_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
+/// How long it may otherwise be without progress.
 const BACKUP_TIMEOUT: SignedDuration = SignedDuration::from_hours(1);
+/// The shortest time between two records of its progress, so that an ordinary capture writes none.
+const PROGRESS_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
 
 /// The outer error says what a step waits for. The inner result is the step's, whose success may have a warning.
 type Outcome = Result<Result<Option<String>, String>, String>;
@@ -382,16 +387,36 @@ fn prepare(pass: &mut Pass, run: &Run, plan: &Plan) -> Outcome {
     attempt(pass, run, task, "the workflow is starting".into())
 }
 
+/// Records a new maximum of objects, and returns the last progress of this step. Only a stored record counts, because an
+/// older CRD drops the field.
+fn note_progress(pass: &mut Pass, run: &Run, items_done: i64) -> Option<Timestamp> {
+    let stored = pass.o.added.capture_progress.clone();
+    let stored = stored.filter(|it| it.last_progress_time > run.step_start_time);
+    let (most, since) = stored.as_ref().map_or((0, &run.step_start_time), |it| {
+        (it.items_done, &it.last_progress_time)
+    });
+    let mut current = stored.clone();
+    if items_done > most && age(pass, since) >= PROGRESS_INTERVAL {
+        let record = current.insert(CaptureProgress::default());
+        (record.items_done, record.last_progress_time) = (items_done, now(pass));
+    }
+    pass.added.capture_progress.clone_from(&current);
+    Some(stored.and(current)?.last_progress_time?.0)
+}
+
 fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     let o = pass.o;
     let k = &o.kube_objects;
-    let (mut missing, mut unfinished) = (Vec::new(), None);
+    pass.added.capture_progress = None;
+    let (mut missing, mut unfinished, mut items_done) = (Vec::new(), None, 0_i64);
     for profile in o.store_profiles() {
         let name = velero::backup_name(o, run.number, &group.backup, &profile);
         let found = find(&k.backups, k.namespace(), &name);
         if found.is_none() {
             missing.push(velero::backup(o, group, run.number, &profile));
         }
+        let done = found.and_then(|it| it["status"]["progress"]["itemsBackedUp"].as_i64());
+        items_done = items_done.saturating_add(done.unwrap_or(0));
         match found.and_then(|backup| velero::result(o, backup)) {
             Some(Err(why)) => return Ok(Err(why)),
             Some(Ok(())) => {}
@@ -401,14 +426,19 @@ fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     let Some(unfinished) = unfinished else {
         return Ok(Ok(None));
     };
-    let timeout = if run.inverse_ops.is_empty() {
-        BACKUP_TIMEOUT
+    let (timeout, last_progress, counted) = if run.inverse_ops.is_empty() {
+        (
+            BACKUP_TIMEOUT,
+            note_progress(pass, run, items_done),
+            " of its last progress",
+        )
     } else {
-        QUIESCED_TIMEOUT
+        (QUIESCED_TIMEOUT, None, "")
     };
-    if age(pass, &run.step_start_time) > timeout {
+    let began = farshore_common::meta::time_or(&run.step_start_time, pass.report.now);
+    if pass.report.now > Timeout::new(None, timeout).deadline(began, last_progress) {
         return Ok(Err(format!(
-            "Velero has not finished Backup {}/{unfinished} within {} minutes",
+            "Velero has not finished Backup {}/{unfinished} within {} minutes{counted}",
             k.namespace(),
             timeout.as_mins()
         )));
