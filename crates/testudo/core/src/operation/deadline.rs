@@ -63,8 +63,9 @@ pub(super) fn while_stopped(seen: &Observed, step: StepName) -> Duration {
         StepName::Sync => seen.extension.predicted_sync_seconds.or_else(alone),
         _ => None,
     };
+    let previewed = seen.extension.longest_sync_seconds.unwrap_or(i64::MAX);
     timeout(seen)
-        .while_stopped(SignedDuration::from_secs(copy.unwrap_or(0)))
+        .while_stopped(SignedDuration::from_secs(copy.unwrap_or(0).min(previewed)))
         .unsigned_abs()
 }
 

@@ -206,12 +206,16 @@ impl<'a> Step<'a> {
     }
 
     /// Nothing is stopped for a last sync that would outlast the limit in the preview.
-    fn check_downtime(&self, stage: Stage) -> Outcome<()> {
+    fn check_downtime(&mut self, stage: Stage) -> Outcome<()> {
         let Some(alone) = self.seen.syncs.last_sync_seconds() else {
             return Ok(());
         };
         let others = self.seen.lossless.contention;
-        let previewed = SignedDuration::from_secs(downtime::predict(alone, others.usual));
+        let worst = downtime::predict(alone, others.worst);
+        let longest = *self.out.extension.longest_sync_seconds.get_or_insert(worst);
+        // An unusually long queue is better waited for while the application runs.
+        let previewed =
+            SignedDuration::from_secs(downtime::predict(alone, others.usual).min(longest));
         let limit = deadline::timeout(self.seen)
             .while_stopped(previewed)
             .as_secs();
@@ -221,7 +225,7 @@ impl<'a> Step<'a> {
             return Ok(());
         }
         refuse(format!(
-            "The last sync would take about {}, and times out after {}. Wait for the syncs of other instances to {}, or raise spec.timeoutMinutes.",
+            "The last sync would take about {}, and its limit is {}. Try again when no other instance syncs to {}, or raise spec.timeoutMinutes.",
             rounded(predicted),
             rounded(limit),
             self.target.cluster
@@ -237,7 +241,17 @@ impl<'a> Step<'a> {
         };
         let predicted = downtime::predict(self.seen.syncs.last_sync_seconds()?, queue);
         self.out.extension.predicted_sync_seconds = Some(predicted);
-        Some(downtime::describe(predicted, deadline::timeout(self.seen)))
+        let longest = self.out.extension.longest_sync_seconds?;
+        let allowed = if stage == Stage::Check {
+            longest
+        } else {
+            predicted.min(longest)
+        };
+        Some(downtime::describe(
+            predicted,
+            allowed,
+            deadline::timeout(self.seen),
+        ))
     }
 
     fn check_switches(&self, stage: Stage) -> Outcome<()> {

@@ -155,10 +155,10 @@ pub fn predict((backup, restore): (i64, i64), queue: i64) -> i64 {
     backup.max(queue / precision * precision) + restore
 }
 
-/// A prediction and its deadline, as sentences.
-pub fn describe(predicted: i64, timeout: Timeout) -> String {
+/// A prediction and its deadline, as sentences. The deadline allows for a last sync of `longest` seconds.
+pub fn describe(predicted: i64, longest: i64, timeout: Timeout) -> String {
     let limit = timeout
-        .while_stopped(SignedDuration::from_secs(predicted))
+        .while_stopped(SignedDuration::from_secs(longest))
         .as_secs();
     let advice = if limit < predicted {
         " Raise or remove the timeout."
@@ -176,7 +176,7 @@ pub fn describe(predicted: i64, timeout: Timeout) -> String {
 /// The message of [`EXPECTED_DOWNTIME`].
 pub fn message(alone: (i64, i64), others: Contention, timeout: Timeout) -> String {
     let (usual, worst) = (predict(alone, others.usual), predict(alone, others.worst));
-    let message = describe(usual, timeout);
+    let message = describe(usual, worst, timeout);
     if worst <= usual + usual / 4 {
         return message;
     }
@@ -239,7 +239,7 @@ mod tests {
                 Settings::default().step_timeout(minutes),
             )
         };
-        for part in ["about 1 h,", "more than 3 h,", "up to 1 h 45 min."] {
+        for part in ["about 1 h,", "more than 4 h 30 min,", "up to 1 h 45 min."] {
             assert!(with(None).contains(part), "{}", with(None));
         }
         assert!(with(Some(30)).contains("more than 30 min. Raise"));

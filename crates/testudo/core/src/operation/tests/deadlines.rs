@@ -35,6 +35,9 @@ fn a_step_times_out_only_without_progress_unless_its_timeout_was_chosen() {
 fn a_stopped_application_waits_for_twice_the_prediction_and_an_hour_whatever_the_progress() {
     for (hours, result) in [(6, "failover completed"), (8, "Timed out after 420 min")] {
         let mut env = with_syncs_of_three_hours();
+        // The preview rests on this sync. The slower one of FinalSync does not extend its deadline.
+        env.run("synconce", &[]);
+        env.sync_time = (4 * HOUR, 4 * HOUR);
         let failover = env.begin("failover", &["lossless"]);
         env.until_step(failover, StepName::Sync);
         env.sync_time = (hours * HOUR, hours * HOUR);
@@ -68,4 +71,12 @@ fn nothing_is_stopped_for_a_last_sync_that_would_time_out() {
     let status = env.run("failover", &["lossless", "skipFinalSync"]);
     assert_eq!(status.auto_cancel_trigger_step, Some(StepName::PreCheck));
     assert!(status.message.unwrap().contains("would take about 3 h"));
+}
+
+#[test]
+fn nothing_is_stopped_if_the_final_sync_shows_that_the_previewed_deadline_is_too_short() {
+    let mut env = with_syncs_of_three_hours();
+    let message = env.run("failover", &["lossless"]).message.unwrap();
+    assert!(message.contains("would take about 3 h"), "{message}");
+    assert_eq!(env.run("failover", &["lossless"]).reason, None);
 }
