@@ -16,12 +16,19 @@ pub(crate) const REPORT_AFTER: Duration = Duration::from_secs(30);
 const QUEUE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The bytes that a copy has done, and its total. Kopia's total is an estimate until the end.
-pub(crate) fn bytes(copy: &Value) -> (i64, i64) {
+fn bytes(copy: &Value) -> (i64, i64) {
     let field = |name: &str| copy["status"]["progress"][name].as_i64().unwrap_or(0);
     (
         field("bytesDone"),
         field("totalBytes").max(field("bytesDone")),
     )
+}
+
+/// The same for several.
+pub(crate) fn sum<'a>(all: impl IntoIterator<Item = &'a Value>) -> (i64, i64) {
+    all.into_iter().map(bytes).fold((0, 0), |sum, one| {
+        (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1))
+    })
 }
 
 /// Whether a copy only waits for its node agent, which runs one at a time by default.

@@ -136,6 +136,7 @@ async fn observe(
         settings: cx.settings(),
         velero_namespace: remote.namespace.clone(),
         volumes: Vec::new(),
+        uploads: Vec::new(),
         results: BTreeMap::new(),
         others_wait: false,
         pods: None,
@@ -153,6 +154,11 @@ async fn read_details(cx: &Context, remote: &ClusterClient, seen: &mut Observed)
             velero::has_ended(phase) && phase != velero::COMPLETED && seen.was_running(name);
         if phase == "InProgress" || just_failed {
             volumes.extend(volumes_of(remote, name).await?);
+        }
+        if backup.spec.snapshot_move_data == Some(true) && !velero::has_ended(phase) {
+            let own = format!("{}={}", velero::BACKUP_NAME, names::label(name));
+            seen.uploads
+                .extend(crate::copies::of_data_mover(remote, kinds::DATA_UPLOAD, &own).await);
         }
         if just_failed && backup.status.errors > Some(0) {
             let key = format!("{}/backups/{name}/{name}-results.gz", remote.name);

@@ -1,5 +1,6 @@
 //! Reads what Velero copies on a cluster.
 
+use farshore_common::kind::Kind;
 use farshore_testudo_core::copies::Backlog;
 use farshore_testudo_core::kinds;
 use serde_json::Value;
@@ -26,4 +27,14 @@ pub(crate) async fn backlog(cluster: &ClusterClient) -> Option<Backlog> {
             .ok()?;
     }
     Some(backlog)
+}
+
+/// DataUploads or DataDownloads, which the credential may list but not watch. Those that cannot be read show no progress.
+pub(crate) async fn of_data_mover(
+    cluster: &ClusterClient,
+    kind: Kind,
+    selector: &str,
+) -> Vec<Value> {
+    let all = cluster.unwatched().velero::<Value>(kind);
+    all.list(selector).await.unwrap_or_default()
 }

@@ -54,12 +54,14 @@ pub(super) fn progress(
         // The queue has moved, and the bytes start again.
         out.progress = Some(Progress::observe(None, 0, 0, now));
     }
-    let own = volumes::of(&seen.volumes, &record.name);
-    let bytes = own.iter().copied().map(copies::bytes);
+    let own = [&seen.volumes, &seen.uploads]
+        .map(|all| volumes::of(all, &record.name))
+        .concat();
+    let (done, total) = copies::sum(own.iter().copied());
     let work = Work {
         since: time_or(&record.request_timestamp, now),
-        done: bytes.clone().map(|(done, _)| done).sum(),
-        total: bytes.map(|(_, total)| total).sum(),
+        done,
+        total,
         is_queued: is_queued(&record.phase) || own.iter().copied().any(copies::waits_for_agent),
         backlog: seen.backlog,
     };

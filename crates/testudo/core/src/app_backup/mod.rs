@@ -97,6 +97,8 @@ pub struct Observed {
     pub velero_namespace: String,
     /// The PodVolumeBackups of those Backups that are running or have just ended.
     pub volumes: Vec<Value>,
+    /// The DataUploads of the running Backups that use Velero's data mover.
+    pub uploads: Vec<Value>,
     /// The results files of the Backups that have just ended with errors.
     pub results: BTreeMap<String, Seen<Value>>,
     /// Whether Backups of other applications are queued. Read only if [`Decision::asks_for_queue`].

@@ -21,6 +21,7 @@ fn asked() -> Observed {
         settings: Settings::default(),
         velero_namespace: "velero".into(),
         volumes: Vec::new(),
+        uploads: Vec::new(),
         results: BTreeMap::new(),
         others_wait: false,
         pods: None,
@@ -327,6 +328,7 @@ fn a_default_timeout_counts_from_the_last_progress_of_the_backup_or_of_its_queue
         (Some("3h"), "InProgress", false, 180),
         (None, "InProgress", true, 120),
         (None, "Queued", false, 420),
+        (None, "WaitingForPluginOperations", false, 420),
     ] {
         let mut seen = asked();
         seen.app.spec.timeout = timeout.map(Into::into);
@@ -337,6 +339,8 @@ fn a_default_timeout_counts_from_the_last_progress_of_the_backup_or_of_its_queue
             seen.backlog.insert(Backlog::default()).count(&copy);
             if phase == "InProgress" {
                 seen.volumes = vec![copy];
+            } else if phase != "Queued" {
+                seen.uploads = vec![copy];
             }
             if old_crd {
                 seen.extension = Default::default();

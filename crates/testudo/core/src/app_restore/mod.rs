@@ -89,6 +89,8 @@ pub struct Target {
     pub restore: Option<Value>,
     /// Its PodVolumeRestores.
     pub volume_restores: Vec<Value>,
+    /// Its DataDownloads, if the backup is from Velero's data mover.
+    pub downloads: Vec<Value>,
     /// The Velero Backup.
     pub backup: Option<Value>,
     /// The backup in the object store. Read only before the Velero Restore exists.

@@ -40,8 +40,9 @@ impl Pass<'_> {
             || (phase(restore).starts_with("Finalizing") && self.is_withdrawn())
             || self.finalizes_too_long(target);
         let velero = velero::Status::deserialize(&restore["status"]).unwrap_or_default();
+        let copied = self.bytes_done();
         self.record(&velero, target, over);
-        self.record_progress(restore, target);
+        self.record_progress(restore, target, copied);
 
         if let Some(fault) = observed
             .restore
@@ -105,17 +106,34 @@ impl Pass<'_> {
         self.wait(fault, self.last_progress(), max_wait);
     }
 
-    fn record_progress(&mut self, restore: &Value, target: &Target) {
+    fn bytes_done(&self) -> i64 {
+        self.carried().map(|volume| volume.bytes_done).sum()
+    }
+
+    /// `copied` is what the volumes had at the last observation.
+    fn record_progress(&mut self, restore: &Value, target: &Target, copied: i64) {
+        let (downloaded, to_download) = copies::sum(&target.downloads);
+        let mut all = target.volume_restores.iter().chain(&target.downloads);
         let work = Work {
             since: self.since(),
-            done: self.carried().map(|volume| volume.bytes_done).sum(),
-            total: self.total_bytes(),
-            is_queued: is_queued(restore)
-                || target.volume_restores.iter().any(copies::waits_for_agent),
+            done: self.bytes_done().saturating_add(downloaded),
+            total: self.total_bytes().saturating_add(to_download),
+            is_queued: is_queued(restore) || all.any(copies::waits_for_agent),
             backlog: target.backlog,
         };
         let out = &mut self.out.extension;
         self.out.asks_for_backlog = work.record(&mut out.progress, &mut out.bytes_ahead, self.now);
+        let has_advanced = match (
+            &self.observed.extension.progress,
+            &self.out.extension.progress,
+        ) {
+            (Some(old), Some(new)) if !old.is_complete() => new.bytes_done > old.bytes_done,
+            // Short work has no record, and an old CRD drops it.
+            _ => self.bytes_done() > copied,
+        };
+        if has_advanced {
+            self.out.status.last_progress_time = Some(Time(self.now));
+        }
     }
 
     /// The clause for a restore whose deadline has passed.
@@ -147,7 +165,8 @@ impl Pass<'_> {
             .restore_status
             .replace(velero.clone())
             .unwrap_or_default();
-        if before != *velero || status.volumes != volumes {
+        let mut pairs = status.volumes.iter().zip(&volumes);
+        if before != *velero || pairs.any(|(old, new)| old.state != new.state) {
             status.last_progress_time = Some(Time(self.now));
         }
         // The time in Velero's queue does not count.

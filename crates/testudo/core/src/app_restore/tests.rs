@@ -873,3 +873,24 @@ fn no_restore_starts_a_vm_and_no_drill_gets_what_deploys_the_original() {
         }
     }
 }
+
+#[test]
+fn a_restore_stalls_ten_minutes_after_its_most_bytes_also_with_the_data_mover() {
+    for uses_mover in [false, true] {
+        let mut env = RestoreEnv::copying();
+        env.target().volume_restores[0]["status"]["progress"]["bytesDone"] = json!(0);
+        env.target().downloads = Vec::from_iter(uses_mover.then(copy));
+        let ended = (0..99).find(|step| {
+            let target = env.target();
+            let copy = target
+                .downloads
+                .first_mut()
+                .unwrap_or(&mut target.volume_restores[0]);
+            // The copy starts again after 20 bytes.
+            copy["status"]["progress"]["bytesDone"] = json!(step % 21);
+            env.at(step * 300);
+            !env.reason().is_empty()
+        });
+        assert_eq!(ended, Some(22));
+    }
+}

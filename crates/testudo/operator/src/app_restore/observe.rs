@@ -167,6 +167,19 @@ async fn target(
         target.volume_restores.retain(|copy| {
             copy["metadata"]["labels"][velero::RESTORE_UID] == current["metadata"]["uid"]
         });
+        if target
+            .backup
+            .as_ref()
+            .is_some_and(|it| it["spec"]["snapshotMoveData"] == true)
+        {
+            let own = format!(
+                "{}={}",
+                velero::RESTORE_UID,
+                text(&current["metadata"]["uid"])
+            );
+            target.downloads =
+                crate::copies::of_data_mover(cluster, kinds::DATA_DOWNLOAD, &own).await;
+        }
     }
     read_namespaces(
         cluster,
