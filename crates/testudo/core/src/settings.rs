@@ -78,6 +78,14 @@ impl Settings {
         )
     }
 
+    /// The timeout of what a sync does before its backup begins.
+    pub fn preparation_timeout(&self) -> Timeout {
+        timeout(
+            self.backup_unknown_max_wait,
+            Self::default().backup_unknown_max_wait,
+        )
+    }
+
     /// The timeout of a restore with this `spec.timeout`.
     pub fn restore_timeout(&self, own: Option<&str>) -> Timeout {
         let own = own.and_then(schedule::duration);

@@ -106,7 +106,7 @@ impl Pass<'_> {
                 (_, None) => Err(failed(&format!("it is {}", record.phase))),
             },
             None if self.awaits_clones(run) && !self.mount_clones(run)? => Ok(false),
-            None if self.now >= run.start_time.0 + observed.settings.backup_unknown_max_wait => {
+            None if self.now >= self.preparation_deadline(run) => {
                 Err(failed("it never started, or was deleted"))
             }
             None => {
@@ -183,10 +183,13 @@ impl Pass<'_> {
     pub(super) fn keep_running(&mut self, run: Run) {
         let backup = self.observed.sync.app_backup();
         let awaits_clones = self.awaits_clones(&run);
-        self.out
+        let cloning = self
+            .out
             .extension
             .progress
-            .clone_from(&self.observed.progress);
+            .take()
+            .or_else(|| self.clone_progress(&run).cloned());
+        self.out.extension.progress = cloning.or_else(|| self.observed.progress.clone());
         let progress = copies::clause(self.observed.progress.as_ref());
         let status = &mut self.out.status;
         status.message = Some(match &run.restore_name {

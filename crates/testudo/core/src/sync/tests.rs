@@ -543,3 +543,43 @@ fn an_invalid_manual_trigger_turns_no_schedule_off() {
         assert_eq!(env.due(600), Some(Cause::Schedule), "{schedule}");
     }
 }
+
+#[test]
+fn snapshots_have_time_by_their_size_unless_they_fail_or_the_timeout_was_chosen() {
+    let failing = json!({"error": {"message": "the pool is full"}});
+    for (size, status, limit, ends) in [
+        ("1Gi", json!({}), 10, 10),
+        ("100Gi", json!({}), 10, 78),
+        ("100Gi", json!({}), 20, 20),
+        ("100Gi", failing, 10, 10),
+    ] {
+        let mut env = SyncEnv::new();
+        env.0.from_snapshots = true;
+        env.0.settings.backup_unknown_max_wait = Duration::from_mins(limit);
+        let mut source = snapshots::Source {
+            claims: typed([json!({
+                "metadata": {"namespace": "shop", "name": "data"},
+                "spec": {"storageClassName": "lvm", "volumeName": "pv"},
+                "status": {"phase": "Bound", "capacity": {"storage": size}},
+            })]),
+            volumes: vec![json!({"metadata": {"name": "pv"}, "spec": {"csi": {"driver": "lvm"}}})],
+            storage_classes: vec![json!({"metadata": {"name": "lvm"}})],
+            snapshot_classes: vec![
+                json!({"metadata": {"name": "lvm"}, "driver": "lvm", "deletionPolicy": "Delete"}),
+            ],
+            ..Default::default()
+        };
+        let ended = (0..99).find(|minute| {
+            env.0.now = Timestamp::from_second(minute * 60).unwrap();
+            env.0.source = Some(Ok(source.clone()));
+            let decision = decide(&env.0);
+            for (_, mut snapshot) in decision.create {
+                snapshot["status"] = status.clone();
+                source.snapshots.push(typed(snapshot));
+            }
+            (env.0.sync.status, env.0.extension) = (decision.status, decision.extension);
+            env.status().run.is_none()
+        });
+        assert_eq!(ended, Some(ends), "{:?}", env.status().message);
+    }
+}

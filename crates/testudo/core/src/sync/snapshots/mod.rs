@@ -12,11 +12,13 @@ mod tests;
 use std::time::Duration;
 
 use farshore_common::object::{Object, find, is_deleted, name, namespace, path, phase, uid};
+use farshore_common::progress::{Progress, last_clone_progress};
 use farshore_common::projection::Claim;
 use farshore_common::snapshot::SNAPSHOT;
-use farshore_common::{Cause, CauseKind, ObjectRef, Problem, words};
+use farshore_common::{Cause, CauseKind, ObjectRef, Problem, quantity, words};
 use farshore_testudo_api::snapshots::SNAPSHOT_FAILED;
 use farshore_testudo_api::sync::Run;
+use jiff::Timestamp;
 pub use objects::Snapshot;
 pub use selection::Source;
 
@@ -49,6 +51,45 @@ impl Pass<'_> {
             && action.is_none_or(|it| it.request_at < run.backup_time)
     }
 
+    /// The stored progress of a run's clones, until its backup has begun. An old CRD drops it.
+    pub(super) fn clone_progress(&self, run: &Run) -> Option<&Progress> {
+        let observed = self.observed;
+        let name = run.backup_name.as_deref()?;
+        let has_begun = run.restore_name.is_some()
+            || observed
+                .backup
+                .as_ref()
+                .is_some_and(|it| it.record(name).is_some());
+        if has_begun || !observed.takes_snapshots(run) {
+            return None;
+        }
+        observed
+            .extension
+            .progress
+            .as_ref()
+            .filter(|it| it.last_progress() > run.start_time.0)
+    }
+
+    /// When a run times out unless its backup has begun.
+    pub(super) fn preparation_deadline(&self, run: &Run) -> Timestamp {
+        let last = self.clone_progress(run).map(Progress::last_progress);
+        self.observed
+            .settings
+            .preparation_timeout()
+            .deadline(run.start_time.0, last)
+    }
+
+    /// Records that the storage may still be copying these PVCs, to their snapshots or from there to their clones.
+    fn note_cloning<'a>(&mut self, run: &Run, claims: impl Iterator<Item = &'a Claim>) {
+        let bytes = claims
+            .filter_map(|it| quantity::bytes(it.capacity()))
+            .fold(0, i64::saturating_add);
+        let at = last_clone_progress(run.start_time.0, bytes, self.now);
+        if at > run.start_time.0 {
+            self.out.extension.progress = Some(Progress::observe(None, 0, bytes, at));
+        }
+    }
+
     /// Returns whether the pods of all clones run.
     pub(super) fn mount_clones(&mut self, run: &Run) -> Result<bool, Fault> {
         let (observed, cluster) = (self.observed, &run.source_cluster);
@@ -69,11 +110,12 @@ impl Pass<'_> {
             return Ok(true);
         };
         let age = self.now.duration_since(run.start_time.0).unsigned_abs();
-        if age < observed.settings.backup_unknown_max_wait {
+        if self.now < self.preparation_deadline(run) {
             self.out.requeue = Some((age / 10).clamp(POLL.0, POLL.1));
             return Ok(false);
         }
         self.out.create.clear();
+        self.out.extension.progress = None;
         // The object is about to be deleted. Its events stay.
         let events = (awaited.object.as_ref())
             .map(|it| words::kubectl(cluster, &it.namespace, "get events"));
@@ -101,10 +143,17 @@ impl Pass<'_> {
             Cause::of(object.on(&run.source_cluster), state)
         };
         let (mut awaited, mut missing) = (None, Vec::new());
+        let mut pods = source
+            .pods
+            .iter()
+            .filter(|pod| clones::is_pod_of(pod, manifests.backup()));
+        let mut may_be_copying =
+            !pods.any(|pod| pod.container_statuses().any(|it| it.obstacle().is_some()));
         for &(claim, class) in &selection.copied {
             let wanted = manifests.snapshot(claim, class);
             let state = match find(&source.snapshots, namespace(claim), name(&wanted)) {
                 None => {
+                    may_be_copying = false;
                     self.out.create.push((SNAPSHOT, wanted.clone()));
                     Some("does not exist".to_owned())
                 }
@@ -112,10 +161,14 @@ impl Pass<'_> {
                     if find(&source.claims, namespace(claim), name(&wanted)).is_none() {
                         missing.push((CLAIM, manifests.claim(claim, snapshot)));
                     }
+                    may_be_copying &= !snapshot.is_failing();
                     snapshot.obstacle()
                 }
             };
             awaited = awaited.or(state.map(|state| cause(SNAPSHOT.kind, &wanted, &state)));
+        }
+        if may_be_copying {
+            self.note_cloning(run, selection.copied.iter().map(|it| it.0));
         }
         // A provisioner backs off from a clone whose snapshot is not ready.
         if awaited.is_some() {

@@ -61,6 +61,10 @@ impl Object for Snapshot {
 }
 
 impl Snapshot {
+    pub(super) fn is_failing(&self) -> bool {
+        is_deleted(self) || (self.status.error.is_some() && !self.status.ready_to_use)
+    }
+
     /// Why it cannot be cloned. No error is final: the snapshot controller retries.
     pub(super) fn obstacle(&self) -> Option<String> {
         match &self.status.error {
