@@ -75,6 +75,7 @@ fn without_roles(resource: &DRBDResource, states: &[ResourceState]) -> Value {
         role: Role::Unknown,
         peer_role: Role::Unknown,
         open: false,
+        comparison: None,
         ..state.clone()
     };
     let meta = &resource.metadata;

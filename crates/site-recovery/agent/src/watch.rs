@@ -72,6 +72,7 @@ fn without_numbers(state: &ResourceState) -> ResourceState {
     ResourceState {
         out_of_sync_bytes: 0,
         sync_percent: 0,
+        comparison: None,
         ..state.clone()
     }
 }

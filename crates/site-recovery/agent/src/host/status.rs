@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
-use farshore_site_recovery_core::drbd::model::{ResourceState, Series};
+use farshore_site_recovery_core::drbd::model::{Comparison, ResourceState, Series};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde::de::value::{Error, StrDeserializer};
@@ -92,6 +92,10 @@ struct PeerDevice {
     #[serde(default)]
     out_of_sync: u64,
     percent_resync_done: Option<f64>,
+    /// Sectors of 512 bytes that a verification has yet to compare.
+    ov_left: Option<u64>,
+    #[serde(rename = "db/dt [MiB/s]")]
+    mib_per_second: Option<f64>,
 }
 
 impl Resource {
@@ -133,6 +137,12 @@ impl Resource {
                 replication
             },
             verifying,
+            comparison: peer.and_then(|p| {
+                Some(Comparison {
+                    bytes_left: bytes(p.ov_left? / 2),
+                    bytes_per_second: (p.mib_per_second.unwrap_or(0.0) * 1024.0 * 1024.0) as i64,
+                })
+            }),
             verify_step: None,
             peer_disk_state: peer.map_or(DiskState::DUnknown, |p| p.peer_disk_state),
             out_of_sync_bytes: bytes(differs),
@@ -218,6 +228,8 @@ fn add(resource: &mut Resource, event: &Event) -> Result<(), String> {
             peer_disk_state: word(event, "peer-disk")?,
             out_of_sync: number(event, "out-of-sync")?,
             percent_resync_done: None,
+            ov_left: None,
+            mib_per_second: None,
         }),
         _ => {}
     }

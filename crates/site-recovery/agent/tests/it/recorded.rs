@@ -224,3 +224,12 @@ fn a_primary_that_wrote_without_its_disk_is_not_up_to_date_alone() {
         DiskState::Consistent
     );
 }
+
+#[test]
+fn a_running_verification_has_its_bytes_left_and_its_rate() {
+    let found = state(V9, "07-verify-running.b").comparison.unwrap();
+    assert_eq!(
+        (found.bytes_left, found.bytes_per_second >> 20),
+        (96_616 * 512, 7)
+    );
+}

@@ -157,9 +157,22 @@ pub struct ResourceState {
     /// Whether an online verification runs: VerifyS or VerifyT.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub verifying: bool,
+    /// How far it has come. DRBD 8.4 does not report that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Comparison>,
     /// The last step of a verification that was begun, unless it may have been aborted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_step: Option<VerifyStep>,
+}
+
+/// The progress of one disk's online verification.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Comparison {
+    /// The bytes that are not compared yet.
+    pub bytes_left: i64,
+    /// The average rate; 0 until it is known.
+    pub bytes_per_second: i64,
 }
 
 /// A step of online verification for one disk, with the time that identifies its run.

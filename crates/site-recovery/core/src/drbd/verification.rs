@@ -1,6 +1,8 @@
 //! What the DRBDResources of a pair record of online verification.
 
+use farshore_common::conditions;
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::conditions::resource::VERIFYING;
 use farshore_site_recovery_api::drbd_resource::Verification;
 
 use super::options::{Options, VerifyRun};
@@ -12,6 +14,12 @@ pub(crate) fn pending(resource: &DRBDResource) -> Option<VerifyRun> {
     completed
         .is_none_or(|v| v.requested_at.0 != run.at)
         .then_some(run)
+}
+
+/// The agent's sentence about how far its run has come.
+pub(crate) fn progress(resource: &DRBDResource) -> Option<&str> {
+    let found = conditions::get(&resource.status.as_ref()?.conditions, VERIFYING)?;
+    Some(&found.message)
 }
 
 /// The newest result. It stays on the side that was the primary then.

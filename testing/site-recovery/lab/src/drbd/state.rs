@@ -10,7 +10,9 @@ use farshore_lab::bandwidth::{Bandwidth, Transfer};
 use farshore_lab::storage::{BLOCK_BYTES, Volume};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_core::drbd::link_test::Received;
-use farshore_site_recovery_core::drbd::model::{Holder, ResourceConfig, ResourceState, VerifyStep};
+use farshore_site_recovery_core::drbd::model::{
+    Comparison, Holder, ResourceConfig, ResourceState, VerifyStep,
+};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -690,6 +692,12 @@ impl State {
             suspended: own.suspended,
             holds_writes: own.holds_writes(),
             verifying: connection.is_some_and(|c| c.verifies_until.is_some()),
+            comparison: connection
+                .and_then(|c| c.verify_reads.as_ref())
+                .map(|reads| Comparison {
+                    bytes_left: reads.left() as i64,
+                    bytes_per_second: reads.rate() as i64,
+                }),
             verify_step: connection.and_then(|c| c.verify_step),
             written_bytes: (own.written * BLOCK_BYTES as u64) as i64,
         }

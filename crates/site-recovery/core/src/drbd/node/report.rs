@@ -19,7 +19,7 @@ use super::super::skew::{Alignment, Interruption};
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
-    holders, kernel_name, label, node, origin, point_wait, staging, strict, syncing,
+    holders, kernel_name, label, node, origin, point_wait, staging, strict, syncing, verify,
 };
 
 /// The conditions of which the agent is the writer.
@@ -31,7 +31,7 @@ const OWN: [&str; 5] = [
     condition::FRONTEND_READY,
 ];
 /// Those that it writes only while they apply.
-const OPTIONAL: [&str; 9] = [
+const OPTIONAL: [&str; 10] = [
     condition::COMMAND_TIMED_OUT,
     condition::LEGACY_MODULE,
     condition::PREPARED,
@@ -41,6 +41,7 @@ const OPTIONAL: [&str; 9] = [
     condition::ANCHOR_LOST,
     condition::DISK_HELD,
     condition::POINT_DUE,
+    condition::VERIFYING,
 ];
 /// Those that hold an [`Interruption`].
 const RECORDS: [&str; 2] = [condition::DISKS_ALIGNED, condition::PEER_DISKS_ALIGNED];
@@ -407,6 +408,7 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
         anchor::finding(seen),
         holders::finding(seen),
         point_wait::finding(seen, now),
+        verify::finding(seen, now),
     ];
     for (type_, finding) in OPTIONAL.into_iter().zip(findings) {
         match finding {

@@ -698,3 +698,24 @@ fn a_forced_promotion_outdates_first_on_drbd_9_and_continues_from_there() {
         assert!(matches!(steps[..], [.., Step::Primary { force: true, .. }]));
     }
 }
+
+#[test]
+fn a_long_verification_reports_its_bytes_and_time_left_once_a_minute() {
+    let mut seen = base();
+    let options = serde_json::json!({"verify": {"at": now()}}).to_string();
+    let key = farshore_site_recovery_api::meta::annotations::OPTIONS;
+    seen.resource.metadata.annotations = Some([(key.into(), options)].into());
+    let first = Some("Compared: 64 KiB of 1 MiB, about 16 min left.");
+    for (second, expected) in [(0, None), (64, first), (70, first), (1024, None)] {
+        state(&mut seen).verifying = second < 1024;
+        state(&mut seen).comparison = Some(crate::drbd::model::Comparison {
+            bytes_left: (1024 - second) << 10,
+            bytes_per_second: 1 << 10,
+        });
+        seen = settled(&seen, now() + SignedDuration::from_secs(second)).0;
+        assert_eq!(
+            crate::drbd::verification::progress(&seen.resource),
+            expected
+        );
+    }
+}

@@ -3,16 +3,20 @@
 //! DRBD marks differing blocks as out of sync, and goes on calling both disks UpToDate. The result is kept in the status,
 //! so that it does not depend on what a reconnect does with the marks.
 
-use farshore_common::conditions::whole_second;
+use farshore_common::conditions::{Truth, whole_second};
+use farshore_common::progress::Progress;
 use farshore_site_recovery_api::drbd::{DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::Verification;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::super::model::{ResourceState, VerifyStep};
 use super::super::options::VerifyRun;
 use super::super::verification;
-use super::{Observed, Plan, SLOW, Step, kernel_name};
+use super::{Finding, Observed, Plan, SLOW, Step, kernel_name};
+
+/// The time between two reports of progress, each of which costs a write here and one on the hub.
+const REPORT_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 
 /// Takes the next step of the run that is asked for, when nothing else is to do.
 pub(super) fn advance(seen: &Observed, now: Timestamp, plan: &mut Plan) {
@@ -52,6 +56,31 @@ pub(super) fn advance(seen: &Observed, now: Timestamp, plan: &mut Plan) {
             plan.steps.push(Step::Verify(state.name.clone(), step));
         }
     }
+}
+
+/// The condition `Verifying`.
+pub(super) fn finding(seen: &Observed, now: Timestamp) -> Option<Finding> {
+    let run = verification::pending(&seen.resource)?;
+    let running = seen.kernel.values().find(|s| s.verifying)?;
+    let finding = |message| (Truth::True, "Comparing", message);
+    let last = seen.last_write.map_or(run.at, |at| at.max(run.at));
+    if now.duration_since(last) < REPORT_INTERVAL {
+        return Some(finding(verification::progress(&seen.resource)?.to_owned()));
+    }
+    let bytes_left = |state: &ResourceState| match next_step(state, run) {
+        _ if state.verifying => state
+            .comparison
+            .map_or(state.size_bytes, |it| it.bytes_left),
+        Some(VerifyStep::Compare(_)) => state.size_bytes,
+        _ => 0,
+    };
+    let left: i64 = seen.kernel.values().map(bytes_left).sum();
+    let total: i64 = seen.kernel.values().map(|s| s.size_bytes).sum();
+    let mut progress = Progress::observe(None, total - left, total, now);
+    progress.seconds_left = running
+        .comparison
+        .and_then(|it| left.checked_div(it.bytes_per_second));
+    Some(finding(format!("Compared: {progress}.")))
 }
 
 fn replicates(state: &ResourceState) -> bool {

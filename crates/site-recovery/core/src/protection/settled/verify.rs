@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::activity::Activity;
 use crate::drbd::options::VerifyRun;
-use crate::drbd::verification::{differing, latest, pending};
+use crate::drbd::verification::{differing, latest, pending, progress};
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::{Decision, Step};
 
@@ -98,9 +98,14 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
         ));
     }
     if run.is_some() {
-        let message =
-            "Verifying the replicas. A node verifies one disk at a time, while it is in sync.";
-        return Some((Truth::Unknown, condition::VERIFYING, message.into()));
+        let detail = ctx
+            .s
+            .resource
+            .present()
+            .and_then(progress)
+            .unwrap_or("A node verifies one disk at a time, while it is in sync.");
+        let message = format!("Verifying the replicas. {detail}");
+        return Some((Truth::Unknown, condition::VERIFYING, message));
     }
     if let Some(Err(why)) = schedule(ctx) {
         let message =
