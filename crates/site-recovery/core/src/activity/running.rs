@@ -319,6 +319,14 @@ impl Activities {
         Self::on_site(None, resource, Timestamp::UNIX_EPOCH).blocker(StartVm)
     }
 
+    /// What keeps the owner of a protected VM from taking a disk out of its spec. A VM that is not known to use its replicas
+    /// counts as being protected: its site cannot tell that from the end of an unprotection, or from a rollback.
+    pub fn disk_removal_blocker(uses_replicas: bool) -> Option<Running> {
+        let mut all = Self(Vec::new());
+        all.add_if(Protect, !uses_replicas);
+        all.blocker(RemoveDisk)
+    }
+
     /// The first activity that keeps `wanted` from beginning now.
     pub fn blocker(self, wanted: Activity) -> Option<Running> {
         self.0.into_iter().find(|it| it.blocks(wanted))

@@ -7,6 +7,7 @@ use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
 use super::{Denial, known};
+use crate::activity::Activities;
 use crate::drbd::options::{Options, Origin, staged_disk};
 use crate::placement::origin_claim;
 use crate::protection::manifest::{disks, volumes};
@@ -73,25 +74,22 @@ fn refusal(old: &Value, new: &Value, resource: Option<&DRBDResource>) -> Option<
     const NOT_NOW: &str = "replicated volumes cannot be changed now; try again when its ProtectionRequest is Protected";
     let (before, after) = (vm::volumes(old), vm::volumes(new));
     let gone = Vec::from_iter(before.iter().filter(|v| !after.contains(v)));
-    let Some(resource) = resource else {
-        let originals = disks::unprotected_volumes(old);
-        return gone
-            .iter()
-            .any(|v| !originals.contains(v))
-            .then(|| NOT_NOW.into());
-    };
-    let (spec, options) = (&resource.spec, Options::of(resource));
     let uses_drbd = |all: &[Volume]| {
-        let mut frontends = spec
-            .volumes
-            .iter()
-            .map(|v| names::frontend_pvc(&v.pvc_name));
-        frontends.any(|frontend| all.iter().any(|v| is_on(v, &frontend)))
+        let mut replicated = resource.iter().flat_map(|it| &it.spec.volumes);
+        replicated.any(|disk| {
+            all.iter()
+                .any(|v| is_on(v, &names::frontend_pvc(&disk.pvc_name)))
+        })
     };
-    if !uses_drbd(&before) {
-        let is_replicated = |v: &&Volume| spec.volumes.iter().any(|disk| disk.name == v.name);
+    if Activities::disk_removal_blocker(uses_drbd(&before)).is_some() {
+        let is_replicated = |v: &&Volume| match resource {
+            Some(it) => it.spec.volumes.iter().any(|disk| disk.name == v.name),
+            None => !disks::unprotected_volumes(old).contains(v),
+        };
         return gone.iter().any(is_replicated).then(|| NOT_NOW.into());
     }
+    let resource = resource?;
+    let (spec, options) = (&resource.spec, Options::of(resource));
     for disk in spec
         .all_volumes()
         .filter(|disk| staged_disk(resource) != Some(*disk))
