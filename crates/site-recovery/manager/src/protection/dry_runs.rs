@@ -6,7 +6,7 @@ use farshore_common::kind::POD;
 use farshore_common::{CauseKind, Seen};
 use farshore_site_recovery_core::failover::guest::{self, Guest};
 use farshore_site_recovery_core::kinds::VM;
-use farshore_site_recovery_core::protection::unprotect::restore;
+use farshore_site_recovery_core::protection::unprotect::own_disks;
 use farshore_site_recovery_core::protection::{DryRun, Observed, Side};
 
 use crate::hub::{Clusters, Hub};
@@ -44,7 +44,7 @@ pub async fn pod(seen: &mut Observed, clusters: &Clusters) {
 pub async fn restore(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
     let name = seen.request.vm();
     for (cluster, client) in clusters {
-        let Some([whole, without_templates]) = restore::dry_run_patches(seen, cluster, hub.now())
+        let Some([whole, without_templates]) = own_disks::dry_run_patches(seen, cluster, hub.now())
         else {
             continue;
         };
@@ -69,7 +69,7 @@ pub async fn restore(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
 /// Tries moving the VM onto its replicated disks.
 pub async fn swap(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
     let (name, source) = (seen.request.vm(), &seen.request.spec.source_cluster);
-    let Some((patch, client)) = restore::swap_patch(seen, hub.now()).zip(clusters.get(source))
+    let Some((patch, client)) = own_disks::swap_patch(seen, hub.now()).zip(clusters.get(source))
     else {
         return;
     };

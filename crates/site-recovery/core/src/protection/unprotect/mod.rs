@@ -4,7 +4,7 @@
 //!
 //! Both sides are checked before the VM stops. The source alone then gets it running again, and the standby is removed last.
 
-pub mod restore;
+pub mod own_disks;
 pub(super) mod source_first;
 
 use farshore_common::conditions::{self, Truth};
@@ -31,7 +31,7 @@ use super::{Decision, DryRun, MOVING, Observed, Side, Step, roles, settled, stan
 use crate::activity::{Activity, Running, Standing};
 use crate::drbd::node::was_up_to_date;
 use crate::{refs, run_state, vm};
-use restore::restore;
+use own_disks::restore;
 use source_first::needs_only_source;
 
 const BLOCKED: &str = "The request cannot be deleted yet";
