@@ -3,7 +3,7 @@
 #
 #   kubectl --context east apply -f charts/zone-access.yaml
 #
-# docs/operations/security.md makes the kubeconfig of it. One credential serves the zone controller and the zone's
+# docs/operations/zone-credentials.md makes the kubeconfig of it. One credential serves the zone controller and the zone's
 # manager, which both work from the hub.
 #
 # Guard it like an administrator's: whoever may create pods in every namespace, which protecting VMs takes, can run as
