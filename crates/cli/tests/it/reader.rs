@@ -1,6 +1,6 @@
 //! Runs the code blocks of the manual's pages, and checks the output that the pages show.
 
-use crate::sample::Sample;
+use crate::sample::{COLUMNS, Sample};
 use crate::terminal::{Terminal, blocks, on_tty, page, says};
 
 /// The `sh` blocks and complete manifests of some pages. A test takes each once.
@@ -78,7 +78,7 @@ impl<'a> Reader<'a> {
     #[track_caller]
     pub fn confirm(&mut self, words: &str, printed: &[&str]) {
         let command = self.take(words);
-        let out = self.terminal.does(&on_tty(100, "y", &command));
+        let out = self.terminal.does(&on_tty(COLUMNS, "y", &command));
         self.printed(&command, &out);
         says(&out, printed);
     }

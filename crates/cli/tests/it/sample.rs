@@ -9,6 +9,9 @@ use crate::terminal::{page, root};
 /// A line of a sample that stands for lines which were left out.
 const OMITTED: &str = "...";
 
+/// The width of the terminal on which a page's questions are answered.
+pub const COLUMNS: u16 = 100;
+
 const CURSOR_UP: char = 'A';
 const CURSOR_DOWN: char = 'B';
 
@@ -61,16 +64,23 @@ fn screen(output: &str) -> String {
     let mut shown = parts.next().unwrap().to_owned();
     for part in parts {
         let (argument, rest) = part.split_at(part.find(char::is_alphabetic).unwrap());
-        let lines = argument.parse().unwrap_or(1);
+        let rows = argument.parse().unwrap_or(1);
         if rest.starts_with(CURSOR_DOWN) {
-            shown += &"\n".repeat(lines);
+            shown += &"\n".repeat(rows);
         } else if rest.starts_with(CURSOR_UP) {
-            let last_kept = shown.rmatch_indices('\n').nth(lines);
-            shown.truncate(last_kept.map_or(0, |(at, _)| at + 1));
+            erase(&mut shown, rows);
         }
         shown += &rest[1..];
     }
     shown
+}
+
+/// Removes the last rows. A long line takes several.
+fn erase(shown: &mut String, mut rows: usize) {
+    while rows > 0 && shown.pop().is_some() {
+        let line = shown.split_off(shown.rfind('\n').map_or(0, |end| end + 1));
+        rows = rows.saturating_sub(line.chars().count().div_ceil(COLUMNS.into()).max(1));
+    }
 }
 
 /// The order of lines is not compared, because work that runs in parallel is reported as it ends.
@@ -125,4 +135,6 @@ fn a_sample_may_differ_in_numbers_and_spacing_but_not_in_words() {
 fn erased_progress_is_not_part_of_the_output() {
     let drawn = "y\r\nGo on? [y/N] db01 stopping\r\n\x1b[1A\r\x1b[2K\x1b[1B\x1b[1A\x1b[32mCompleted\x1b[0m\r\n";
     assert_eq!(screen(drawn), "Go on? [y/N] y\nCompleted\n");
+    let two_rows = "x".repeat(usize::from(COLUMNS) + 1);
+    assert_eq!(screen(&format!("kept\n{two_rows}\n\x1b[2A")), "kept\n");
 }
