@@ -8,6 +8,9 @@ use crate::{Problem, meta};
 /// On a FailoverRequest, DisasterOperation or DRPlacementControl: a time in RFC 3339. Removing it lets the target start.
 /// When the time passes, the failover rolls back, so a holder that dies leaves no workload stopped.
 pub const HOLD_UNTIL: &str = "farshore.io/hold-until";
+/// On the request of a restore: `true` if a failure must not restart the source. A plan sets it once it restores another
+/// workload, which the damaged data would reach.
+pub const NO_ROLLBACK: &str = "farshore.io/no-rollback";
 /// The reason or type of the condition by which an engine reports that it waits for the release.
 pub const HELD: &str = "Held";
 /// The reason of the rollback.
@@ -35,6 +38,11 @@ impl Hold {
             },
         }
     }
+}
+
+/// Whether a request has [`NO_ROLLBACK`].
+pub fn forbids_rollback(request: &ObjectMeta) -> bool {
+    meta::annotation(request, NO_ROLLBACK) == "true"
 }
 
 /// What a held failover waits for.

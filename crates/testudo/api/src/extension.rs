@@ -7,9 +7,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::app_restore::Volume;
 use crate::cluster_settings::ClusterSettingsSpec;
 use crate::hold_settings::HoldEntry;
-use crate::points::{InstancePoints, KeptPoint, PointSettings, PointsSpec, PointsStatus};
+use crate::points::{
+    InstancePoints, KeptPoint, PointClaims, PointSettings, PointsSpec, PointsStatus,
+};
 use crate::upstream_fields::{BackupTemplateFields, RestoreTemplateFields};
 
 impl Extensible for crate::Cluster {
@@ -70,6 +73,12 @@ pub struct InstanceStatusExtension {
     /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_points_since: Option<Time>,
+    /// The PVCs of the recovery points. Points with the same PVCs share an entry. Those of release 0.2.0 have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery_point_claims: Vec<PointClaims>,
+    /// The recovery point of a restore that is running or has stopped halfway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restoring_point: Option<String>,
     /// How long the backup of a lossless failover's last sync is expected to take. Recovery plans predict from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_backup_seconds: Option<i64>,
@@ -112,6 +121,10 @@ pub struct SyncStatusExtension {
     /// What the downtime of a lossless failover is predicted from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing: Option<SyncTiming>,
+    /// The PVCs in the backup of a restore's undo point, until the next run. That backup is not restored, so a PVC with
+    /// data is `Pending`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undo_volumes: Vec<Volume>,
 }
 
 /// How long the parts of a sync take, without the time in Velero's queues.

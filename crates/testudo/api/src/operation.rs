@@ -59,7 +59,7 @@ pub struct DisasterOperationSpec {
     /// Continues if the cluster that the application leaves cannot be synced or stopped. Both are still attempted.
     #[serde(default)]
     pub force: bool,
-    /// Skips the step `FinalSync`.
+    /// Skips the step `FinalSync`. A restore then takes no undo point.
     #[serde(default)]
     pub skip_final_sync: bool,
     /// Makes a failover leave the application running on the source.

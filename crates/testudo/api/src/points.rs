@@ -16,7 +16,7 @@ pub use super::operation_type::RESTORE;
 use crate::app_restore::Part;
 use crate::drill::reason::BACKUP_UNAVAILABLE;
 use crate::instance::{DisasterInstance, DisasterInstanceStatus, StandbyLock};
-use crate::operation::reason::INVALID_STATE;
+use crate::operation::reason::{INVALID_STATE, STANDBY_INCOMPLETE};
 use crate::operation::{DisasterOperation, OperationType};
 use crate::sync::{Cause, Run};
 
@@ -118,6 +118,36 @@ impl KeptPoint {
     }
 }
 
+/// The PVCs of some recovery points, each as `namespace/name`.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PointClaims {
+    /// The names of the points.
+    pub points: Vec<String>,
+    /// The PVCs whose data they hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copied: Vec<String>,
+    /// The PVCs that their backups skipped, as when no pod mounted them. A restore keeps the standby's data for those. Once
+    /// that data is from after a point, the point is `partial`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
+}
+
+/// What a point is wanted for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// A drill, which changes nothing of the application.
+    Drill,
+    /// A restore.
+    Restore {
+        /// Its `spec.force`.
+        force: bool,
+        /// Its `spec.allowIncompleteStandby`.
+        allow_incomplete: bool,
+    },
+}
+
 /// Why a point cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
@@ -134,14 +164,7 @@ impl InstancePoints {
 
     /// The point of this name, if a drill would accept it.
     pub fn testable(&self, point: &str) -> Result<&KeptPoint, Refusal> {
-        let (instance, mut all) = (
-            meta::name(&self.metadata),
-            self.status.recovery_points.iter(),
-        );
-        all.find(|it| it.summary.name == point).ok_or_else(|| Refusal {
-            reason: BACKUP_UNAVAILABLE,
-            message: format!("spec.point: DisasterInstance {instance} has no recovery point {point}. Run: kubectl dr points di/{instance}"),
-        })
+        self.usable(point, Purpose::Drill)
     }
 
     /// Whether a restore overwrites the primary, because a failover has left no standby.
@@ -151,8 +174,32 @@ impl InstancePoints {
 
     /// The point of this name, if a restore would accept it. The operation's PreCheck also reads both clusters.
     pub fn restorable(&self, point: &str, force: bool) -> Result<&KeptPoint, Refusal> {
-        let (found, status) = (self.testable(point)?, &self.status.released);
-        let instance = meta::name(&self.metadata);
+        let purpose = Purpose::Restore {
+            force,
+            allow_incomplete: false,
+        };
+        self.usable(point, purpose)
+    }
+
+    /// The point of this name, or why it cannot be used now. Lists, previews, plans, drills and restores all go by this.
+    pub fn usable(&self, point: &str, purpose: Purpose) -> Result<&KeptPoint, Refusal> {
+        let (instance, status) = (meta::name(&self.metadata), &self.status.released);
+        let mut all = self.status.recovery_points.iter();
+        let Some(found) = all.find(|it| it.summary.name == point) else {
+            return Err(Refusal {
+                reason: BACKUP_UNAVAILABLE,
+                message: format!(
+                    "spec.point: DisasterInstance {instance} has no recovery point {point}. Run: kubectl dr points di/{instance}"
+                ),
+            });
+        };
+        let Purpose::Restore {
+            force,
+            allow_incomplete,
+        } = purpose
+        else {
+            return Ok(found);
+        };
         let message = if status.standby_lock == Some(StandbyLock::Undo) {
             format!(
                 "An undo of DisasterInstance {instance} is unfinished. Finish or cancel it first."
@@ -163,8 +210,15 @@ impl InstancePoints {
             )
         } else if found.scope_hash != status.scope_hash {
             format!(
-                "Point {point} was taken with other spec.namespaces or spec.labelSelector of DisasterInstance {instance}. Set them as they were, or choose a later point."
+                "The point was taken with other spec.namespaces or spec.labelSelector of DisasterInstance {instance}. Set them as they were, or choose a later point."
             )
+        } else if found.summary.partial && !allow_incomplete {
+            return Err(Refusal {
+                reason: STANDBY_INCOMPLETE,
+                message: format!(
+                    "The point lacks a PVC of DisasterInstance {instance}, which would keep later data. Choose another point, or accept that with --force (spec.allowIncompleteStandby)."
+                ),
+            });
         } else {
             return Ok(found);
         };
