@@ -3,8 +3,8 @@
 //! A restore is a failover to an earlier state. Its `operationType` is [`RESTORE`], so that a CRD which would drop
 //! `spec.point` refuses it. [`OperationType`] is released and gains no variant: it reads that value as `Failover`.
 
-use farshore_common::meta;
 use farshore_common::points::Point;
+use farshore_common::{meta, words};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource;
 use kube::core::ObjectMeta;
@@ -104,6 +104,29 @@ pub struct KeptPoint {
 }
 
 impl KeptPoint {
+    /// What it may lack from before its time, in a sentence each. `claims` is the instance's `status.recoveryPointClaims`.
+    pub fn gaps(&self, claims: &[PointClaims]) -> Vec<String> {
+        let mut gaps = Vec::new();
+        // Release 0.2.0 paired the data with a backup of the objects of any age.
+        if self.resource_time < self.summary.time {
+            let time = words::moment(self.resource_time.0);
+            gaps.push(format!(
+                "The point's objects are from {time}, which is earlier than its data."
+            ));
+        }
+        match claims.iter().find(|it| it.points.contains(&self.summary.name)) {
+            Some(own) if !own.skipped.is_empty() => gaps.push(format!(
+                "The point has no data for PVC {}. A drill gets none, and a restore keeps what the standby has.",
+                words::list(&own.skipped)
+            )),
+            None if self.data_backup.is_some() => {
+                gaps.push("The point has no record of its PVCs, and may lack those that no pod mounted.".into());
+            }
+            _ => {}
+        }
+        gaps
+    }
+
     /// A run that restores one of its backups on a cluster.
     pub fn run(&self, part: Part, cluster: &str) -> Run {
         let (backup_name, time) = match part {
