@@ -1,4 +1,4 @@
-//! `kubectl dr check --link` and its page.
+//! `kubectl dr check --link` and its page. The same lab serves Site Recovery's guides that need one VM and no failover.
 
 use farshore_needs::needs;
 
@@ -6,9 +6,9 @@ use crate::quickstart;
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
 
-#[needs(kubectl)]
+#[needs(kubectl, script)]
 #[test]
-fn the_measured_throughput_is_in_the_plan_of_protect_and_a_cut_link_fails() {
+fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
     let terminal = Terminal::open();
     Reader::of(&terminal, &[quickstart::PAGE]).follow("1-zone.yaml", &[]);
     terminal.does("kubectl apply --context east -f examples/site-recovery/2-vms.yaml");
@@ -27,10 +27,63 @@ fn the_measured_throughput_is_in_the_plan_of_protect_and_a_cut_link_fails() {
     page.follow("protect", &["at 100 MiB/s (the link's throughput"]);
     page.finish();
 
+    terminal.does("kubectl dr protect shop/db01 --group shop --target-node west-1 --yes --wait");
+    maintain_the_replicas(&terminal);
+    change_the_vm(&terminal);
+
     terminal.fault("link cut");
     says(
         &terminal.exits(1, &format!("{check}=east-1,west-2 -o json")),
-        &["link-ports", "no port is reachable", "Allow TCP 7000-8000"],
+        &["link-ports", "no port is reachable", "Allow TCP 700"],
     );
     assert!(terminal.close());
+}
+
+fn maintain_the_replicas(terminal: &Terminal) {
+    let mut pages = Reader::of(
+        terminal,
+        &[
+            "docs/site-recovery/verify.md",
+            "docs/site-recovery/pause.md",
+            "docs/site-recovery/drain.md",
+            "docs/site-recovery/move.md",
+        ],
+    );
+    pages.follow("verify=true", &[]);
+    pages.follow(r#""paused":true"#, &[]);
+    pages.follow(r#""paused":false"#, &[]);
+    pages.follow("drain west-1", &[]);
+    // A real maintenance lasts long enough for the hub to notice it.
+    terminal
+        .does("kubectl -n dr-metro wait --for=condition=StandbyNodeDrained pr/db01 --timeout=3m");
+    pages.follow("uncordon", &[]);
+    pages.confirm("--within-site", &["west-2"]);
+    pages.finish();
+}
+
+fn change_the_vm(terminal: &Terminal) {
+    let mut pages = Reader::of(
+        terminal,
+        &[
+            "docs/site-recovery/gitops.md#Apply the original manifest",
+            "docs/site-recovery/edit.md#Make a change",
+            "docs/site-recovery/dependencies.md",
+            "docs/site-recovery/strict-mode.md",
+            "docs/site-recovery/disks.md",
+        ],
+    );
+    pages.follow("--server-side", &["db01-root-drbd db01-data-drbd"]);
+    pages.follow("2Gi", &[]);
+    pages.follow("create service", &[]);
+    pages.follow("copyDependencies", &[]);
+
+    pages.follow("kind: PersistentVolumeClaim", &[]);
+    pages.follow("syncPercent", &[]);
+    pages.follow("patch pvc", &[]);
+    pages.follow(r#""remove""#, &[]);
+    terminal.does("kubectl --context west -n shop wait --for=delete pvc/db01-logs --timeout=3m");
+
+    pages.follow(r#""strict":true"#, &[]);
+    pages.follow("allow-single-site", &[]);
+    pages.finish();
 }

@@ -8,13 +8,14 @@ use std::sync::{Condvar, Mutex};
 const EMBEDDED_LABS_PER_CORE: usize = 4;
 
 /// How the names of the tests of about a minute or more begin, the longest first. The order affects only the duration of a run.
-const LONGEST: [&str; 14] = [
+const LONGEST: [&str; 15] = [
     "night::",
     "tools::pgctl::",
     "runbook::",
     "plans::",
     "dr::",
     "points::",
+    "link::",
     "testudo::",
     "ramen::",
     "whatif::whatif_predicts_the_losses_of_a_zone",

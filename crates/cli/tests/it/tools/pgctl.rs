@@ -93,7 +93,10 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
     let lost = standby();
     t.fault(&format!("node west/{lost} down"));
     requests("condition=NodeLost pr/db01");
-    follow("replace-node");
+    let mut guide = Reader::of(&t, &["docs/site-recovery/lost-node.md"]);
+    guide.follow("NodeLost", &[]);
+    guide.confirm("replace-node", &[]);
+    guide.finish();
     assert_ne!(standby(), lost);
     t.fault(&format!("node west/{lost} up"));
 

@@ -15,7 +15,10 @@ use super::{
     request_says, user,
 };
 
-const MANUAL: &str = include_str!("../../../../../../docs/site-recovery/edit.md");
+const MANUAL: &str = concat!(
+    include_str!("../../../../../../docs/site-recovery/edit.md"),
+    include_str!("../../../../../../docs/site-recovery/gitops.md"),
+);
 const ADDRESS: &str = "/spec/template/metadata/annotations/ovn.kubernetes.io~1ip_address";
 
 /// The manual's example of this kind.
