@@ -2,51 +2,32 @@
 
 use std::time::Duration;
 
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use farshore_common::time;
+pub use farshore_common::time::duration;
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::cluster::host;
 use crate::exit::Exit;
 
-/// Reads `90s`, `1h30m`, `365d` or `0`.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let read = || {
-        let span: Span = if text == "0" { "0s" } else { text }.parse().ok()?;
-        span.to_duration(SpanRelativeTo::days_are_24_hours())
-            .ok()?
-            .try_into()
-            .ok()
-    };
-    read().ok_or_else(|| {
-        "expected a number with the unit s, m, h, d or w, such as 90s, 1h30m or 365d".into()
-    })
-}
-
-/// Reads a time in the past: `2026-03-01T09:30:00Z`, or `2h` for so long ago.
+/// Reads a time in the past: `2026-03-01T09:30:00Z`, or `2h ago`.
 pub fn past(text: &str) -> Result<Timestamp, String> {
-    past_at(text, host::clock().now())
+    time::past(text, host::clock().now())
 }
 
-fn past_at(text: &str, now: Timestamp) -> Result<Timestamp, String> {
-    // 10:00:00 is also a valid duration, but is meant as a time of day.
-    let age = duration(text).ok().filter(|_| !text.contains(':'));
-    let ago = || now.checked_sub(age?).ok();
-    let time = text.parse::<Timestamp>().ok().or_else(ago);
-    // The API stores whole seconds, and a dry run must select what the run will.
-    match time.and_then(|time| Timestamp::from_second(time.as_second()).ok()) {
-        Some(time) if time <= now => Ok(time),
-        Some(_) => Err("that is in the future; check its time zone".into()),
-        None => Err(
-            "expected a time with its zone, such as 2026-03-01T09:30:00Z, or an age, such as 2h"
-                .into(),
-        ),
-    }
+/// How long ago something was, from an age or from its time.
+pub fn ago(text: &str) -> Result<Duration, String> {
+    time::age(text).or_else(|_| past(text).map(|time| Duration::from_secs(since(time) + 1)))
+}
+
+/// As [`past`], but the time may be in the future.
+pub fn moment(text: &str) -> Result<Timestamp, String> {
+    time::moment(text, host::clock().now())
 }
 
 /// The seconds of a flag that the API limits. Its exit code is that of the API server's own refusal.
 pub fn within(flag: &str, value: Duration, min: &str, max: &str) -> anyhow::Result<i32> {
-    let limit = |text| duration(text).map_err(anyhow::Error::msg);
-    if !(limit(min)?..=limit(max)?).contains(&value) {
+    if !(duration(min)?..=duration(max)?).contains(&value) {
         return Err(Exit::Refused.because(format!("{flag} must be between {min} and {max}")));
     }
     Ok(value.as_secs().try_into()?)
@@ -91,30 +72,12 @@ mod tests {
     }
 
     #[test]
-    fn a_time_in_the_past_has_a_zone_or_is_an_age() {
-        let read = |text| past_at(text, "2026-03-01T12:00:00.5Z".parse().unwrap());
-        for text in ["2026-03-01T10:00:00Z", "2026-03-01T13:00:00+03:00", "2h"] {
-            assert_eq!(read(text).unwrap().to_string(), "2026-03-01T10:00:00Z");
-        }
-        for text in [
-            "2026-03-01T10:00:00",
-            "2026-03-01T13:00:00Z",
-            "10:00",
-            "10:00:00",
-            "-2h",
-            "",
-        ] {
-            assert!(read(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_duration_has_a_unit_and_is_not_negative() {
-        for (text, seconds) in [("0", 0), ("90s", 90), ("1h30m", 5400), ("2d", 172_800)] {
-            assert_eq!(duration(text), Ok(Duration::from_secs(seconds)));
-        }
-        for text in ["", "5", "-5s", "1y", "soon"] {
-            assert!(duration(text).is_err(), "{text}");
+    fn a_printed_age_is_read_back() {
+        for seconds in [0, 119, 120, 7200, 172_800] {
+            assert_eq!(
+                ago(&format!("{} ago", short(seconds))),
+                Ok(Duration::from_secs(seconds))
+            );
         }
     }
 }

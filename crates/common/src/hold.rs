@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::{Problem, meta};
+use crate::{Problem, meta, time};
 
 /// On a FailoverRequest, DisasterOperation or DRPlacementControl: a time in RFC 3339. Removing it lets the target start.
 /// When the time passes, the failover rolls back, so a holder that dies leaves no workload stopped.
@@ -32,8 +32,8 @@ impl Hold {
     pub fn of(object: &ObjectMeta, now: Timestamp) -> Self {
         match meta::annotation(object, HOLD_UNTIL) {
             "" => Self::Released,
-            time => match time.parse() {
-                Ok(until) if now < until => Self::Until(until),
+            text => match time::timestamp(text) {
+                Some(until) if now < until => Self::Until(until),
                 _ => Self::Expired,
             },
         }

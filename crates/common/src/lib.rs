@@ -32,6 +32,7 @@ pub mod snapshot;
 pub mod status;
 mod string_enum;
 pub mod text;
+pub mod time;
 pub mod verdict;
 pub mod words;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use croner::Cron;
 use croner::parser::{CronParser, Seconds, Year};
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp, Zoned};
+use jiff::{Timestamp, Zoned};
 
-use crate::meta;
+use crate::{meta, time};
 
 /// A schedule as Velero and Kubernetes take it: five cron fields, a descriptor such as `@daily`, or `@every 15m`.
 #[derive(Clone, Debug)]
@@ -48,11 +48,15 @@ impl Schedule {
                 })?,
         };
         let schedule = if let Some(interval) = rest.strip_prefix("@every ") {
-            let interval = duration(interval).filter(|interval| !interval.is_zero());
-            let seconds = interval.and_then(|interval| i64::try_from(interval.as_secs()).ok());
-            Self::Every(seconds.ok_or_else(|| {
-                format!("schedule {expression:?} needs a positive duration in h, m or s, such as \"@every 1h30m\"")
-            })?.max(1))
+            let interval = time::duration(interval)
+                .map_err(|why| format!("schedule {expression:?} has an invalid interval: {why}"))?;
+            let seconds = i64::try_from(interval.as_secs()).unwrap_or(i64::MAX);
+            if interval.is_zero() || Timestamp::from_second(seconds).is_err() {
+                return Err(format!(
+                    "schedule {expression:?} would never run; use a value such as \"@every 90m\" or \"@every 1d\""
+                ));
+            }
+            Self::Every(seconds.max(1))
         } else {
             let parser = CronParser::builder()
                 .seconds(Seconds::Disallowed)
@@ -105,6 +109,33 @@ impl Schedule {
         let later = |tick: &Timestamp| self.next(*tick).filter(|tick| *tick <= now);
         std::iter::successors(recent.or(Some(first)), later).last()
     }
+
+    /// A warning if what one run makes can be older than `retention` before the next run.
+    pub fn short_retention(&self, path: &str, retention: &str) -> Option<String> {
+        let length = time::signed_duration(retention).ok()?;
+        // A fixed month is sampled, so that the message does not change with the date.
+        let first = self.next(Timestamp::UNIX_EPOCH)?;
+        let mut tick = first;
+        for _ in 0..100 {
+            match self.due(tick, tick.checked_add(length).ok()?) {
+                Some(later) if later.duration_since(first).as_hours() > 31 * 24 => return None,
+                Some(_) if matches!(self, Self::Every(_)) => return None,
+                Some(later) => tick = later,
+                None => {
+                    let gap = self.next(tick)?.duration_since(tick);
+                    let unit = if retention.ends_with('m') {
+                        " (m means minutes)"
+                    } else {
+                        ""
+                    };
+                    return Some(format!(
+                        "{path} is {retention}{unit}, which is shorter than the {gap:#} between two scheduled runs"
+                    ));
+                }
+            }
+        }
+        None
+    }
 }
 
 fn zoned(at: Timestamp, zone: &TimeZone) -> Zoned {
@@ -116,12 +147,61 @@ pub fn until(at: Timestamp, now: Timestamp) -> Duration {
     at.duration_since(now).try_into().unwrap_or_default()
 }
 
-/// A duration as Kubernetes and Velero write it: `90s`, `1h30m`. None if it is none, or negative.
-pub fn duration(text: &str) -> Option<Duration> {
-    // jiff also reads `2 hours` and `PT2H`, which Go does not.
-    let mut units = text.split(|c: char| c.is_ascii_digit() || c == '.');
-    if !units.all(|unit| ["", "h", "m", "s", "ms"].contains(&unit)) {
-        return None;
+/// An expression as Velero and our earlier releases read it: `@every 1d` becomes `@every 24h`. Others are kept.
+pub fn for_go(expression: &str) -> String {
+    let convert = || {
+        let interval = split_zone(expression).1.strip_prefix("@every ")?;
+        let (before, after) = expression.rsplit_once(interval)?;
+        Some(format!(
+            "{before}{}{after}",
+            time::go_duration(interval).ok()?
+        ))
+    };
+    convert().unwrap_or_else(|| expression.into())
+}
+
+/// A warning if a step is larger than its field. `*/90 * * * *` is valid, but runs every hour.
+pub fn oversized_step(expression: &str) -> Option<String> {
+    let ranges = [
+        ("minute", 60),
+        ("hour", 24),
+        ("day", 31),
+        ("month", 12),
+        ("weekday", 7),
+    ];
+    let fields = split_zone(expression).1.split_whitespace();
+    fields.zip(ranges).find_map(|(field, (name, size))| {
+        let step = |part: &str| part.split_once('/')?.1.parse::<u32>().ok();
+        let step = field.split(',').filter_map(step).find(|step| *step > size)?;
+        Some(format!(
+            "schedule {expression:?} has a step of {step} in the {name} field, which has {size} values, so only the first {name} matches; for a fixed interval use a value such as \"@every 90m\""
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interval_is_converted_for_go() {
+        assert_eq!(for_go("TZ=UTC @every 1d"), "TZ=UTC @every 24h");
+        for kept in ["@every 60m", "@daily", "0 2 * * *"] {
+            assert_eq!(for_go(kept), kept);
+        }
     }
-    text.parse::<SignedDuration>().ok()?.try_into().ok()
+
+    #[test]
+    fn a_retention_is_compared_with_the_longest_gap() {
+        for (expression, short, enough, gap) in [
+            ("@every 1d", "1m", "24h", "24h"),
+            ("* 9-17 * * 1-5", "2d", "3d", "63h 1m"),
+            ("@monthly", "30d", "31d", "744h"),
+        ] {
+            let schedule = Schedule::parse(expression, None).unwrap();
+            let warning = schedule.short_retention("ttl", short).unwrap();
+            assert!(warning.contains(&format!("the {gap} between")), "{warning}");
+            assert_eq!(schedule.short_retention("ttl", enough), None);
+        }
+    }
 }

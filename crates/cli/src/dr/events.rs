@@ -32,7 +32,7 @@ pub struct Events {
     #[arg(value_name = "NAME")]
     names: Vec<Name>,
     /// Only events newer than this, such as 1h
-    #[arg(long, value_name = "DURATION", value_parser = time::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = time::ago)]
     since: Option<Duration>,
     /// Only warnings
     #[arg(long)]

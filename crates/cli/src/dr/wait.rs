@@ -42,7 +42,11 @@ enum Goal {
 }
 
 fn goal(text: &str) -> Result<Goal, String> {
-    let seconds = |text| time::duration(text).map(|limit| limit.as_secs());
+    let seconds = |text| {
+        time::duration(text)
+            .map(|limit| limit.as_secs())
+            .map_err(|why| why.to_string())
+    };
     match (text, text.split_once('='), text.strip_prefix("rpo<")) {
         ("protected", ..) => Ok(Goal::Protected),
         ("completed", ..) => Ok(Goal::Completed),

@@ -53,13 +53,14 @@ pub struct Args {
     #[arg(long, value_name = "NAME[=CONTEXT]", value_parser = site::parse)]
     site: Vec<SiteFlag>,
     /// Keep only log lines newer than this, such as 30m or 2d
-    #[arg(long, env = "MUST_GATHER_SINCE", value_name = "DURATION", value_parser = duration)]
+    #[arg(long, env = "MUST_GATHER_SINCE", value_name = "DURATION", value_parser = crate::time::ago)]
     since: Option<Duration>,
     /// Keep only log lines after this time (RFC 3339)
     #[arg(
         long,
         env = "MUST_GATHER_SINCE_TIME",
         value_name = "TIME",
+        value_parser = crate::time::moment,
         conflicts_with = "since"
     )]
     since_time: Option<Timestamp>,

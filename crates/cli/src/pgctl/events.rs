@@ -16,7 +16,7 @@ pub struct Events {
     #[arg(value_parser = name)]
     group: Option<String>,
     /// Show only events newer than this, such as 1h
-    #[arg(long, value_name = "DURATION", value_parser = time::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = time::ago)]
     since: Option<Duration>,
 }
 

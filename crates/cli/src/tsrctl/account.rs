@@ -32,7 +32,9 @@ pub fn lifetime(text: &str) -> Result<u64, String> {
     if text == "never" {
         return Ok(0);
     }
-    let seconds = time::duration(text)?.as_secs();
+    let seconds = time::duration(text)
+        .map_err(|why| why.to_string())?
+        .as_secs();
     (seconds >= 600)
         .then_some(seconds)
         .ok_or_else(|| "the minimum is 10m; use `never` for a token that does not expire".into())

@@ -49,6 +49,15 @@ fn authorize(
     })
 }
 
+/// A warning about a valid plan.
+pub fn plan_warning(change: &Change<RecoveryPlan>) -> Option<String> {
+    let (Change::Create { new } | Change::Update { new, .. }) = change else {
+        return None;
+    };
+    let why = farshore_common::schedule::oversized_step(&new.spec.test.as_ref()?.schedule)?;
+    Some(format!("spec.test: {why}"))
+}
+
 /// Validates a plan, and records who has changed its spec.
 pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admission {
     let (new, author) = match change {

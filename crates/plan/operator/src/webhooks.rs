@@ -19,29 +19,32 @@ pub fn all(frame: &Frame) -> Webhooks {
     );
     Webhooks::new()
         .mutating("/recoveryplans", move |asked: Asked<RecoveryPlan>, user| {
-            admit(for_plans.clone(), user, move |user, facts| {
+            let warning = admission::plan_warning(&asked.change);
+            admit(for_plans.clone(), user, warning, move |user, facts| {
                 admission::plan(&asked.change, user, facts)
             })
         })
         .mutating("/recoveryruns", move |asked: Asked<RecoveryRun>, user| {
             let (operator, now) = (operator.clone(), for_runs.now());
-            admit(for_runs.clone(), user, move |user, facts| {
+            admit(for_runs.clone(), user, None, move |user, facts| {
                 admission::run_at(&asked.change, user, &operator, facts, now)
             })
         })
 }
 
-async fn admit(frame: Frame, user: Value, judge: impl Fn(&User, &Facts) -> Admission) -> Mutation {
+async fn admit(
+    frame: Frame,
+    user: Value,
+    warning: Option<String>,
+    judge: impl Fn(&User, &Facts) -> Admission,
+) -> Mutation {
     let user = serde_json::from_value(user).unwrap_or_default();
     // It reads no site, so it needs no owner.
-    match facts::decide(&frame, &Default::default(), |facts| judge(&user, facts)).await {
-        Ok(patch) => (Verdict::default(), patch),
-        Err(refusal) => {
-            let verdict = Verdict {
-                refusal: Some(refusal),
-                warnings: Vec::new(),
-            };
-            (verdict, Vec::new())
-        }
-    }
+    let decided = facts::decide(&frame, &Default::default(), |facts| judge(&user, facts)).await;
+    let (refusal, patch) = match decided {
+        Ok(patch) => (None, patch),
+        Err(refusal) => (Some(refusal), Vec::new()),
+    };
+    let warnings = Vec::from_iter(warning);
+    (Verdict { refusal, warnings }, patch)
 }

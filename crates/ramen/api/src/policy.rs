@@ -1,6 +1,7 @@
 //! DRPolicy: a pair of clusters, and the storage classes that they have in common.
 
 use farshore_common::LocalRef;
+use farshore_common::time;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -40,7 +41,11 @@ use super::upstream_fields;
 pub struct DRPolicySpec {
     /// Time between syncs, such as 5m. It must equal the schedulingInterval parameter of a replication class. `0m` leaves the
     /// timing to the storage system. Leave it empty for storage that both clusters share.
-    #[schemars(regex(pattern = r"^(|\d+[mhd])$"))]
+    #[schemars(length(max = 64))]
+    #[x_kube(validation = time::rule(
+        "self.matches('^([0-9]+[mhd])?$') || IS_DURATION && !self.contains('.') && SECONDS % 60 == 0",
+        "must be whole minutes in m, h, d or w, such as 5m, 1h30m or 1d",
+    ))]
     #[x_kube(validation = ("self == oldSelf", "schedulingInterval is immutable"))]
     pub scheduling_interval: String,
     /// Narrows the replication classes to choose from, by matchLabels.
@@ -66,6 +71,24 @@ pub struct DRPolicySpec {
     )]
     #[schemars(with = "Option<upstream_fields::OptionalName>")]
     pub network_mapping_ref: Option<LocalRef>,
+}
+
+impl DRPolicySpec {
+    /// `schedulingInterval` as csi-addons and replication classes write it: one number with m, h or d. Such a text is kept,
+    /// because classes are matched by it.
+    pub fn interval(&self) -> String {
+        let text = &self.scheduling_interval;
+        let unit = text.trim_start_matches(|c: char| c.is_ascii_digit());
+        if ["", "m", "h", "d"].contains(&unit) {
+            return text.clone();
+        }
+        match time::duration(text).map(|length| length.as_secs().div_ceil(60)) {
+            Ok(minutes @ 1..) if minutes.is_multiple_of(1440) => format!("{}d", minutes / 1440),
+            Ok(minutes @ 1..) if minutes.is_multiple_of(60) => format!("{}h", minutes / 60),
+            Ok(minutes) => format!("{minutes}m"),
+            Err(_) => text.clone(),
+        }
+    }
 }
 
 string_enum! {

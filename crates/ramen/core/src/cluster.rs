@@ -222,7 +222,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     let intervals: BTreeSet<String> = o
         .policies
         .iter()
-        .map(|policy| policy.spec.scheduling_interval.clone())
+        .map(|policy| policy.spec.interval())
         .collect();
     let config = (o.identity.as_ref() == Ok(&status.cluster_id)).then(|| DRClusterConfigSpec {
         replication_schedules: intervals

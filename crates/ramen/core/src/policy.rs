@@ -114,7 +114,7 @@ fn dr_type(
         return (!replicated.is_empty()).then_some(DrType::Regional);
     }
     // Snapshot classes fit any interval, but nothing could copy snapshots at `0m`.
-    let scheduled = o.policy.spec.scheduling_interval != UNSCHEDULED;
+    let scheduled = o.policy.spec.interval() != UNSCHEDULED;
     let counts =
         |class: &PeerClass| scheduled || class.offloaded || !class.replication_id.is_empty();
     Some(match was {
@@ -125,9 +125,9 @@ fn dr_type(
     })
 }
 
-fn wanted(policy: &DRPolicy) -> Wanted<'_> {
+fn wanted<'a>(policy: &'a DRPolicy, interval: &'a str) -> Wanted<'a> {
     Wanted {
-        interval: &policy.spec.scheduling_interval,
+        interval,
         selector: &policy.spec.replication_class_selector,
     }
 }
@@ -142,7 +142,7 @@ fn found(o: &Observed) -> Option<Vec<PeerClass>> {
     }
     Some(peer_classes::find(
         [known(a)?, known(b)?],
-        wanted(&o.policy),
+        wanted(&o.policy, &o.policy.spec.interval()),
     ))
 }
 
@@ -222,18 +222,18 @@ fn why_none(o: &Observed) -> String {
         }
     }
     match clusters[..] {
-        [a, b] => peer_classes::why_none([a, b], wanted(&o.policy)),
+        [a, b] => peer_classes::why_none([a, b], wanted(&o.policy, &o.policy.spec.interval())),
         _ => "spec.drClusters must list two clusters".into(),
     }
 }
 
 /// An interval such as `5m`, in seconds.
 pub fn interval_seconds(interval: &str) -> Option<i64> {
-    let (number, unit) = interval.split_at_checked(interval.len().checked_sub(1)?)?;
-    let (_, seconds) = [("m", 60), ("h", 3600), ("d", 86_400)]
-        .into_iter()
-        .find(|(name, _)| *name == unit)?;
-    number.parse::<i64>().ok()?.checked_mul(seconds)
+    Some(
+        farshore_common::time::signed_duration(interval)
+            .ok()?
+            .as_secs(),
+    )
 }
 
 #[cfg(test)]
@@ -371,5 +371,15 @@ mod tests {
         ] {
             assert!(message(&o).contains(words), "{}", message(&o));
         }
+    }
+
+    #[test]
+    fn an_interval_is_compared_in_the_form_of_replication_classes() {
+        let with = |interval| observed(interval, "mirrored", Value::Null);
+        assert_eq!(outcome(&with("5m0s")), "True Regional mirrored");
+        assert_eq!(
+            ["", "60m", "0s", "1h30m", "1 h", "2w"].map(|it| with(it).policy.spec.interval()),
+            ["", "60m", "0m", "90m", "1h", "14d"]
+        );
     }
 }

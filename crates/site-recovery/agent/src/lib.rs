@@ -55,11 +55,12 @@ impl Config {
             Some(node) => node.clone(),
             None => process.required("NODE_NAME")?.to_string(),
         };
+        let as_duration = |text| farshore_common::time::duration(text).map(|it| it.as_secs());
         let seconds = match process.env.get("STARTUP_DEADLINE_SECONDS").map(|v| v.trim()) {
             None | Some("") => STARTUP_DEADLINE_SECONDS,
-            Some(text) => text.parse().map_err(|_| {
+            Some(text) => text.parse().or_else(|_| as_duration(text)).map_err(|why| {
                 ProcessError::new(format!(
-                    "{} cannot start: STARTUP_DEADLINE_SECONDS is {text:?}; set it to a number of seconds or leave it out",
+                    "{} cannot start: STARTUP_DEADLINE_SECONDS is {text:?}: {why}, or a number of seconds",
                     process.name
                 ))
             })?,

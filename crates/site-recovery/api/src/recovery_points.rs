@@ -33,6 +33,6 @@ pub struct GroupAdditionsSpec {
 pub struct PointSettings {
     /// A cron expression in UTC, such as `0 * * * *`, or `@every 4h`. The first point is taken at once.
     pub schedule: String,
-    /// How long each point is kept, such as `48h`. A change applies only to later points. The last point never expires.
+    /// How long each point is kept, such as `48h` or `30d`. A change applies only to later points. The last point never expires.
     pub retention: String,
 }

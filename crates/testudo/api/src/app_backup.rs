@@ -71,7 +71,8 @@ pub struct AppBackupSpec {
     pub use_owner_references_in_backup: Option<bool>,
     /// Timeout of a backup, excluding its time in Velero's queue. The default, 2h, counts from the last progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = super::DURATION))]
+    #[schemars(length(max = 64))]
+    #[x_kube(validation = farshore_common::time::rule("self == '' || IS_DURATION", super::NO_DURATION))]
     pub timeout: Option<String>,
 }
 

@@ -109,7 +109,8 @@ pub struct AppRestoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<RestoreAction>,
     /// Timeout of the restore, excluding its time in Velero's queue. The default, `1h`, counts from the last progress.
-    #[schemars(regex(pattern = r"^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$"))]
+    #[schemars(length(max = 64))]
+    #[x_kube(validation = farshore_common::time::rule("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') || IS_DURATION", super::NO_DURATION))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
 }

@@ -57,6 +57,5 @@ pub use sync::{DataSync, ResourceSync};
 pub const GROUP: &str = "testudo.softcdata.com";
 /// Their `apiVersion`.
 pub const API_VERSION: &str = "testudo.softcdata.com/v1";
-/// Pattern of a duration: `90s`, `1h30m`, `1.5h`.
-const DURATION: &str =
-    r"^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$";
+/// What the API server answers to a wrong duration.
+const NO_DURATION: &str = "must be a duration in s, m (minutes), h, d or w, such as 90s, 1h30m or 30d, and not negative or centuries long";

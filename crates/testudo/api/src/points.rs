@@ -59,11 +59,19 @@ pub struct PointsSpec {
 /// How long recovery points are kept.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct PointSettings {
-    /// How far the points reach back from the newest, in hours. Default `48h`. One is kept for each hour of the last two
+    /// How far the points reach back from the newest, such as `30d`. Default `48h`. One is kept for each hour of the last two
     /// days, and one for each day before. The 10 newest always stay.
-    #[schemars(regex(pattern = r"^[1-9][0-9]{0,3}h$"))]
+    #[schemars(length(max = 64), extend("x-kubernetes-validations" = [retention_rule()]))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<String>,
+}
+
+/// A shorter retention deletes points at once, so `1m`, a month in other tools, must not pass. The maximum bounds the status.
+fn retention_rule() -> kube::core::Rule {
+    farshore_common::time::rule(
+        "IS_DURATION && [SECONDS].all(s, s >= 3600 && s <= 9999 * 3600)",
+        "must be a duration from 1h to 416d in m (minutes), h, d or w, such as 48h, 30d or 2w",
+    )
 }
 
 /// Its complete status.

@@ -36,7 +36,7 @@ pub struct DisasterPolicySpec {
     /// What the policy schedules.
     #[serde(rename = "type")]
     pub type_: PolicyType,
-    /// Five-field cron expression.
+    /// Five cron fields, a descriptor such as `@daily`, or `@every 1d`.
     #[schemars(length(min = 1, max = 253))]
     pub schedule: String,
     /// IANA time zone of the schedule, such as Europe/Berlin; UTC when absent.
@@ -47,9 +47,10 @@ pub struct DisasterPolicySpec {
     /// Nothing is scheduled before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
-    /// How long backups are kept, in h, m or s: 720h for 30 days. For AutoBackup only.
+    /// How long backups are kept, such as `30d` or `720h`. For AutoBackup only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = super::DURATION))]
+    #[schemars(length(max = 64))]
+    #[x_kube(validation = farshore_common::time::rule("self == '' || IS_DURATION", super::NO_DURATION))]
     pub ttl: Option<String>,
     /// Free-form description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -95,7 +96,7 @@ pub struct DisasterPolicyStatus {
     /// The next scheduled time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_execution_time: Option<Time>,
-    /// InvalidSchedule, StepOutOfRange or DeletionBlocked.
+    /// InvalidSchedule, StepOutOfRange, RetentionTooShort or DeletionBlocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What is wrong, and how to fix it.

@@ -25,6 +25,7 @@ pub mod settings;
 pub mod statistics;
 pub mod storage;
 pub mod sync;
+mod velero_durations;
 pub mod velero_install;
 mod volumes;
 

@@ -1,13 +1,13 @@
 //! The status of a DisasterPolicy. The syncs and Velero keep the schedule themselves.
 
 use farshore_testudo_api::policy::{
-    DisasterPolicy, DisasterPolicyStatus, PolicyPhase, PolicyState,
+    DisasterPolicy, DisasterPolicyStatus, PolicyPhase, PolicyState, PolicyType,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::readiness::deletion_blocked;
-use super::schedule::{Schedule, oversized_step, stays_off};
+use super::schedule::{Schedule, stays_off, warning};
 
 const INVALID_SCHEDULE: &str = "InvalidSchedule";
 
@@ -54,8 +54,11 @@ pub fn decide(
     match parsed {
         Ok(schedule) => {
             status.phase = Some(PolicyPhase::Active);
-            status.message = oversized_step(&spec.schedule);
-            status.reason = status.message.as_ref().map(|_| "StepOutOfRange".into());
+            let ttl = match spec.type_ {
+                PolicyType::AutoBackup => spec.ttl.as_deref(),
+                _ => None,
+            };
+            (status.reason, status.message) = warning(&spec.schedule, ttl).unzip();
             next = schedule
                 .next(start.unwrap_or(now))
                 .filter(|_| spec.state == PolicyState::Enabled);
@@ -109,5 +112,21 @@ mod tests {
         assert_eq!(status.phase, Some(PolicyPhase::Active));
         assert_eq!(status.reason.as_deref(), Some("StepOutOfRange"));
         assert_eq!(next, Timestamp::from_second(3600).ok());
+    }
+
+    #[test]
+    fn a_ttl_below_the_interval_of_backups_is_reported() {
+        for (type_, ttl, reason) in [
+            ("AutoBackup", "1d", Some("RetentionTooShort")),
+            ("AutoBackup", "1w", None),
+            ("AutoBackup", "0s", None),
+            ("DataSync", "1d", None),
+        ] {
+            let spec =
+                json!({"type": type_, "state": "Enabled", "schedule": "@weekly", "ttl": ttl});
+            let policy = DisasterPolicy::new("p", serde_json::from_value(spec).unwrap());
+            let (status, _) = decide(&policy, &[], Timestamp::UNIX_EPOCH);
+            assert_eq!(status.reason.as_deref(), reason, "{type_} {ttl}");
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! What Testudo adds to cron schedules: warnings, and the forms that an upgrade must not start.
 
-pub use farshore_common::schedule::{Schedule, duration, split_zone, until};
+pub use farshore_common::schedule::{Schedule, for_go, oversized_step, split_zone, until};
+use farshore_common::time;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Whether the expression has a form that release 0.1.0 reported as invalid.
@@ -23,23 +24,23 @@ pub(super) fn stays_off(expression: &str, kind: &str, object: &ObjectMeta) -> St
     )
 }
 
-/// A warning if a step is larger than its field. `*/90 * * * *` is valid, but runs every hour.
-pub fn oversized_step(expression: &str) -> Option<String> {
-    let ranges = [
-        ("minute", 60),
-        ("hour", 24),
-        ("day", 31),
-        ("month", 12),
-        ("weekday", 7),
-    ];
-    let fields = split_zone(expression).1.split_whitespace();
-    fields.zip(ranges).find_map(|(field, (name, size))| {
-        let step = |part: &str| part.split_once('/')?.1.parse::<u32>().ok();
-        let step = field.split(',').filter_map(step).find(|step| *step > size)?;
-        Some(format!(
-            "schedule {expression:?} has a step of {step} in the {name} field, which has {size} values, so only the first {name} matches; for a fixed interval use a value such as \"@every 90m\""
-        ))
-    })
+/// The reason of a warning that backups or points expire before the next one is taken.
+pub(super) const RETENTION_TOO_SHORT: &str = "RetentionTooShort";
+
+/// The reason and message for a valid schedule that is probably not what its author meant.
+pub(super) fn warning(expression: &str, ttl: Option<&str>) -> Option<(String, String)> {
+    if let Some(message) = oversized_step(expression) {
+        return Some(("StepOutOfRange".into(), message));
+    }
+    // Velero reads zero as its default.
+    let ttl = ttl.filter(|ttl| time::duration(ttl).is_ok_and(|it| !it.is_zero()))?;
+    let fact = Schedule::parse(expression, None)
+        .ok()?
+        .short_retention("ttl", ttl)?;
+    Some((
+        RETENTION_TOO_SHORT.into(),
+        format!("{fact}, so at times there is no backup"),
+    ))
 }
 
 #[cfg(test)]
@@ -156,19 +157,12 @@ mod tests {
             "@every",
             "@every 0s",
             "@every -1h",
-            "@every 1d",
+            "@every 1M",
             "@reboot",
             "TZ=UTC",
         ] {
             assert!(Schedule::parse(expression, None).is_err(), "{expression}");
         }
         assert!(Schedule::parse("@hourly", Some("Mars/Olympus")).is_err());
-    }
-
-    #[test]
-    fn durations_are_read_as_go_writes_them() {
-        let read =
-            ["720h0m0s", "1.5h", "-1s", "2 hours"].map(|text| duration(text).map(|d| d.as_secs()));
-        assert_eq!(read, [Some(2_592_000), Some(5400), None, None]);
     }
 }

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use farshore_common::conditions;
 use farshore_common::progress::Timeout;
+use farshore_common::time::{self, InvalidDuration};
 use farshore_testudo_api::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::readiness::Report;
-use super::schedule;
 
 /// What holds where an object's own spec says nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,12 +67,17 @@ fn timeout(stored: Duration, default: Duration) -> Timeout {
     Timeout::new(Some(signed(stored)), signed(default))
 }
 
+fn own_timeout(text: &str) -> Option<Duration> {
+    match time::duration(text) {
+        Err(InvalidDuration::TooLong) => Some(Duration::MAX),
+        read => read.ok(),
+    }
+}
+
 impl Settings {
     /// The timeout of a backup with this `spec.timeout`.
     pub fn backup_timeout(&self, own: Option<&str>) -> Timeout {
-        let own = own
-            .and_then(schedule::duration)
-            .filter(|time| !time.is_zero());
+        let own = own.and_then(own_timeout).filter(|time| !time.is_zero());
         timeout(
             own.unwrap_or(self.backup_max_wait),
             Self::default().backup_max_wait,
@@ -88,7 +94,7 @@ impl Settings {
 
     /// The timeout of a restore with this `spec.timeout`.
     pub fn restore_timeout(&self, own: Option<&str>) -> Timeout {
-        let own = own.and_then(schedule::duration);
+        let own = own.and_then(own_timeout);
         timeout(
             own.unwrap_or(self.restore_max_wait),
             Self::default().restore_max_wait,
@@ -127,9 +133,9 @@ impl Settings {
     /// Returns whether there is such a setting. `name` is the user's spelling of it.
     fn set(&mut self, setting: &str, name: &str, value: &Value) -> Result<bool, String> {
         let time = || {
-            let time = value.as_str().and_then(schedule::duration);
+            let time = value.as_str().and_then(|text| time::duration(text).ok());
             time.filter(|time| (1..=86_400).contains(&time.as_secs()))
-                .ok_or_else(|| format!("{name} is {value}; set it to a duration from 1s to 24h"))
+                .ok_or_else(|| format!("{name} is {value}; set it to a duration from 1s to 24h, such as 90s or 1h30m"))
         };
         let number = |most: u64| {
             let number = value.as_u64().filter(|n| (1..=most).contains(n));
@@ -158,6 +164,28 @@ impl Settings {
     }
 }
 
+/// A duration that a release has refused kept the whole spec out of force, with its retentions.
+fn keep_refused(config: &OperatorRuntimeConfig, spec: &Value) -> Result<(), String> {
+    let status = config.status.as_ref();
+    let Some(invalid) = status.and_then(|it| conditions::get(&it.conditions, "Invalid")) else {
+        return Ok(());
+    };
+    for (section, values) in spec.as_object().into_iter().flatten() {
+        for (key, value) in values.as_object().into_iter().flatten() {
+            let (name, text) = (
+                format!("{section}.{key}"),
+                value.as_str().unwrap_or_default(),
+            );
+            if invalid.message.contains(&name)
+                && let Ok(respelled) = time::go_duration(text)
+            {
+                time::keep_refused(&name, text, &respelled, &invalid.message)?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The settings in force, and the status that says so. An invalid spec leaves the last valid one in force.
 /// `spec` is the config's, with the sections under either name.
 pub fn decide(
@@ -166,7 +194,9 @@ pub fn decide(
     now: Timestamp,
 ) -> (Settings, OperatorRuntimeConfigStatus) {
     let mut status = config.status.clone().unwrap_or_default();
-    let invalid = Settings::read(spec).err();
+    let invalid = Settings::read(spec)
+        .and_then(|_| keep_refused(config, spec))
+        .err();
     if invalid.is_none() {
         status.active = Some(spec.clone());
     }
@@ -228,5 +258,22 @@ mod tests {
         let conflict =
             "syncRuntime.historyRetention differs from sync.historyRetention; remove one of them";
         assert_eq!(Settings::read(&both).unwrap_err(), conflict);
+    }
+
+    #[test]
+    fn a_spec_that_a_release_has_refused_stays_out_of_force() {
+        let mut config = OperatorRuntimeConfig::new("default", Default::default());
+        let spec =
+            json!({"backup": {"inProgressMaxWait": "1d"}, "operation": {"retentionDays": 1}});
+        let (new, mut status) = decide(&config, &spec, Timestamp::UNIX_EPOCH);
+        assert_eq!(new.backup_max_wait, Duration::from_hours(24));
+        status.active = None;
+        status.conditions[1].message = r#"backup.inProgressMaxWait is "1d"; set it to"#.into();
+        config.status = Some(status);
+        for _ in 0..2 {
+            let (kept, status) = decide(&config, &spec, Timestamp::UNIX_EPOCH);
+            assert_eq!(kept, Settings::default());
+            config.status = Some(status);
+        }
     }
 }

@@ -63,7 +63,7 @@ fn application(objects: &HubObjects, drpc: &DRPlacementControl) -> Application {
     let claims = status
         .resource_conditions
         .map_or(0, |vrg| vrg.resource_meta.protectedpvcs.len());
-    let unscheduled = policy.is_some_and(|policy| policy.spec.scheduling_interval == UNSCHEDULED);
+    let unscheduled = policy.is_some_and(|policy| policy.spec.interval() == UNSCHEDULED);
     let shared = policy.is_some_and(|policy| policy.spec.scheduling_interval.is_empty());
     let protected = conditions::is_true(&status.conditions, PROTECTED);
     Application {

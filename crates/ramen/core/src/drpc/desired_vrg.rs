@@ -199,7 +199,7 @@ fn mode(o: &Observed, primary: &str) -> (Option<PeerClasses>, Option<AsyncSpec>)
     let old = old.and_then(|spec| spec.async_.clone()).unwrap_or_default();
     let spec = AsyncSpec {
         replication_class_selector: policy.spec.replication_class_selector.clone(),
-        scheduling_interval: policy.spec.scheduling_interval.clone(),
+        scheduling_interval: policy.spec.interval(),
         peer_classes: merged(old.peer_classes, status.async_),
         ..AsyncSpec::default()
     };

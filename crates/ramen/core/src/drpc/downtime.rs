@@ -32,11 +32,11 @@ fn step_timeout(drpc: &DRPlacementControl) -> Option<SignedDuration> {
 /// The timeout that the user chose, or why it is invalid.
 pub fn chosen_timeout(drpc: &DRPlacementControl) -> Result<Option<SignedDuration>, String> {
     let text = annotation(&drpc.metadata, RELOCATION_TIMEOUT);
-    match text.parse::<SignedDuration>() {
+    match farshore_common::time::signed_duration(text) {
         Ok(timeout) if timeout.is_positive() => Ok(Some(timeout)),
         _ if text.is_empty() => Ok(None),
         _ => Err(format!(
-            "annotation {RELOCATION_TIMEOUT} is {text:?}, not a duration such as 45m"
+            "annotation {RELOCATION_TIMEOUT} is {text:?}, not a duration such as 45m, 1h30m or 1d"
         )),
     }
 }

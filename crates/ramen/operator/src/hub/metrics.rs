@@ -41,12 +41,12 @@ impl App<'_> {
     }
 
     /// Its interval, if Ramen keeps the time.
-    fn interval(&self) -> Option<&str> {
+    fn interval(&self) -> Option<String> {
         let policy = self
             .policy
             .filter(|policy| dr_type(policy) != Some(DrType::Metro))?;
-        Some(policy.spec.scheduling_interval.as_str())
-            .filter(|interval| !["", UNSCHEDULED].contains(interval))
+        Some(policy.spec.interval())
+            .filter(|interval| !["", UNSCHEDULED].contains(&interval.as_str()))
     }
 
     fn application(&self, now: Timestamp) -> Application<'_> {
@@ -194,7 +194,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
         |app| {
             let labels = app.labels([
                 ("policyname", meta::name(&app.policy?.metadata)),
-                ("scheduling_interval", app.interval()?),
+                ("scheduling_interval", &app.interval()?),
             ]);
             Some((
                 labels,
@@ -212,7 +212,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
                 .parse()
                 .map_or(0, |took: SignedDuration| took.as_secs());
             Some((
-                app.labels([("scheduling_interval", app.interval()?)]),
+                app.labels([("scheduling_interval", &app.interval()?)]),
                 seconds,
             ))
         },
@@ -222,7 +222,7 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
         "Bytes transferred by the last sync",
         |app| {
             Some((
-                app.labels([("scheduling_interval", app.interval()?)]),
+                app.labels([("scheduling_interval", &app.interval()?)]),
                 app.status.last_group_sync_bytes.unwrap_or(0),
             ))
         },

@@ -38,12 +38,13 @@ pub fn judge(asked: Asked<Group>) -> (Verdict, Asked<ProtectionGroup>) {
         }
         Change::Delete { old } => (None, Change::Delete { old: old.0 }),
     };
-    let rules = match settings.as_ref().map(Settings::parse) {
-        Some(Err((field, message))) => Err(Denial::invalid(field, message)),
-        _ => Ok(()),
+    let parsed = settings.map(|given| Settings::parse(&given).map(|it| it.warnings(&given)));
+    let (rules, warnings) = match parsed.transpose() {
+        Err((field, message)) => (Err(Denial::invalid(field, message)), Vec::new()),
+        Ok(warnings) => (Ok(()), warnings.unwrap_or_default()),
     };
     (
-        super::verdict(rules, Vec::new()),
+        super::verdict(rules, warnings),
         Asked {
             change,
             by: asked.by,

@@ -11,6 +11,8 @@
 //! governs. Where metadata lies has one value, so the schema keeps it.
 
 use farshore_common::Seen;
+use farshore_common::schedule::{Schedule, oversized_step};
+use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 
 use super::{
@@ -147,4 +149,16 @@ fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) ->
             .filter(|text| changed && text == ignored::ON_NO_QUORUM),
     );
     warnings
+}
+
+/// A warning about `spec.verifySchedule`. Releases have stored any text there, so an invalid one is not refused.
+pub fn schedule_warning(asked: &Asked<PolicyAdditions>) -> Option<String> {
+    let (Change::Create { new } | Change::Update { new, .. }) = &asked.change else {
+        return None;
+    };
+    let text = new.spec.verify_schedule.as_ref()?;
+    let why = Schedule::parse(text, None)
+        .err()
+        .or_else(|| oversized_step(text))?;
+    Some(format!("spec.verifySchedule: {why}"))
 }

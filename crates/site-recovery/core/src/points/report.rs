@@ -38,12 +38,15 @@ pub(crate) fn update(
         points.extend(reported.filter(|point| point.site == *cluster).cloned());
     }
     points.sort_by_key(|point| (point.time.0, point.name.clone()));
-    let found = match settings.map(Settings::parse) {
-        None => return conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT),
-        Some(Err((_, message))) => NewCondition::unmet(condition::POINT_SETTINGS_INVALID, message),
-        Some(Ok(settings)) => judge(
+    let Some(given) = settings else {
+        return conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
+    };
+    let found = match Settings::in_force(given, group) {
+        Err(message) => NewCondition::unmet(condition::POINT_SETTINGS_INVALID, message),
+        Ok(settings) => judge(
             status,
             &settings,
+            &settings.warnings(given),
             mirrors,
             timeout(group.spec.members.len()) + GRACE,
             now,
@@ -61,6 +64,7 @@ pub(crate) fn update(
 fn judge(
     status: &ProtectionGroupStatus,
     settings: &Settings,
+    warnings: &[String],
     mirrors: &Mirrors,
     limit: SignedDuration,
     now: Timestamp,
@@ -94,16 +98,21 @@ fn judge(
             }
         };
     };
+    // GitOps shows no warning of a webhook.
+    let met = |reason, message: &str| {
+        let warnings = String::from_iter(warnings.iter().map(|it| format!(" Warning: {it}.")));
+        NewCondition::met(reason, format!("{message}{warnings}"))
+    };
     match settings.schedule.next(newest.time.0) {
         Some(due) if now.duration_since(due) > limit => late(format!(
             "The recovery point of {} is late.",
             words::moment(due)
         )),
-        _ if reports.iter().any(|report| report.held) => NewCondition::met(
+        _ if reports.iter().any(|report| report.held) => met(
             condition::REPLICATION_HELD,
             "Points are taken on schedule. Each briefly holds the replication of VMs with several disks.",
         ),
-        _ => NewCondition::met(
+        _ => met(
             condition::ON_SCHEDULE,
             "Points are taken on schedule, without holding replication.",
         ),

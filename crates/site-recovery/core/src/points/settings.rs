@@ -1,12 +1,16 @@
 //! `spec.recoveryPoints` of a group, parsed.
 
 use farshore_common::schedule::{self, Schedule};
+use farshore_common::{conditions, time};
 use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::conditions::group::RECOVERY_POINTS_CURRENT;
 use farshore_site_recovery_api::recovery_points::PointSettings;
 use jiff::SignedDuration;
 
 use crate::hub_copy;
 
+const SCHEDULE: &str = "spec.recoveryPoints.schedule";
+const RETENTION: &str = "spec.recoveryPoints.retention";
 const LONGEST: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
 
 /// Valid settings.
@@ -21,19 +25,15 @@ pub struct Settings {
 impl Settings {
     /// An error has the path of the field, and a message that begins with it.
     pub fn parse(given: &PointSettings) -> Result<Self, (&'static str, String)> {
-        let invalid = |field: &'static str, why: String| (field, format!("{field}: {why}"));
         let schedule = Schedule::parse(&given.schedule, None)
-            .map_err(|why| invalid("spec.recoveryPoints.schedule", why))?;
-        let retention = schedule::duration(&given.retention)
-            .and_then(|it| SignedDuration::try_from(it).ok())
-            .filter(|it| it.is_positive() && *it <= LONGEST);
-        let retention = retention.ok_or_else(|| {
-            let why = format!(
-                "{:?} is not a positive duration of at most 10 years in h, m or s, such as \"48h\"",
-                given.retention
-            );
-            invalid("spec.recoveryPoints.retention", why)
-        })?;
+            .map_err(|why| (SCHEDULE, format!("{SCHEDULE}: {why}")))?;
+        let text = &given.retention;
+        let retention = time::signed_duration(text)
+            .map_err(|why| (RETENTION, why.in_field(RETENTION, text)))?;
+        if retention.is_zero() || retention > LONGEST {
+            let why = "expected more than zero and at most 3650d, such as 48h or 30d";
+            return Err((RETENTION, format!("{RETENTION} is {text:?}: {why}")));
+        }
         Ok(Self {
             schedule,
             retention,
@@ -45,11 +45,102 @@ impl Settings {
         let copy = hub_copy::read(&mirror.metadata)?;
         let given: PointSettings =
             serde_json::from_value(copy["spec"]["recoveryPoints"].clone()).ok()?;
+        // The hub respells all that it accepts, so it has refused any other form.
+        if respelled(&given) != given {
+            return None;
+        }
         Self::parse(&given).ok()
+    }
+
+    /// The settings of the hub's group. Those that an earlier release has refused stay off.
+    pub fn in_force(given: &PointSettings, group: &ProtectionGroup) -> Result<Self, String> {
+        let settings = Self::parse(given).map_err(|(_, message)| message)?;
+        let status = group.status.as_ref();
+        let reported =
+            status.and_then(|it| conditions::get(&it.conditions, RECOVERY_POINTS_CURRENT));
+        if let Some(reported) = reported {
+            let (new, message) = (respelled(given), &reported.message);
+            time::keep_refused(SCHEDULE, &given.schedule, &new.schedule, message)?;
+            time::keep_refused(RETENTION, &given.retention, &new.retention, message)?;
+        }
+        Ok(settings)
+    }
+
+    /// What is valid in `given`, from which these were parsed, but is probably not meant.
+    pub fn warnings(&self, given: &PointSettings) -> Vec<String> {
+        let step =
+            schedule::oversized_step(&given.schedule).map(|why| format!("{SCHEDULE}: {why}"));
+        let short = self.schedule.short_retention(RETENTION, &given.retention);
+        let short = short.map(|fact| format!("{fact}, so at times only the newest point is kept"));
+        step.into_iter().chain(short).collect()
+    }
+}
+
+fn respelled(given: &PointSettings) -> PointSettings {
+    let mut new = given.clone();
+    new.schedule = schedule::for_go(&given.schedule);
+    new.retention = time::go_duration(&given.retention).unwrap_or(new.retention);
+    new
+}
+
+/// The settings for the mirrors, in the form that the sites of every release read. Refused ones stay unreadable.
+pub(crate) fn for_sites(given: &PointSettings, group: &ProtectionGroup) -> PointSettings {
+    let new = respelled(given);
+    if new == *given || Settings::in_force(given, group).is_ok() {
+        new
+    } else {
+        given.clone()
     }
 }
 
 /// How long a point of so many VMs may take.
 pub(super) fn timeout(vms: usize) -> SignedDuration {
     SignedDuration::from_secs(240 + vms as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn given(schedule: &str, retention: &str) -> PointSettings {
+        from_value(json!({"schedule": schedule, "retention": retention})).unwrap()
+    }
+
+    #[test]
+    fn a_site_keeps_points_for_days_unless_a_release_has_refused_that() {
+        let hours_on_site = |message: &str| {
+            let condition = json!({
+                "type": RECOVERY_POINTS_CURRENT, "status": "False", "reason": "Any", "message": message,
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            });
+            let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
+            group.status.get_or_insert_default().conditions = vec![from_value(condition).unwrap()];
+            let sent = for_sites(&given("@every 1d", "30d"), &group);
+            let copy = hub_copy::of_group(&group, Some(&sent)).unwrap();
+            group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
+            Settings::of_mirror(&group).map(|it| it.retention.as_hours())
+        };
+        assert_eq!(hours_on_site(""), Some(720));
+        assert_eq!(hours_on_site(r#""30d" is not a positive duration"#), None);
+        assert_eq!(
+            hours_on_site(r#"schedule "@every 1d" needs a positive duration"#),
+            None
+        );
+    }
+
+    #[test]
+    fn a_short_retention_and_an_oversized_step_each_get_a_warning() {
+        let all = [
+            given("@every 4h", "4h"),
+            given("@every 4h", "1m"),
+            given("*/90 * * * *", "1m"),
+        ];
+        assert_eq!(
+            all.map(|it| Settings::parse(&it).unwrap().warnings(&it).len()),
+            [0, 1, 2]
+        );
+    }
 }

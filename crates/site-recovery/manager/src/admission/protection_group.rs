@@ -1,5 +1,6 @@
 //! ProtectionGroups.
 
+use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_core::admission::protection_group::{Facts, judge};
 use farshore_site_recovery_core::admission::{Asked, Change, Verdict, points};
 use kube::ResourceExt;
@@ -11,6 +12,12 @@ pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict 
     if !verdict.is_allowed() {
         return verdict;
     }
+    let mut rest = without_points(look, asked).await;
+    rest.warnings.extend(verdict.warnings);
+    rest
+}
+
+async fn without_points(look: &Look, asked: Asked<ProtectionGroup>) -> Verdict {
     let mut facts = Facts {
         zone: unasked(),
         requests: unasked(),

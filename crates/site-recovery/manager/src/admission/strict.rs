@@ -2,6 +2,7 @@
 
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::policy_settings::PolicyAdditions;
+use farshore_site_recovery_core::admission::policy::schedule_warning;
 use farshore_site_recovery_core::admission::{Asked, Verdict, strict};
 use futures::future::join;
 
@@ -13,12 +14,14 @@ async fn facts(look: &Look) -> strict::Facts {
 }
 
 pub(super) async fn policy(look: &Look, asked: Asked<PolicyAdditions>) -> Verdict {
-    let Some(policy) = strict::tightens(&asked) else {
-        return Verdict::default();
-    };
-    let paused = look.some(|request: &ProtectionRequest| request.spec.paused);
-    let (facts, paused) = join(facts(look), paused).await;
-    strict::tighten(policy, &facts, &paused)
+    let mut verdict = Verdict::default();
+    if let Some(policy) = strict::tightens(&asked) {
+        let paused = look.some(|request: &ProtectionRequest| request.spec.paused);
+        let (facts, paused) = join(facts(look), paused).await;
+        verdict = strict::tighten(policy, &facts, &paused);
+    }
+    verdict.warnings.extend(schedule_warning(&asked));
+    verdict
 }
 
 /// The refusal, if this change pauses a request under a strict policy.

@@ -2,6 +2,7 @@
 
 use farshore_common::meta::uid;
 use farshore_common::text::given;
+use farshore_common::time;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::policy::PolicyType;
 use farshore_testudo_api::{API_VERSION, AppBackup, names, velero};
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::{Backup, Observed, history, is_scheduled, name_of, policy_of, repository_of};
 use crate::schedule::{self, Schedule};
+use crate::velero_durations;
 
 /// Selects the Backups that an AppBackup took of a cluster. Velero copies those of the other cluster there too.
 pub fn selector(app: &AppBackup, cluster: &str) -> String {
@@ -41,22 +43,38 @@ pub(super) fn validate(app: &AppBackup) -> Result<(), String> {
                 .into(),
         );
     }
-    // Velero's schema takes any text here, and one Backup that it cannot decode keeps it from listing all others.
-    let durations = [
-        &template.ttl,
-        &template.csi_snapshot_timeout,
-        &template.item_operation_timeout,
-    ];
-    match durations
-        .into_iter()
-        .flatten()
-        .find(|text| schedule::duration(text).is_none())
-    {
-        Some(text) => Err(format!(
-            "{text:?} in spec.template is not a duration. Use a value such as 72h or 30m"
-        )),
-        None => Ok(()),
+    for (path, text) in [
+        ("spec.template.ttl", &template.ttl),
+        (
+            "spec.template.csiSnapshotTimeout",
+            &template.csi_snapshot_timeout,
+        ),
+        (
+            "spec.template.itemOperationTimeout",
+            &template.item_operation_timeout,
+        ),
+    ] {
+        let Some(text) = text else { continue };
+        let respelled = time::go_duration(text).map_err(|why| why.in_field(path, text))?;
+        time::keep_refused(path, text, &respelled, refusal(app))?;
     }
+    velero_durations::check(&json!(template))
+}
+
+/// Why the stored status reports the spec as invalid, or nothing.
+fn refusal(app: &AppBackup) -> &str {
+    let status = app.status.as_ref();
+    let invalid = status.filter(|it| it.reason.as_deref() == Some("InvalidSpec"));
+    invalid
+        .and_then(|it| it.message.as_deref())
+        .unwrap_or_default()
+}
+
+/// The reason and message of a warning about the schedule in force.
+pub(super) fn warning(seen: &Observed) -> Option<(String, String)> {
+    let policy = seen.policy.as_ref().map(|it| &it.spec);
+    let expression = policy.map_or(&seen.app.spec.schedule, |it| &it.schedule);
+    schedule::warning(expression, spec(seen).ttl.as_deref())
 }
 
 fn labels_of(app: &AppBackup, type_: &str) -> Value {
@@ -112,7 +130,13 @@ fn request(seen: &Observed, kind: &str, name: &str, labels: &Value, spec: &Value
 
 pub(super) fn backup(seen: &Observed, name: &str) -> Value {
     let labels = labels_of(&seen.app, "Manual");
-    request(seen, "Backup", name, &labels, &json!(spec(seen)))
+    request(
+        seen,
+        "Backup",
+        name,
+        &labels,
+        &velero_durations::converted(json!(spec(seen))),
+    )
 }
 
 /// Why a valid schedule stays off: it was invalid before the upgrade, and the spec that holds it was not edited since.
@@ -156,6 +180,15 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
     if let Some(why) = stays_off(seen, expression) {
         return Err(why);
     }
+    let respelled = schedule::for_go(expression);
+    match policy.map(|p| given(&p.ttl)) {
+        None => time::keep_refused("spec.schedule", expression, &respelled, refusal(app))?,
+        Some(Some(ttl)) => {
+            time::go_duration(ttl)
+                .map_err(|why| why.in_field("the DisasterPolicy's spec.ttl", ttl))?;
+        }
+        Some(None) => {}
+    }
     let paused =
         app.spec.paused == Some(true) || policy.is_some_and(|p| p.schedule_at(now).is_none());
     // Velero resets this when it has skipped; set again and again, it would skip every backup.
@@ -164,9 +197,13 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
         _ => app.spec.skip_immediately,
     };
     let labels = labels_of(app, "Schedule");
+    let template = velero::BackupSpec {
+        metadata: Some(json!({"labels": labels})),
+        ..spec(seen)
+    };
     let spec = json!({
-        "schedule": zone.map_or_else(|| expression.clone(), |zone| format!("CRON_TZ={zone} {}", schedule::split_zone(expression).1)),
-        "template": velero::BackupSpec { metadata: Some(json!({"labels": labels})), ..spec(seen) },
+        "schedule": zone.map_or_else(|| respelled.clone(), |zone| format!("CRON_TZ={zone} {}", schedule::split_zone(&respelled).1)),
+        "template": velero_durations::converted(json!(template)),
         "paused": paused,
         "skipImmediately": skip,
         "useOwnerReferencesInBackup": app.spec.use_owner_references_in_backup,

@@ -452,7 +452,9 @@ fn summarize(
         ),
         (None, None) => (
             AppBackupPhase::Ready,
-            failed.map(|note| (note.reason, note.message)),
+            failed
+                .map(|note| (note.reason, note.message))
+                .or_else(|| manifests::warning(seen)),
         ),
     };
     status.status = Some(phase);

@@ -95,10 +95,10 @@ fn a_request_for_one_cluster_is_not_carried_out_on_the_next() {
 
 #[test]
 fn a_template_that_would_do_harm_does_not_reach_velero() {
-    let (mut everything, mut days) = (asked(), asked());
+    let (mut everything, mut months) = (asked(), asked());
     everything.app.spec.template.included_namespaces.clear();
-    days.app.spec.template.ttl = Some("30d".into());
-    for mut seen in [everything, days] {
+    months.app.spec.template.ttl = Some("1mo".into());
+    for mut seen in [everything, months] {
         assert_eq!((seen.at(0), seen.phase()), (vec![], "FailedValidation"));
     }
 }
@@ -144,9 +144,36 @@ fn the_schedule_of_a_policy_stays_off_until_the_policy_is_edited() {
 }
 
 #[test]
+fn days_reach_velero_as_hours_unless_a_release_has_refused_them() {
+    let in_days = |status| {
+        let mut seen = hourly(status);
+        seen.app.spec.schedule = "@every 1d".into();
+        seen.app.spec.template.ttl = Some("30d".into());
+        seen
+    };
+    let steps = in_days(Value::Null).at(0);
+    let [Step::Schedule(sent)] = &steps[..] else {
+        panic!("{steps:?}")
+    };
+    let spec = &json!(sent)["spec"];
+    assert_eq!(spec["schedule"], "@every 24h");
+    assert_eq!(spec["template"]["ttl"], "720h");
+    for (message, edit) in [
+        (r#""30d" in spec.template is not a duration"#, "720h"),
+        (
+            r#"schedule "@every 1d" needs a positive duration"#,
+            "@every 24h",
+        ),
+    ] {
+        let status = json!({"status": "Failed", "reason": "InvalidSpec", "message": message});
+        assert_off(&mut in_days(status), edit);
+    }
+}
+
+#[test]
 fn a_schedule_starts_once_another_invalid_field_is_corrected() {
     let mut seen = hourly(Value::Null);
-    seen.app.spec.template.ttl = Some("30d".into());
+    seen.app.spec.template.ttl = Some("1mo".into());
     assert_eq!(seen.at(0), []);
     seen.app.spec.template.ttl = None;
     assert!(matches!(seen.at(1)[..], [Step::Schedule(_)]));

@@ -25,6 +25,7 @@ use crate::kinds;
 use crate::modifiers::system::{patch, rule};
 use crate::modifiers::{BackedUpPod, Refusal, for_velero, images};
 use crate::readiness::Fault;
+use crate::velero_durations;
 use crate::volumes::failure;
 
 /// How long a restore may be unable to begin.
@@ -58,6 +59,8 @@ impl Pass<'_> {
 
     fn start(&mut self) -> Result<(), Fault> {
         let observed = self.observed;
+        velero_durations::check(&json!(observed.restore.spec.template))
+            .map_err(|why| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why))?;
         let target = observed
             .target
             .as_ref()
@@ -266,7 +269,7 @@ impl Pass<'_> {
             endpoints::narrow(&plan.contents, &mut template);
             self.leave_out_unserved(&mut template);
         }
-        let mut spec = json!(template);
+        let mut spec = velero_durations::converted(json!(template));
         if let Some(given) = &self.observed.resource_modifier {
             spec["resourceModifier"] = given.clone();
         }

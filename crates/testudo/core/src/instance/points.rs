@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::points::{Point, PointReason};
 use farshore_common::verdict::Verdict;
-use farshore_common::{Note, conditions, meta, schedule};
+use farshore_common::{Note, conditions, meta, time};
 use farshore_testudo_api::drill::{DisasterDrill, DrillState};
 use farshore_testudo_api::instance::{DisasterInstanceStatus, StandbyLock};
 use farshore_testudo_api::names;
@@ -18,6 +18,7 @@ use jiff::Timestamp;
 
 use super::Observed;
 use crate::app_backup::manifests::list_command;
+use crate::schedule::{RETENTION_TOO_SHORT, Schedule};
 use crate::{queue, readiness};
 
 const HOUR: i64 = 3600;
@@ -61,12 +62,11 @@ pub fn with_points(
             .or(Some(meta::time(now)));
         let newest = all.last().map(|it| it.summary.time.0);
         all.extend(latest(seen, &before.status).filter(|it| Some(it.summary.time.0) > newest));
-        let retention = settings.retention.as_deref().and_then(schedule::duration);
+        // A retention that cannot be read expires nothing.
+        let seconds = |text| time::signed_duration(text).map_or(i64::MAX, |it| it.as_secs());
+        let retention = settings.retention.as_deref();
         let summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
-        kept.extend(retained(
-            &summaries,
-            retention.map_or(HOURLY, |it| it.as_secs() as i64),
-        ));
+        kept.extend(retained(&summaries, retention.map_or(HOURLY, seconds)));
         let (why, message) = health(seen, &status, all.is_empty());
         let mut report = readiness::Report::new(&mut status.conditions, &before.metadata, now);
         report.set(
@@ -75,7 +75,12 @@ pub fn with_points(
             why,
             &message,
         );
+        report.warn(
+            RETENTION_TOO_SHORT,
+            retention.and_then(|it| short_retention(seen, it)),
+        );
     } else {
+        conditions::remove(&mut status.conditions, RETENTION_TOO_SHORT);
         conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
     }
     all.retain(|it| kept.contains(&it.summary.name));
@@ -91,6 +96,14 @@ pub fn with_points(
         recovery_points: all,
         recovery_points_since: since,
     }
+}
+
+fn short_retention(seen: &Observed, retention: &str) -> Option<String> {
+    let schedule = Schedule::parse(seen.syncs.data.trigger.schedule.as_ref()?, None).ok()?;
+    let fact = schedule.short_retention("spec.recoveryPoints.retention", retention)?;
+    Some(format!(
+        "{fact} of the data sync. At times only the {NEWEST} newest points are kept."
+    ))
 }
 
 /// The event for an instance that stops keeping points. Velero expires none of the backups that Testudo cannot delete.

@@ -1,7 +1,7 @@
 //! When a run starts.
 
-use farshore_common::conditions;
 use farshore_common::text::given;
+use farshore_common::{conditions, time};
 use farshore_testudo_api::sync::Cause;
 use farshore_testudo_api::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
@@ -37,13 +37,27 @@ impl AnySync {
     }
 
     pub(super) fn manual(&self) -> Option<&str> {
-        given(&self.trigger.manual).filter(|stamp| stamp.parse::<Timestamp>().is_ok())
+        given(&self.trigger.manual).filter(|stamp| self.check_manual(stamp).is_ok())
+    }
+
+    fn check_manual(&self, stamp: &str) -> Result<(), String> {
+        let Some(at) = time::timestamp(stamp) else {
+            return Err(format!(
+                "trigger.manual {stamp:?} is not an RFC 3339 timestamp. To get one, run: date -u +%FT%TZ"
+            ));
+        };
+        let reported = conditions::get(&self.status.conditions, INVALID_TRIGGER);
+        time::keep_refused(
+            "trigger.manual",
+            stamp,
+            &at.to_string(),
+            reported.map_or("", |it| &it.message),
+        )
     }
 
     /// Reason and message of the condition `InvalidTrigger`.
     pub(super) fn invalid_trigger(&self) -> Option<(&'static str, String)> {
-        let manual = given(&self.trigger.manual).filter(|_| self.manual().is_none());
-        let manual = manual.map(|stamp| format!("trigger.manual {stamp:?} is not an RFC 3339 timestamp. To get one, run: date -u +%FT%TZ"));
+        let manual = given(&self.trigger.manual).and_then(|stamp| self.check_manual(stamp).err());
         // The usual reason would turn such a schedule off at the next reconcile.
         let reason = match self.has_new_form() && matches!(self.schedule(), Some(Ok(_))) {
             true => "InvalidManualTrigger",

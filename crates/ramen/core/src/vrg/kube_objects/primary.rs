@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::object::{has_finalizer, is_deleted, path};
+use farshore_common::time::{self, InvalidDuration};
 use farshore_common::words::moment;
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::{KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY};
@@ -192,7 +193,11 @@ fn capture(
     let fact = "kubeObjectProtection cannot capture the resources";
     let failed = |cause: String| unprotected(CAPTURE_ERROR, Problem::new(fact, cause));
     let (spec, plan) = planned(pass, spec).map_err(failed)?;
-    let interval = interval(&spec).map_err(failed)?;
+    let reported = o
+        .vrg
+        .condition(KUBE_OBJECTS_PROTECTED)
+        .map_or("", |it| &it.message);
+    let interval = interval(&spec.capture_interval, reported).map_err(failed)?;
     let stop = spec
         .recipe_parameters
         .get("STOP_RECIPE_RECONCILE")
@@ -273,18 +278,21 @@ fn capture(
     }
 }
 
-fn interval(spec: &KubeObjectProtection) -> Result<SignedDuration, String> {
-    match &*spec.capture_interval {
-        "" => Ok(DEFAULT_INTERVAL),
-        text => match text.parse::<SignedDuration>() {
-            Ok(interval) => {
-                Ok(interval.clamp(SHORTEST_INTERVAL, SignedDuration::from_hours(24 * 365)))
-            }
-            Err(_) => Err(format!(
-                "captureInterval is {text:?}, not a duration such as 5m or 1h30m"
-            )),
-        },
+/// `reported` is the stored message about captures.
+fn interval(text: &str, reported: &str) -> Result<SignedDuration, String> {
+    const PATH: &str = "spec.kubeObjectProtection.captureInterval";
+    if text.is_empty() {
+        return Ok(DEFAULT_INTERVAL);
     }
+    // Releases have clamped every value that is out of range.
+    let interval = match time::signed_duration(text) {
+        Err(InvalidDuration::Negative) => SignedDuration::ZERO,
+        Err(InvalidDuration::TooLong) => SignedDuration::MAX,
+        read => read.map_err(|why| why.in_field(PATH, text))?,
+    };
+    let interval = interval.clamp(SHORTEST_INTERVAL, SignedDuration::from_hours(24 * 365));
+    time::keep_refused(PATH, text, &format!("{interval:#}"), reported)?;
+    Ok(interval)
 }
 
 /// A Recipe travels with its captures, since its cluster may be lost by the time that it is needed.
@@ -304,5 +312,18 @@ fn copy_recipe(pass: &mut Pass) {
             key: velero::recipe_key(o, capture.number),
             metadata: velero::metadata(o, &namespace, &name),
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interval_in_days_is_read_unless_a_release_has_refused_it() {
+        assert_eq!(interval("1d", ""), Ok(SignedDuration::from_hours(24)));
+        assert_eq!(interval("-1h", ""), Ok(SHORTEST_INTERVAL));
+        let off = interval("1d", r#"captureInterval is "1d", not a duration"#).unwrap_err();
+        assert!(interval("1d", &off).is_err() && interval("24h", &off).is_ok());
     }
 }

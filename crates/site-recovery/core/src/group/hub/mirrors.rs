@@ -116,14 +116,13 @@ impl<'a> Hub<'a> {
             (labels::ZONE.into(), self.zone_name().into()),
             (labels::PROTECTION_GROUP.into(), self.name.into()),
         ]));
+        let (group, points) = (&self.seen.group, self.seen.points.as_ref());
+        let points = points.map(|given| crate::points::settings::for_sites(given, group));
         let notes = [
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
-            (
-                HUB_COPY,
-                hub_copy::of_group(&self.seen.group, self.seen.points.as_ref()),
-            ),
+            (HUB_COPY, hub_copy::of_group(group, points.as_ref())),
         ];
         let notes = notes
             .into_iter()

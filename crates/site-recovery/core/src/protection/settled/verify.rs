@@ -3,7 +3,8 @@
 //! A resync is never automatic. DRBD cannot know which side is right, and the replica may be the only good one.
 
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::schedule::Schedule;
+use farshore_common::schedule::{Schedule, for_go};
+use farshore_common::time::keep_refused;
 use farshore_common::{Note, Problem, meta, words};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
@@ -17,7 +18,17 @@ use crate::protection::context::{RequestContext, Which};
 use crate::protection::{Decision, Step};
 
 fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
-    Some(Schedule::parse(ctx.seen.verify_schedule.as_ref()?, None))
+    let (text, status) = (
+        ctx.seen.verify_schedule.as_ref()?,
+        ctx.seen.request.status.as_ref(),
+    );
+    let reported =
+        status.and_then(|it| conditions::get(&it.conditions, condition::REPLICAS_VERIFIED));
+    let reported = reported.map_or("", |it| &it.message);
+    Some(Schedule::parse(text, None).and_then(|schedule| {
+        keep_refused("schedule", text, &for_go(text), reported)?;
+        Ok(schedule)
+    }))
 }
 
 fn sees_both_sides(ctx: &RequestContext) -> bool {

@@ -66,7 +66,7 @@ async fn the_api_server_refuses(user: &CheckedUser) -> Result<()> {
             "policy-5m",
             "schedulingInterval",
             json!("5s"),
-            "should match",
+            "must be whole minutes",
         ),
         (
             "DRPolicy",

@@ -206,10 +206,10 @@ async fn points_that_are_invalid_refused_or_late_are_reported() {
         "spec.recoveryPoints.schedule",
     );
     assert_rule(
-        set(&lab, "@hourly", "2d").await,
+        set(&lab, "@hourly", "2M").await,
         "spec.recoveryPoints.retention",
     );
-    set(&lab, "@every 1m", "1h").await.unwrap();
+    set(&lab, "@every 1 min", "2d").await.unwrap();
     reports(&lab, "PointsNotPermitted").await;
     let failing = r#"siterecovery_recovery_point_failing{zone="metro",group="shop"}"#;
     sample(&lab, "hub", MANAGER, &format!("{failing} 1")).await;

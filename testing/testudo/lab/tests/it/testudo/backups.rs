@@ -80,7 +80,7 @@ async fn each_request_is_carried_out_once_though_the_operator_dies_at_every_writ
 async fn a_schedule_follows_its_policy_and_a_lost_cluster_holds_nothing_for_ever() -> Result<()> {
     let user = lab().await?;
     user.install("east", &App::new("shop")).await?;
-    let policy = json!({"type": "AutoBackup", "schedule": "* * * * *", "timeZone": "Asia/Tokyo", "state": "Enabled", "ttl": "72h"});
+    let policy = json!({"type": "AutoBackup", "schedule": "* * * * *", "timeZone": "Asia/Tokyo", "state": "Enabled", "ttl": "3d"});
     user.create("DisasterPolicy", "often", policy).await?;
     let mut scheduled = spec();
     scheduled["disasterPolicy"] = json!("often");

@@ -101,5 +101,43 @@ async fn softcdatas_spellings_are_accepted_beside_the_released_ones() -> Result<
         json!({"restorePolicy": {"useUnifiedDirectionResolver": true, "modifierRules": [rule]}}),
     )
     .await?;
+    retentions(&user).await
+}
+
+/// The CRD's rule takes the forms that people type, and the operator reads them.
+async fn retentions(user: &User) -> Result<()> {
+    let keep = async |text: &str| {
+        let spec = json!({"recoveryPoints": {"retention": text}});
+        user.change("DisasterInstance", "shop", spec).await
+    };
+    for wrong in [
+        "",
+        "1m",
+        "1M",
+        "1mo",
+        "-1d",
+        "417d",
+        "1h1d",
+        "99999999999999999999w",
+    ] {
+        let why = format!("{:#}", keep(wrong).await.unwrap_err());
+        assert!(why.contains("such as 48h, 30d or 2w"), "{wrong}: {why}");
+    }
+    let policy = json!({"type": "DataSync", "state": "Enabled", "schedule": "@every 100w"});
+    user.create("DisasterPolicy", "seldom", policy).await?;
+    user.change(
+        "DisasterInstance",
+        "shop",
+        json!({"dataSyncPolicy": "seldom"}),
+    )
+    .await?;
+    for text in ["9999h", "30d", "2 weeks", "720h0m0s", "3\u{a0}h 5\u{a0}min"] {
+        keep(text).await?;
+        let warning = format!("retention is {text}, which is shorter");
+        user.until("DisasterInstance", "shop", |s| {
+            s["conditions"].to_string().contains(&warning)
+        })
+        .await?;
+    }
     Ok(())
 }
