@@ -7,6 +7,7 @@ pub mod dr;
 pub mod exit;
 pub mod gather;
 mod install;
+mod lookup;
 mod os;
 mod output;
 pub mod pgctl;

@@ -29,6 +29,7 @@ pub mod schedule;
 pub mod scheduling;
 pub mod seen;
 pub mod snapshot;
+pub mod spelling;
 pub mod status;
 mod string_enum;
 pub mod text;

@@ -8,7 +8,7 @@ use farshore_api::testudo::points::{InstancePoints, POINT, RECOVERY_POINTS_CURRE
 use farshore_api::testudo::{DisasterInstance, DisasterOperation};
 use farshore_api::{FailoverRequest, ProtectionGroup, restore};
 use farshore_common::points::{Point, newest_before};
-use farshore_common::{conditions, meta, words};
+use farshore_common::{conditions, meta, spelling, words};
 use jiff::Timestamp;
 use kube::Resource;
 use serde::Deserialize;
@@ -103,7 +103,10 @@ impl Workload {
     pub fn select(&self, selection: Selection) -> Result<Point, String> {
         let RecoveryPoints { points, message } = self.points();
         let (found, wanted) = match selection {
-            Selection::Named(name) => (points.iter().find(|it| it.name == name), name.to_owned()),
+            Selection::Named(name) => (
+                points.iter().find(|it| it.name == name),
+                name.to_owned() + &spelling::hint(name, points.iter().map(|it| &it.name)),
+            ),
             Selection::Before(time) => (
                 newest_before(&points, time),
                 format!("of production from before {}", words::moment(time)),

@@ -1,5 +1,8 @@
 //! What every verb starts with: the hub, and the flags that narrow it.
 
+use farshore_api::ProtectionZone;
+use farshore_common::{meta, spelling};
+
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::Object;
@@ -60,6 +63,16 @@ impl Context {
     /// As [`Self::read`], for a command that takes all objects unless it is given names. Warns of those that are missing.
     pub async fn read_for(&self, names: &[Name]) -> anyhow::Result<Inventory> {
         let inventory = self.read().await?;
+        if let Some(zone) = &self.scope.zone
+            && inventory.selected().next().is_none()
+        {
+            let zones = inventory.resources.all::<ProtectionZone>();
+            let zones = Vec::from_iter(zones.map(|it| meta::name(&it.metadata)));
+            if !zones.contains(&zone.as_str()) && inventory.resources.unread.is_empty() {
+                let choices = spelling::choices(zone, zones);
+                output::note(&format!("warning: found no zone {zone} {choices}."));
+            }
+        }
         if names.is_empty() {
             if inventory.all().is_empty() {
                 inventory.ensure_complete()?;

@@ -139,6 +139,9 @@ impl Failover {
             names => inventory.find_all(names, fails_over)?,
         };
         if objects.is_empty() {
+            if let Some(from) = &self.from {
+                inventory.check_cluster(from)?;
+            }
             let why = "no workload that could fail over is selected";
             return Err(cx.hub.error(Exit::Error, why, "status"));
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::ramen::DRPlacementControl;
-use farshore_common::words;
+use farshore_common::spelling;
 use farshore_workloads::board::operations::Sort;
 use farshore_workloads::board::rows::Component;
 use farshore_workloads::board::{Board, Verdict, Work};
@@ -143,6 +143,23 @@ impl Inventory {
         found.map(|row| row.target_cluster.as_deref())
     }
 
+    /// Fails if no engine has such a cluster. It may be one of an engine that could not be read.
+    pub fn check_cluster(&self, name: &str) -> anyhow::Result<()> {
+        let sites = self.board.pairs.iter().flat_map(|pair| &pair.sites);
+        let mut known = BTreeSet::from_iter(sites.map(|site| site.name.as_str()));
+        let roles = self
+            .all()
+            .iter()
+            .flat_map(|it| [&it.active_cluster, &it.standby_cluster]);
+        known.extend(roles.filter_map(Option::as_deref));
+        anyhow::ensure!(
+            known.contains(name) || known.is_empty() || !self.resources.unread.is_empty(),
+            "there is no cluster {name} {}",
+            spelling::choices(name, known)
+        );
+        Ok(())
+    }
+
     /// The one object that a name means. Nothing is guessed between two.
     pub fn find(&self, name: &Name) -> anyhow::Result<&Object> {
         self.find_among(name, |_| true)
@@ -182,8 +199,8 @@ impl Inventory {
                     Some(kind) => kind == object.kind,
                     None => takes(object.kind) && !object.kind.is_operation(),
                 });
-                let others = Vec::from_iter(others.map(|object| &object.reference));
-                anyhow::bail!("{name} was not found (available: {})", words::list(&others))
+                let choices = spelling::choices(&name.name, others.map(|object| &object.reference));
+                anyhow::bail!("{name} was not found {choices}")
             }
             (several, _) => {
                 let names = Vec::from_iter(several.iter().map(|one| one.reference.as_str()));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use farshore_api::VmRef;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{self as testudo_api, DisasterPolicy};
+use farshore_common::spelling;
 use farshore_common::words;
 use kube::ResourceExt;
 
@@ -17,6 +18,7 @@ use super::proposal::{Proposal, Submission, submit};
 use super::{overlap, ramen, sites, testudo};
 use crate::cluster::name;
 use crate::exit::{Exit, advise};
+use crate::lookup::{self, Lookup};
 use crate::output;
 use crate::pgctl::protect::ProtectOptions;
 use crate::pgctl::session::Hub;
@@ -212,6 +214,10 @@ impl Protect {
                 return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
             }
             exists = groups.iter().any(|other| other.name_any() == *group);
+            let hint = spelling::hint(group, groups.iter().map(ResourceExt::name_any));
+            if !exists && !hint.is_empty() {
+                output::note(&format!("warning: {group} would be a new group{hint}."));
+            }
             // A member that is not protected yet would keep the others from failing over.
             protect.options.waiting.wait |= exists;
         }
@@ -300,6 +306,13 @@ impl Protect {
                 let mut proposal = testudo::protect(inventory, &policies, &new)?;
                 let sites = sites::contents(&cx.hub, inventory, Some(namespace)).await;
                 overlap::check_namespace(inventory, &sites, namespace, &mut proposal);
+                let source = &new.config(inventory)?.spec.source_cluster;
+                let site = sites::connect(&cx.hub, inventory, source).await;
+                match lookup::on_site(site, source, "namespace", namespace).await {
+                    Lookup::Found => {}
+                    Lookup::Missing(why) => proposal.blockers.push(format!("The source {why}")),
+                    Lookup::Unknown(why) => proposal.warnings.push(format!("On {source}, {why}.")),
+                }
                 Ok(Some(proposal))
             }
             Target::Placement(Name {
@@ -330,7 +343,11 @@ impl Protect {
                 let placement = farshore_common::object::find(&placements, namespace, name);
                 let new = ramen::NewApplication {
                     placement: placement.ok_or_else(|| {
-                        anyhow::anyhow!("there is no Placement {namespace}/{name} on the hub")
+                        let known = placements.iter().map(farshore_common::object::name);
+                        let choices = spelling::choices(name, known);
+                        anyhow::anyhow!(
+                            "there is no Placement {namespace}/{name} on the hub {choices}"
+                        )
                     })?,
                     policy: self.options.policy.as_deref(),
                     source: self.options.source.as_deref(),

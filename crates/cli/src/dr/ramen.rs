@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_api::ramen::meta::annotations::SCHEDULING_DISABLED;
 
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
-use farshore_common::{meta, object, words};
+use farshore_common::{meta, object, spelling, words};
 use farshore_workloads::assess::ramen::{self, Request};
 use farshore_workloads::board::objects::id_of;
 use serde_json::{Value, json};
@@ -97,10 +97,9 @@ pub fn protect(inventory: &Inventory, new: &NewApplication) -> anyhow::Result<Pr
             .is_none_or(|name| name == meta::name(&policy.metadata))
     };
     let [policy] = Vec::from_iter(policies.iter().filter(is_meant))[..] else {
-        let available = words::list_by(&policies, |policy| meta::name(&policy.metadata).into());
-        return Err(Exit::Usage.because(format!(
-            "choose the DRPolicy with --policy (available: {available})"
-        )));
+        let names = policies.iter().map(|policy| meta::name(&policy.metadata));
+        let choices = spelling::choices(new.policy.unwrap_or_default(), names);
+        return Err(Exit::Usage.because(format!("choose the DRPolicy with --policy {choices}")));
     };
     let clusters = &policy.spec.dr_clusters;
     // No default: on the wrong cluster, Ramen would deploy the application a second time.

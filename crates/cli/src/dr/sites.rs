@@ -30,11 +30,7 @@ pub async fn list(
     clusters: BTreeSet<&str>,
     paths: &[String],
 ) -> BySite<Vec<Vec<Value>>> {
-    let lost = inventory.lost_sites();
     let read = async |cluster: &str| -> Result<Vec<_>, String> {
-        if lost.contains_key(cluster) {
-            return Err("it is unreachable".into());
-        }
         let client = connect(hub, inventory, cluster).await?;
         let lists = paths.iter().map(|path| {
             zone_state::bounded(async {
@@ -53,7 +49,10 @@ pub async fn list(
     clusters.into_iter().map(String::from).zip(read).collect()
 }
 
-async fn connect(hub: &Hub, inventory: &Inventory, cluster: &str) -> Result<Client, String> {
+pub async fn connect(hub: &Hub, inventory: &Inventory, cluster: &str) -> Result<Client, String> {
+    if inventory.lost_sites().contains_key(cluster) {
+        return Err("it is unreachable".into());
+    }
     let access = hub.access().with_context(cluster);
     let mut zones = inventory.resources.all::<ProtectionZone>();
     let of_zone = zones.find_map(|zone| Some((zone, zone.cluster(cluster)?)));

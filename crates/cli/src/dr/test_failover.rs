@@ -75,6 +75,16 @@ impl Test {
                     .steps
                     .push("Start test VMs in a new namespace.".into());
                 proposal.warnings = dry_run::warnings(client, &path, &test).await?;
+                let vms = inventory.members(object).filter_map(|it| {
+                    inventory
+                        .resource::<farshore_api::ProtectionRequest>(it)
+                        .ok()
+                });
+                let vms = Vec::from_iter(vms.map(|it| it.spec.vm_name.as_str()));
+                // Without the permission to list requests, no member is known.
+                if !vms.is_empty() {
+                    proposal.blockers = self.options.unknown_vms(&vms);
+                }
                 proposal.writes.push(Write::Create(test));
                 proposal
             }

@@ -10,7 +10,7 @@ use farshore_api::testudo::{
     DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
 };
 use farshore_common::points::Point;
-use farshore_common::{meta, text, words};
+use farshore_common::{meta, spelling, text, words};
 use farshore_workloads::assess::testudo::{Request, assess};
 use kube::Resource;
 use serde_json::{Value, json};
@@ -164,8 +164,8 @@ fn choose<'a>(
         (Some(given), _) if all.contains(&given) => Ok(given),
         (None, [only]) => Ok(only),
         (Some(given), _) => anyhow::bail!(
-            "there is no {what} {given} (available: {})",
-            words::list(all)
+            "there is no {what} {given} {}",
+            spelling::choices(given, all)
         ),
         (None, []) => {
             anyhow::bail!("this hub has no {what}. Create one first, as in docs/testudo/protect.md")
@@ -177,18 +177,24 @@ fn choose<'a>(
     }
 }
 
+impl NewInstance<'_> {
+    /// Its DisasterConfig.
+    pub fn config<'a>(&self, inventory: &'a Inventory) -> anyhow::Result<&'a DisasterConfig> {
+        let all = inventory.resources.all::<DisasterConfig>();
+        let all = BTreeMap::from_iter(all.map(|config| (meta::name(&config.metadata), config)));
+        let names = Vec::from_iter(all.keys().copied());
+        Ok(all[choose(self.config, &names, "DisasterConfig", "--disaster-config")?])
+    }
+}
+
 /// `policies` are those of the instance's namespace on the hub.
 pub fn protect(
     inventory: &Inventory,
     policies: &[DisasterPolicy],
     new: &NewInstance,
 ) -> anyhow::Result<Proposal> {
-    let configs = inventory.resources.all::<DisasterConfig>();
-    let configs =
-        BTreeMap::from_iter(configs.map(|config| (meta::name(&config.metadata), &config.spec)));
-    let names = Vec::from_iter(configs.keys().copied());
-    let chosen = choose(new.config, &names, "DisasterConfig", "--disaster-config")?;
-    let (config, namespace) = (configs[chosen], new.namespace);
+    let config = new.config(inventory)?;
+    let (chosen, config, namespace) = (meta::name(&config.metadata), &config.spec, new.namespace);
     let (source, target) = (&config.source_cluster, &config.target_cluster);
     let title = format!("Protect namespace {namespace} of {source} with Testudo");
     let mut proposal = Proposal::new(&format!("namespace/{namespace}"), title);

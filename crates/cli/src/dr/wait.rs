@@ -110,6 +110,11 @@ impl Wait {
             }
             (goal, None) => goal.unwrap_or(Goal::Protected),
         };
+        if let Goal::Cluster(cluster) = &goal
+            && let Err(why) = inventory.check_cluster(cluster)
+        {
+            crate::output::note(&format!("warning: {why}"));
+        }
         let poll = async || {
             let inventory = cx.poll().await?;
             let objects = self.workloads(&inventory)?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use farshore_common::spelling;
 use farshore_runtime::kubeconfig::{decode, local, location};
 use serde::{Deserialize, Serialize};
 
@@ -182,7 +183,8 @@ impl File {
     fn hub(&self, name: &str) -> anyhow::Result<&Entry> {
         self.hubs.get(name).ok_or_else(|| {
             Exit::Usage.because(format!(
-                "no hub is saved as {name}. Run: {} config list",
+                "no hub is saved as {name}{}. Run: {} config list",
+                spelling::hint(name, self.hubs.keys()),
                 program()
             ))
         })

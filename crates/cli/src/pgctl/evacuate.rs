@@ -21,8 +21,8 @@ use super::session::{Session, title};
 use super::{failover_status, protect};
 use crate::cluster::name;
 use crate::exit::Exit;
-use crate::zone_state::bounded;
-use crate::{output, rest};
+use crate::lookup::Lookup;
+use crate::output;
 
 #[derive(clap::Args)]
 #[command(
@@ -224,20 +224,10 @@ impl Evacuate {
 
     /// A mistyped name has no disks either, and must not be called ready to drain.
     async fn check_node(&self, session: &Session) -> anyhow::Result<()> {
-        let (node, cluster) = (&self.node, &self.cluster);
-        let read = async {
-            let site = session.site(cluster).await?;
-            bounded(rest::get_opt(&site, &format!("/api/v1/nodes/{node}"))).await
-        };
-        match read.await {
-            Ok(Some(_)) => {}
-            Ok(None) => anyhow::bail!(
-                "cluster {cluster} has no node {node}. Run: kubectl --context {cluster} get nodes"
-            ),
-            Err(cause) => output::note(&format!(
-                "warning: cannot confirm that node {node} exists: {}",
-                words::unavailable(cluster, &cause)
-            )),
+        match session.look_up(&self.cluster, "node", &self.node).await {
+            Lookup::Found => {}
+            Lookup::Missing(why) => anyhow::bail!(why),
+            Lookup::Unknown(why) => output::note(&format!("warning: {why}")),
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use farshore_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
 use farshore_api::failover_request::{FailoverState, StepState};
 use farshore_api::{FailoverRequest, ProtectionGroup};
-use farshore_common::{conditions, text, words};
+use farshore_common::{conditions, spelling, text, words};
 use farshore_workloads::board::Health;
 use farshore_workloads::board::objects::id;
 use farshore_workloads::board::operations::{Operation, OperationRecord, seconds};
@@ -95,8 +95,15 @@ pub async fn find<K: Kind + OperationRecord>(
     name: Option<&str>,
 ) -> anyhow::Result<K> {
     let mut all: Vec<K> = history(session, None).await?;
+    let mut hint = String::new();
     if let Some(name) = name {
+        let mut known = Vec::from_iter(all.iter().map(ResourceExt::name_any));
         all.retain(|it| it.name_any() == name || title(it) == name || is_of(it, name));
+        if all.is_empty() {
+            let groups = session.list::<farshore_api::ProtectionGroup>().await;
+            known.extend(groups.iter().flatten().map(ResourceExt::name_any));
+            hint = spelling::hint(name, known);
+        }
     }
     let (mut ended, mut open): (Vec<K>, Vec<K>) = all.into_iter().partition(has_ended);
     if open.len() > 1 {
@@ -105,7 +112,7 @@ pub async fn find<K: Kind + OperationRecord>(
         return Err(Exit::Usage.because(why));
     }
     let of = name.map(|name| format!(" for {name}")).unwrap_or_default();
-    let (why, list) = (format!("no {verb} found{of}"), format!("{verb} list"));
+    let (why, list) = (format!("no {verb} found{of}{hint}"), format!("{verb} list"));
     let found = open.pop().or(ended.pop());
     found.ok_or_else(|| session.error(Exit::Error, &why, &list))
 }

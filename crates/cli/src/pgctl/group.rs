@@ -6,6 +6,7 @@ use farshore_api::conditions::group::READY;
 use farshore_api::protection_group::{DesiredState, GroupMember};
 use farshore_api::{ProtectionGroup, ProtectionRequest};
 use farshore_common::conditions;
+use farshore_common::spelling;
 use farshore_workloads::board::is_member;
 use kube::ResourceExt;
 use serde_json::json;
@@ -183,7 +184,8 @@ impl Verb {
                         // A member whose request is gone has to be taken out too.
                         Err(_) => all.iter().position(|member| written(member) == vm),
                     };
-                    let why = format!("{vm} is not in group {group}");
+                    let hint = spelling::hint(vm, all.iter().map(written));
+                    let why = format!("{vm} is not in group {group}{hint}");
                     let missing =
                         || session.error(Exit::Error, &why, &format!("group show {group}"));
                     all.remove(found.ok_or_else(missing)?);

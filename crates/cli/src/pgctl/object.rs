@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use farshore_common::spelling;
 use farshore_site_recovery_core::explain::ObjectKind;
 
 /// Kinds by the names that kubectl knows them by, in full first.
@@ -64,7 +65,8 @@ impl FromStr for Object {
 
 impl Object {
     /// The error for an object that does not exist, with the command that lists its kind.
-    pub fn missing(&self, namespace: &str) -> String {
+    pub fn missing(&self, namespace: &str, known: &[String]) -> String {
+        let hint = spelling::hint(&self.name, known);
         let (kind, name) = match self.kind {
             ObjectKind::VirtualMachine => (
                 ObjectKind::ProtectionRequest,
@@ -72,20 +74,20 @@ impl Object {
             ),
             ObjectKind::DRBDResource => {
                 return format!(
-                    "DRBDResource {} not found on the clusters of the zone in namespace {namespace}. Run: kubectl --context CLUSTER get drbdresource -A",
+                    "DRBDResource {} not found on the clusters of the zone in namespace {namespace}{hint}. Run: kubectl --context CLUSTER get drbdresource -A",
                     self.name
                 );
             }
             ObjectKind::Node => {
                 return format!(
-                    "Node {} holds no disk of a VM protected from namespace {namespace}. Run: kubectl --context CLUSTER describe node {}",
+                    "Node {} holds no disk of a VM protected from namespace {namespace}{hint}. Run: kubectl --context CLUSTER describe node {}",
                     self.name, self.name
                 );
             }
             kind => (kind, self.name.clone()),
         };
         format!(
-            "{kind:?} {name} not found in namespace {namespace}. Run: kubectl -n {namespace} get {}",
+            "{kind:?} {name} not found in namespace {namespace}{hint}. Run: kubectl -n {namespace} get {}",
             format!("{kind:?}").to_lowercase()
         )
     }
@@ -125,7 +127,7 @@ mod tests {
 
     #[test]
     fn what_is_not_there_is_told_with_the_command_that_lists_what_is() {
-        let said = |text: &str| text.parse::<Object>().unwrap().missing("dr-m");
+        let said = |text: &str| text.parse::<Object>().unwrap().missing("dr-m", &[]);
         assert_eq!(
             said("pg/shoe"),
             "ProtectionGroup shoe not found in namespace dr-m. Run: kubectl -n dr-m get protectiongroup"

@@ -1,5 +1,6 @@
 //! What `pgctl run` and `pgctl readiness` share: they make the operator's decisions, from what the user may read.
 
+use farshore_common::spelling;
 use farshore_plan_core::Facts;
 use kube::ResourceExt;
 
@@ -24,8 +25,14 @@ pub async fn list<K: Kind>(hub: &Hub) -> anyhow::Result<Vec<K>> {
         .ok_or_else(|| Exit::Error.because(missing))
 }
 
-/// The only one of these, which all go by `name`.
-pub fn only<K: Kind>(mut found: Vec<K>, name: &str, hub: &Hub, list: &str) -> anyhow::Result<K> {
+/// The only one of these, which all go by `name`. If there is none, the error proposes one of the `known` names.
+pub fn only<K: Kind>(
+    mut found: Vec<K>,
+    name: &str,
+    known: &[String],
+    hub: &Hub,
+    list: &str,
+) -> anyhow::Result<K> {
     let kind = K::kind(&());
     if found
         .iter()
@@ -35,7 +42,11 @@ pub fn only<K: Kind>(mut found: Vec<K>, name: &str, hub: &Hub, list: &str) -> an
         return Err(Exit::Usage.because(why));
     }
     found.sort_by_key(|object| object.creation_timestamp());
-    found
-        .pop()
-        .ok_or_else(|| anyhow::anyhow!("there is no {kind} {name}. Run: {}", hub.command(list)))
+    found.pop().ok_or_else(|| {
+        anyhow::anyhow!(
+            "there is no {kind} {name}{}. Run: {}",
+            spelling::hint(name, known),
+            hub.command(list)
+        )
+    })
 }

@@ -9,7 +9,7 @@ use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::zone_settings::annotations::VALIDATE;
 use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef, names};
-use farshore_common::{conditions, words};
+use farshore_common::{conditions, spelling, words};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::drbd::sync::{self, Link};
@@ -25,6 +25,7 @@ use super::session::{Session, age, draft, title, unreadable};
 use super::zone;
 use crate::cluster::name;
 use crate::exit::Exit;
+use crate::lookup::Lookup;
 use crate::output::{self, Confirmation};
 use crate::rest;
 use crate::table::cell;
@@ -109,8 +110,9 @@ pub fn find<'a>(
     match all.iter().filter(is_meant).collect::<Vec<_>>().as_slice() {
         [one] => Ok(one),
         [] => anyhow::bail!(
-            "zone {} does not protect VM {vm}. Run: {}",
+            "zone {} does not protect VM {vm}{}. Run: {}",
             session.zone.name_any(),
+            spelling::hint(vm, all.iter().map(|r| r.vm().to_string())),
             session.command("vm list")
         ),
         several => Err(Exit::Usage.because(format!(
@@ -341,6 +343,32 @@ impl Protect {
             .map_or("", String::as_str)
     }
 
+    /// What the flags name. The manager ignores a node or a policy that does not exist, so it would not catch a typo.
+    async fn look_up_flags(
+        &self,
+        session: &Session,
+        policies: &[DRBDReplicationPolicy],
+        target: &str,
+    ) -> Vec<Lookup> {
+        let (options, mut found) = (&self.options, Vec::new());
+        for (cluster, node) in [
+            (self.source(session), &options.source_node),
+            (target, &options.target_node),
+        ] {
+            if let Some(node) = node {
+                found.push(session.look_up(cluster, "node", node).await);
+            }
+        }
+        let names = Vec::from_iter(policies.iter().map(ResourceExt::name_any));
+        if let Some(policy) = options.policy.as_ref().filter(|it| !names.contains(it)) {
+            let choices = spelling::choices(policy, names);
+            found.push(Lookup::Missing(format!(
+                "the zone has no DRBDReplicationPolicy {policy} {choices}"
+            )));
+        }
+        found
+    }
+
     /// The plan of each VM, in their order.
     async fn plans(
         &self,
@@ -360,6 +388,7 @@ impl Protect {
                 .flat_map(|it| sync::backlog(it, source))
                 .collect(),
         };
+        let named = self.look_up_flags(session, &policies, target).await;
         let (mut plans, mut namespaces) = (Vec::new(), BTreeMap::new());
         for vm in &self.vms {
             if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
@@ -382,7 +411,12 @@ impl Protect {
             link.max_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
             let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
             let obstacle = obstacle.map(String::from);
-            plans.push(Plan::of(&request.spec, target, objects, obstacle));
+            let mut plan = Plan::of(&request.spec, target, objects, obstacle);
+            if objects.has_no_vms() {
+                plan.add(&session.look_up(source, "namespace", &vm.namespace).await);
+            }
+            named.iter().for_each(|lookup| plan.add(lookup));
+            plans.push(plan);
         }
         Plan::predict(&mut plans, &link);
         Ok(plans)

@@ -6,7 +6,7 @@ use farshore_api::meta::annotations::ORIGINAL_VOLUMES;
 use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_common::object::{self, items, text};
 use farshore_common::progress::rounded;
-use farshore_common::{Cause, quantity, words};
+use farshore_common::{Cause, quantity, spelling, words};
 use farshore_site_recovery_core::drbd::sync::{Link, offline_limit};
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
@@ -16,6 +16,7 @@ use kube::Client;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::lookup::Lookup;
 use crate::rest;
 use crate::zone_state::bounded;
 
@@ -58,6 +59,10 @@ impl Objects {
                 .unwrap_or_default(),
             claims: list("/api/v1", "persistentvolumeclaims").await?,
         })
+    }
+
+    pub fn has_no_vms(&self) -> bool {
+        self.vms.is_empty()
     }
 
     /// Another VM that uses a claim.
@@ -116,8 +121,9 @@ impl Plan {
         };
         let Some(vm) = objects.vms.get(&spec.vm_name) else {
             plan.refused.push(format!(
-                "The VM does not exist on cluster {}.",
-                spec.source_cluster
+                "The VM does not exist on cluster {}{}.",
+                spec.source_cluster,
+                spelling::hint(&spec.vm_name, objects.vms.keys())
             ));
             return plan;
         };
@@ -157,6 +163,15 @@ impl Plan {
             });
         }
         plan
+    }
+
+    /// Refuses the VM if something that was named for it is missing.
+    pub fn add(&mut self, lookup: &Lookup) {
+        match lookup {
+            Lookup::Found => {}
+            Lookup::Missing(why) => self.refused.push(why.clone()),
+            Lookup::Unknown(why) => self.plan.push(format!("Warning: {why}")),
+        }
     }
 
     /// Completes the plans of VMs that are protected together, and so share the link.

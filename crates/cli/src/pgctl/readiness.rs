@@ -1,6 +1,6 @@
 //! `pgctl readiness`: the checks of all plans and workloads, as one list.
 
-use farshore_common::{conditions, meta, words};
+use farshore_common::{conditions, meta, spelling, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Check, CheckResult, condition, reason};
 use farshore_plan_core::checks;
@@ -83,12 +83,14 @@ pub async fn entries(hub: &Hub) -> anyhow::Result<Vec<Entry>> {
 impl Readiness {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let mut entries = entries(hub).await?;
+        let typed = self.name.as_deref().unwrap_or_default();
+        let hint = spelling::hint(typed, entries.iter().map(|entry| &entry.name));
         if let Some(name) = &self.name {
             // An entry without a name is a kind that cannot be listed.
             entries.retain(|entry| entry.name == *name || entry.name.is_empty());
         }
         if entries.is_empty() {
-            anyhow::bail!("found no such plan, group or application");
+            anyhow::bail!("found no such plan, group or application{hint}");
         }
         let worst = |entry: &Entry| entry.checks.iter().map(|check| check.result).min();
         entries.sort_by_key(|entry| worst(entry).unwrap_or(CheckResult::Passed));

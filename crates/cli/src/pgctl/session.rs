@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_api::{ProtectionZone, names};
 use farshore_common::hub::rebuild::Command;
-use farshore_common::{Cause, CauseKind, words};
+use farshore_common::{Cause, CauseKind, spelling, words};
 use farshore_workloads::board::objects::namespace_of;
 use farshore_workloads::board::{self, Work};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -19,6 +19,7 @@ use super::options::{GlobalOptions, WaitOptions, program};
 use super::{config, plugin};
 use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
+use crate::lookup::{self, Lookup};
 use crate::output::{self, Confirmation, Format};
 use crate::table::{cell, table};
 use crate::wait::{self, Limit, Line, Progress, line};
@@ -243,8 +244,14 @@ impl Hub {
             .into_iter()
             .find(|zone| names::zone_namespace(&zone.name_any()) == namespace)
         else {
+            // A user of one zone may not list the others.
+            let others = self.zones().await.unwrap_or_default();
+            let typed = namespace
+                .strip_prefix(farshore_api::meta::ZONE_NAMESPACE_PREFIX)
+                .unwrap_or(namespace);
+            let hint = spelling::hint(typed, others.iter().map(ResourceExt::name_any));
             anyhow::bail!(
-                "no zone found in namespace {namespace} on {}. If that is not the hub, select the hub with --context. Run: {}",
+                "no zone found in namespace {namespace} on {}{hint}. If that is not the hub, select the hub with --context. Run: {}",
                 self.cluster.server(),
                 self.command("zone list")
             );
@@ -383,9 +390,9 @@ impl Session {
         match self.zone.spec.clusters.as_slice() {
             [one, other] | [other, one] if one.name == cluster => Ok(&other.name),
             all => Err(Exit::Usage.because(format!(
-                "zone {} has no cluster {cluster} (available: {})",
+                "zone {} has no cluster {cluster} {}",
                 self.zone.name_any(),
-                words::list_by(all, |c| c.name.clone())
+                spelling::choices(cluster, all.iter().map(|c| &c.name))
             ))),
         }
     }
@@ -394,6 +401,13 @@ impl Session {
     pub async fn site(&self, cluster: &str) -> Result<Client, Cause> {
         let spec = self.zone.cluster(cluster).ok_or("it is not in the zone")?;
         zone_state::connect(&self.cluster.client, &host::connector(), &self.zone, spec).await
+    }
+
+    /// [`lookup::on_site`] on a cluster of the zone.
+    pub async fn look_up(&self, cluster: &str, kind: &str, name: &str) -> Lookup {
+        let site = self.site(cluster).await;
+        let site = site.map_err(|cause| words::unavailable(cluster, &cause));
+        lookup::on_site(site, cluster, kind, name).await
     }
 
     pub async fn list<K: Kind>(&self) -> anyhow::Result<Vec<K>> {
@@ -405,9 +419,12 @@ impl Session {
         if let Some(found) = self.get_opt(name).await? {
             return Ok(found);
         }
-        let others = words::list_by(&self.list::<K>().await?, ResourceExt::name_any);
+        let others = spelling::choices(
+            name,
+            self.list::<K>().await?.iter().map(ResourceExt::name_any),
+        );
         anyhow::bail!(
-            "zone {} has no {} {name} (available: {others})",
+            "zone {} has no {} {name} {others}",
             self.zone.name_any(),
             K::kind(&())
         )

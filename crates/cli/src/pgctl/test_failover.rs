@@ -130,6 +130,18 @@ impl TestOptions {
         self.ttl.is_some() || !self.vms.is_empty() || self.no_isolation
     }
 
+    /// The names in `--vms` that are none of the group's `members`, a sentence each. The webhook does not check them.
+    pub fn unknown_vms(&self, members: &[&str]) -> Vec<String> {
+        let unknown = self.vms.iter().filter(|vm| !members.contains(&vm.as_str()));
+        let why = |vm: &String| {
+            format!(
+                "The group has no VM {vm} {}.",
+                farshore_common::spelling::choices(vm, members)
+            )
+        };
+        unknown.map(why).collect()
+    }
+
     /// The test of a group, or of one of its recovery points. It is not created yet.
     pub async fn request(
         &self,

@@ -1,7 +1,7 @@
 //! `zone-credential create`.
 
 use farshore_common::object::{self, text};
-use farshore_common::words;
+use farshore_common::spelling;
 use serde_json::json;
 
 use super::account::{self, CredentialRequest};
@@ -109,8 +109,8 @@ impl Create {
             )
         } else if store.zone.is_some() && !store.clusters().contains(cluster) {
             format!(
-                "zone {zone} has no cluster {cluster} (available: {})",
-                words::list(&Vec::from_iter(store.clusters()))
+                "zone {zone} has no cluster {cluster} {}",
+                spelling::choices(cluster, store.clusters())
             )
         } else if self
             .secret_name

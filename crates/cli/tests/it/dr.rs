@@ -199,6 +199,10 @@ fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
     );
     t.exits(2, "kubectl dr protect namespace/shop --online --yes");
     says(
+        &t.exits(4, "kubectl dr protect namespace/shpo --dry-run"),
+        &["did you mean shop?"],
+    );
+    says(
         &t.exits(4, "kubectl dr protect namespace/database --yes"),
         &["leave out database/db01"],
     );

@@ -1,7 +1,7 @@
 //! The webhooks. They record who asks, so they fail closed.
 
 use farshore_common::admission::{Change, Reason, Refusal};
-use farshore_common::{Seen, meta};
+use farshore_common::{Seen, meta, spelling};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
 use farshore_plan_api::{ABORTED_BY, AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
@@ -235,9 +235,10 @@ fn may_approve(run: &RecoveryRun, step: &str, user: &User, field: &str) -> Resul
         .iter()
         .any(|task| task.name == name && task.state == State::Running);
     let Some(approval) = run.approval(step).filter(|_| waits) else {
+        let hint = spelling::hint(step, run.tasks().iter().map(|task| &task.step));
         return Err(invalid(
             field,
-            format!("step {step:?} is not waiting for an approval"),
+            format!("step {step:?} is not waiting for an approval{hint}"),
         ));
     };
     let is_open = approval.users.is_empty() && approval.groups.is_empty();

@@ -5,6 +5,7 @@ use std::fmt;
 
 use farshore_common::kind::Kind;
 use farshore_common::schedule::Schedule;
+use farshore_common::spelling;
 use farshore_common::text::is_name;
 use farshore_plan_api::plan::{Mode, ObjectRef, Probe, RecoveryPlanSpec, Step};
 
@@ -101,11 +102,13 @@ pub fn plan(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
     for (index, step) in spec.steps.iter().enumerate() {
         for (nth, other) in step.depends_on.iter().enumerate() {
             let field = format!("spec.steps[{index}].dependsOn[{nth}]");
-            require(
-                names.contains(other),
-                field,
-                format!("there is no step {other:?}"),
-            )?;
+            let exists = names.contains(other);
+            let hint = if exists {
+                String::new()
+            } else {
+                spelling::hint(other, &names)
+            };
+            require(exists, field, format!("there is no step {other:?}{hint}"))?;
         }
     }
     each_workload_once(&spec.steps)?;

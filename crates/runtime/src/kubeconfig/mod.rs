@@ -6,6 +6,7 @@ pub mod local;
 mod stored;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::spelling;
 use http::HeaderValue;
 use kube::Config;
 use kube::config::{AuthInfo, Cluster, Kubeconfig, KubeconfigError};
@@ -102,7 +103,8 @@ impl Context {
         let context = file.contexts.iter().find(|c| c.name == name);
         let context = context.and_then(|c| c.context.as_ref()).ok_or_else(|| {
             invalid(format_args!(
-                "has no context {name:?}; list them with `kubectl config get-contexts`"
+                "has no context {name:?}{}; list them with `kubectl config get-contexts`",
+                spelling::hint(name, file.contexts.iter().map(|c| &c.name))
             ))
         })?;
         let cluster = file.clusters.iter().find(|c| c.name == context.cluster);

@@ -66,11 +66,14 @@ pub fn find<'a>(
     target: Option<&str>,
 ) -> Result<&'a Point, Problem> {
     let (namespace, name) = meta::namespace_and_name(&group.metadata);
-    let mut all = group.status.iter().flat_map(|s| &s.recovery_points);
-    let cause = match all.find(|it| it.name == point) {
+    let all = group.status.iter().flat_map(|s| &s.recovery_points);
+    let cause = match all.clone().find(|it| it.name == point) {
         Some(found) if target.is_none_or(|it| it == found.site) => return Ok(found),
         Some(found) => format!("spec.targetCluster must be {}, which holds it", found.site),
-        None => format!("ProtectionGroup {namespace}/{name} has no such point"),
+        None => format!(
+            "ProtectionGroup {namespace}/{name} has no such point{}",
+            farshore_common::spelling::hint(point, all.map(|it| &it.name))
+        ),
     };
     let problem = Problem::new(format!("Cannot use point {point:?}"), cause);
     Err(problem.run(format!("kubectl dr points pg/{}", shell(name))))

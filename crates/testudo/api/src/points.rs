@@ -4,7 +4,7 @@
 //! `spec.point` refuses it. [`OperationType`] is released and gains no variant: it reads that value as `Failover`.
 
 use farshore_common::points::Point;
-use farshore_common::{meta, words};
+use farshore_common::{meta, spelling, words};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource;
 use kube::core::ObjectMeta;
@@ -217,10 +217,11 @@ impl InstancePoints {
         let (instance, status) = (meta::name(&self.metadata), &self.status.released);
         let mut all = self.status.recovery_points.iter();
         let Some(found) = all.find(|it| it.summary.name == point) else {
+            let hint = spelling::hint(point, self.summaries().map(|it| &it.name));
             return Err(Refusal {
                 reason: BACKUP_UNAVAILABLE,
                 message: format!(
-                    "spec.point: DisasterInstance {instance} has no recovery point {point}. Run: kubectl dr points di/{instance}"
+                    "spec.point: DisasterInstance {instance} has no recovery point {point}{hint}. Run: kubectl dr points di/{instance}"
                 ),
             });
         };

@@ -8,6 +8,7 @@ use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
 use farshore_common::meta::path;
 use farshore_common::progress::rounded;
+use farshore_common::spelling;
 use farshore_common::words;
 use farshore_ramen_core::drpc::{downtime, removal_notice};
 use farshore_ramen_core::fence;
@@ -89,10 +90,8 @@ pub fn assess(
     let (target, policy, all) = (asked.target, policy(objects, drpc), members(objects, drpc));
     let clusters = policy.map_or(&[][..], |policy| &policy.spec.dr_clusters);
     if policy.is_some() && clusters.iter().all(|cluster| cluster != target) {
-        let available = words::list(clusters);
-        return Err(format!(
-            "Its DRPolicy has no cluster {target} (available: {available})."
-        ));
+        let choices = spelling::choices(target, clusters);
+        return Err(format!("Its DRPolicy has no cluster {target} {choices}."));
     }
     if all
         .iter()

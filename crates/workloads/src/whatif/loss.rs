@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::spelling;
 use farshore_common::text::is_name;
 use serde::Serialize;
 
@@ -90,8 +91,10 @@ impl Places {
         if known.contains(name) || self.is_partial {
             return Ok(name.into());
         }
-        let known = all(known);
-        Err(format!("the hub has no {kind} {name} (available: {known})"))
+        let (hint, known) = (spelling::hint(name, known), all(known));
+        Err(format!(
+            "the hub has no {kind} {name}{hint} (available: {known})"
+        ))
     }
 
     fn node(&self, site: Option<&str>, name: &str) -> Result<Node, String> {
@@ -110,7 +113,8 @@ impl Places {
                 name: name.into(),
             }),
             ([], _) => Err(format!(
-                "the hub knows no node {name} with disks of a protected VM (available: {}). It does not know the nodes of Testudo's and Ramen's pods: write those as SITE/NAME",
+                "the hub knows no node {name}{} with disks of a protected VM (available: {}). It does not know the nodes of Testudo's and Ramen's pods: write those as SITE/NAME",
+                spelling::hint(name, self.nodes.iter().map(Node::to_string)),
                 all(&self.nodes)
             )),
             (several, _) => Err(format!(

@@ -147,8 +147,9 @@ impl Verb {
 impl Start {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let mut all: Vec<RecoveryPlan> = plans::list(hub).await?;
+        let known = Vec::from_iter(all.iter().map(|plan| meta::name(&plan.metadata).to_owned()));
         all.retain(|plan| meta::name(&plan.metadata) == self.plan);
-        let plan = plans::only(all, &self.plan, hub, "readiness")?;
+        let plan = plans::only(all, &self.plan, &known, hub, "readiness")?;
         let mode = match self.mode {
             Kind::Planned => Mode::Planned,
             Kind::Unplanned => Mode::Unplanned,
@@ -245,6 +246,13 @@ async fn list(hub: &Hub) -> anyhow::Result<()> {
 /// The run of this name; else the plan's run that is at work, or its latest.
 async fn find(hub: &Hub, name: &str) -> anyhow::Result<RecoveryRun> {
     let mut runs: Vec<RecoveryRun> = plans::list(hub).await?;
+    let names = |run: &RecoveryRun| {
+        [
+            meta::name(&run.metadata).to_owned(),
+            run.spec.plan_ref.name.clone(),
+        ]
+    };
+    let known = Vec::from_iter(runs.iter().flat_map(names));
     let is_named = |run: &RecoveryRun| meta::name(&run.metadata) == name;
     if runs.iter().any(is_named) {
         runs.retain(is_named);
@@ -256,7 +264,7 @@ async fn find(hub: &Hub, name: &str) -> anyhow::Result<RecoveryRun> {
     }
     // Creation times have whole seconds.
     runs.sort_by_key(|run| run.status.as_ref().map(|s| s.start_time.clone()));
-    plans::only(runs, name, hub, "run list")
+    plans::only(runs, name, &known, hub, "run list")
 }
 
 /// Who is to approve a step, by when, and what the plan's author asks of them.

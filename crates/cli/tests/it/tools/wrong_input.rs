@@ -35,6 +35,10 @@ fn wrong_input_gets_a_sentence_and_an_exit_code() {
 }
 
 fn mistakes(t: &Terminal) {
+    says(
+        &t.exits(4, "kubectl dr test shop --vms db1 --dry-run"),
+        &["did you mean db01?"],
+    );
     for (code, command, words) in [
         (1, "status --context east", "with --context"),
         (2, "status --context north", "get-contexts"),
@@ -47,6 +51,23 @@ fn mistakes(t: &Terminal) {
         ),
         (2, "status ../secrets", "a name consists of"),
         (1, "status --zone metor", "zone list"),
+        (1, "status --zone metor", "did you mean metro?"),
+        (2, "status --context hbu", "did you mean hub?"),
+        (1, "preview shoe --to west", "did you mean shop?"),
+        (1, "explain vm/db1", "did you mean shop/db01?"),
+        (4, "protect shpo/web01 --dry-run", "did you mean shop?"),
+        (4, "protect shop/web1 --dry-run", "did you mean web01?"),
+        (
+            4,
+            "protect shop/web01 --target-node west1 --dry-run",
+            "did you mean west-1?",
+        ),
+        (
+            4,
+            "protect shop/web01 --policy none --dry-run",
+            "no DRBDReplicationPolicy none",
+        ),
+        (2, "test start shop --ttl 1M", "ambiguous"),
         (1, "events shoe", "available: shop"),
         (1, "failover shoe --to west", "available: shop"),
         (2, "failover shop --to north", "available: east"),

@@ -95,8 +95,16 @@ impl<'a> Scope<'a> {
             Seen::Present(object) => Ok(object),
             Seen::Unknown(cause) => Err(("Exists", CheckResult::Unknown, unreadable(key, cause))),
             Seen::Absent => {
+                let others = self
+                    .facts
+                    .list::<serde_json::Value>(key.kind, &key.namespace);
+                let others = others.present().into_iter().flatten();
+                let hint = farshore_common::spelling::hint(
+                    &key.name,
+                    others.map(farshore_common::object::name),
+                );
                 let message = format!(
-                    "{} does not exist. Create it, or remove it from the plan.",
+                    "{} does not exist{hint}. Create it, or remove it from the plan.",
                     key.object()
                 );
                 Err(("Exists", CheckResult::Failed, message))

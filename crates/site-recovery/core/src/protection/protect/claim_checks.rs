@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::kubevirt::{Vm, Vmi};
-use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
+use farshore_common::{Cause, CauseKind, ObjectRef, Seen, spelling};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::names;
@@ -322,7 +322,11 @@ fn class(
         return Ok(());
     }
     let target = ctx.target;
-    let problem = cannot(format!("StorageClass \"{class}\" of {object} maps to \"{mapped}\", which does not exist on cluster {target}"))
+    let hint = spelling::hint(
+        &mapped,
+        ctx.t.storage_classes.present().into_iter().flatten(),
+    );
+    let problem = cannot(format!("StorageClass \"{class}\" of {object} maps to \"{mapped}\", which does not exist on cluster {target}{hint}"))
         .advise("Create it, or map the class to another")
         .run(format!("kubectl --context {target} get storageclass"));
     refuse(condition::STORAGE_CLASS_NOT_MAPPED, problem)
