@@ -61,9 +61,7 @@ test("a plan is tested for a time, and not restored while a workload has no poin
   await go(page, "Plans and runs");
   await row(page, "plans", "shop").getByRole("link", { name: "shop", exact: true }).click();
   await page.getByRole("button", { name: "Recovery points", exact: true }).click();
-  // The browser drops seconds that are zero.
-  const now = new Date().toISOString().replace(/(:00)?\.\d+Z$/, "");
-  await page.getByLabel("Before (UTC)").fill(now);
+  await page.getByLabel("Before", { exact: true }).fill("0s ago");
   await page.getByRole("radio", { name: "Restore", exact: true }).check();
   await expect(point(page, "billing")).toContainText("None");
   await expect(page.getByRole("button", { name: "Restore", exact: true })).toBeDisabled();

@@ -14,7 +14,7 @@ type Place = { startOrder: string; startDelaySeconds: string };
 export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Group"] }) {
   const vms = useBoard().vms.filter((vm) => vm.zone === zone && (!vm.group || vm.group === group?.name));
   const [name, setName] = useState("");
-  const [objective, setObjective] = useState(String(group?.rpoTargetSeconds ?? 0));
+  const [objective, setObjective] = useState(`${group?.rpoTargetSeconds ?? 0}s`);
   const [places, setPlaces] = useState(
     () =>
       new Map<string, Place>(
@@ -49,14 +49,19 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
     startOrder: Number(place.startOrder),
     startDelaySeconds: Number(place.startDelaySeconds),
   }));
-  const body = { members, rpoTargetSeconds: Number(objective) };
-  const send = () =>
+  const send = (body: { members: typeof members; rpoTargetSeconds: number }) =>
     group
       ? api.PUT("/zones/{zone}/groups/{group}", {
           params: { path: { zone, group: group.name } },
           body: { ...body, generation: group.generation ?? 0 },
         })
       : api.POST("/zones/{zone}/groups", { params: { path: { zone } }, body: { ...body, name } });
+  const submit = async () => {
+    const text = /^\d*$/.test(objective) ? `0${objective}s` : objective;
+    const { seconds } = await answer(api.POST("/typed/duration", { body: { text } }));
+    const { id } = await answer(send({ members, rpoTargetSeconds: seconds }));
+    return pageOf(id) ?? "/groups";
+  };
   const leaving =
     group?.members.filter(({ request }) => !request || !places.has(request)).map((member) => member.vm) ?? [];
   return (
@@ -65,7 +70,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       title={group ? `Edit group ${group.name}` : `Create a group in ${zone}`}
       verb={group ? "Save" : "Create"}
       isReady={members.length > 0 && (!!group || name !== "")}
-      submit={() => answer(send()).then(({ id }) => pageOf(id) ?? "/groups")}
+      submit={submit}
       footer={
         <p>
           {count(members.length, "VM")}.{" "}
@@ -74,7 +79,7 @@ export function GroupEditor({ zone, group }: { zone: string; group?: Schema["Gro
       }
     >
       {!group && <Field label="Name" value={name} onChange={setName} />}
-      <Field label="RPO target in seconds" type="number" min={0} value={objective} onChange={setObjective} />
+      <Field label="RPO target" help="Such as 30s or 5m." value={objective} onChange={setObjective} />
       <div>
         <p className="subtle">Lower waves start first and stop last.</p>
         <Listing

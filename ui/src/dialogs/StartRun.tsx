@@ -1,6 +1,7 @@
 // Starts the run of a recovery plan, after its dry run.
 
 import { Alert, Spinner, Title } from "@patternfly/react-core";
+import { skipToken, useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
@@ -10,7 +11,7 @@ import { Prediction } from "../parts/Prediction";
 import { Facts } from "../parts/Screen";
 import { Checks } from "../tables/Checks";
 import { RunPoints, RunSteps, useDryRun } from "../tables/RunSteps";
-import { duration } from "../units";
+import { duration, moment } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
 type Plan = Schema["RecoveryPlan"];
@@ -72,14 +73,22 @@ export function PointRunButton({ plan }: { plan: Plan }) {
 function PointRun({ plan }: { plan: Plan }) {
   const [mode, setMode] = useState<"Test" | "Restore">("Test");
   const [typed, setTyped] = useState("");
-  const time = Date.parse(`${typed}Z`);
-  const asked = Number.isNaN(time) ? undefined : { mode, targetCluster: null, before: new Date(time).toISOString() };
+  const read = () => answer(api.POST("/typed/time", { body: { text: typed } }));
+  // It is read once, so that "2h ago" stays the time that the dry run has shown.
+  const { data, error } = useQuery({
+    queryKey: ["typed-time", typed],
+    queryFn: typed ? read : skipToken,
+    gcTime: 0,
+    staleTime: "static",
+  });
+  const asked = data && { mode, targetCluster: null, before: data.time };
+  const time = data ? moment(data.time) : "this time";
   return (
     <RunDialog plan={plan} mode={mode} asked={asked}>
       <Field
-        type="datetime-local"
-        label="Before (UTC)"
-        help="Each workload starts from its newest recovery point before this time."
+        label="Before"
+        placeholder="2h ago, or 2026-03-01 09:30 UTC"
+        help={error?.message ?? `Each workload starts from its newest recovery point before ${time}.`}
         value={typed}
         onChange={setTyped}
       />

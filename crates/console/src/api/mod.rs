@@ -16,6 +16,7 @@ mod report;
 mod site_failover;
 mod split_brain;
 mod testudo;
+mod typed;
 mod unplanned;
 mod workload_cluster;
 
@@ -40,6 +41,8 @@ fn table() -> Endpoints {
     api.elsewhere::<Namespaces, Standing>(Method::PUT, "/session", "Set the namespaces to show");
     api.elsewhere::<(), Standing>(Method::DELETE, "/session", "Log out");
     api.read("/rights/{namespace}", "Get your permissions in a namespace", permissions::of_namespace);
+    api.ask("/typed/duration", "Read a duration, such as 90s or 30d", typed::duration);
+    api.ask("/typed/time", "Read a time in the past, such as 2h ago", typed::past);
 
     api.read("/board", "Get the board: everything that you may read", read::board);
     api.raw("/stream", "Stream the board as server-sent events: all rows first, then changes", "text/event-stream", read::stream);

@@ -117,7 +117,16 @@ async fn the_run_of_a_plan_for_a_time_shows_its_points_and_keeps_that_time() {
     let (setting, olga) = with_points().await;
     crate::plans::install(&setting).await;
     let dry_run = format!("{PLAN}/dry-run");
-    let early = json!({"mode": "Restore", "before": "2019-01-01T00:00:00Z"});
+    let read = async |what: &str, text: &str, code| {
+        let path = format!("/api/v1/typed/{what}");
+        post(&setting, &olga, &path, json!({"text": text}), code).await
+    };
+    assert_eq!(
+        read("duration", "3\u{a0}h 5\u{a0}min", 200).await["seconds"],
+        11_100
+    );
+    let typed = read("time", "2019-01-01 00:00:00 UTC", 200).await;
+    let early = json!({"mode": "Restore", "before": typed["time"]});
     assert_eq!(
         post(&setting, &olga, &dry_run, early, 200).await["withoutPoint"],
         json!(["db"])
