@@ -13,6 +13,9 @@ use std::cell::RefCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use farshore_api::zone_settings::gates::HUB_ON_SITE;
+use serde_json::{Value, json};
+
 use self::finding::{Outcome, Report};
 use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
@@ -36,6 +39,9 @@ pub struct Args {
     /// Check the clusters before anything is installed
     #[arg(long)]
     pre: bool,
+    /// With --pre: accept a hub that is one of Site Recovery's sites
+    #[arg(long, requires = "pre")]
+    hub_on_site: bool,
     /// Measure Site Recovery's link between the two clusters of --site, on all nodes or on these
     #[arg(long, value_name = "NODE", num_args = 0.., require_equals = true, value_delimiter = ',', conflicts_with_all = ["pre", "wait", "components", "workload"])]
     link: Option<Vec<String>>,
@@ -88,10 +94,13 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
         site::connect(&args.site, access).await?,
     );
     let apis = Vec::from_iter(sites.iter().map(link::Api::from));
+    let zone = json!({ "featureGates": { HUB_ON_SITE: args.hub_on_site } });
     let round = async || {
         let mut report = match &args.link {
             Some(nodes) => Box::pin(link::report(&(&hub).into(), &apis, nodes)).await?,
-            None if args.pre => Box::pin(before::report(&hub, &sites, &args.components)).await,
+            None if args.pre => {
+                Box::pin(before::report(&hub, &sites, &args.components, &zone)).await
+            }
             None => Box::pin(after::report(&hub, &sites, &args.components)).await,
         };
         // The commands in a report reach the hub that was checked, also if that is not the current context.
@@ -156,13 +165,14 @@ fn verdict(report: &Report, fail_on_warning: bool) -> anyhow::Result<()> {
     }
 }
 
-/// Prints the warnings of `check --pre`, and fails with its problems.
+/// Prints the warnings of `check --pre`, and fails with its problems. `zone` has the fields that the zone's spec will get.
 pub(crate) async fn before_install(
     hub: &Site,
     sites: &[Site],
     components: &[Component],
+    zone: &Value,
 ) -> anyhow::Result<()> {
-    let report = Box::pin(before::report(hub, sites, components)).await;
+    let report = Box::pin(before::report(hub, sites, components, zone)).await;
     let mut problems = String::new();
     for finding in &report.checks {
         let line = format!("{}: {}", finding.cluster, finding.sentence());

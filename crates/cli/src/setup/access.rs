@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::install::component::Component;
 use crate::install::release::Change;
+use crate::install::rollout::condition;
 use crate::install::site::Site;
 use crate::tsrctl::account;
 use crate::{install, rest};
@@ -31,11 +32,17 @@ pub struct Grant<'a> {
     pub is_registered: bool,
     /// The namespace of the Velero that the site has, or that its Cluster names.
     pub velero: Option<String>,
+    /// Testudo gets the permissions to install and upgrade Velero.
+    pub installs_velero: bool,
 }
 
 impl<'a> Grant<'a> {
     /// Only reads. None for a component that gets its access in another way.
-    pub async fn plan(release: &'a Change, site: &'a Site) -> anyhow::Result<Option<Self>> {
+    pub async fn plan(
+        release: &'a Change,
+        site: &'a Site,
+        allow_velero_install: bool,
+    ) -> anyhow::Result<Option<Self>> {
         let (hub, component, own) = (
             &release.target.site,
             release.target.component,
@@ -65,15 +72,16 @@ impl<'a> Grant<'a> {
             is_stored: stored.is_some(),
             is_registered: false,
             velero: None,
+            installs_velero: false,
         };
         if component == Component::Testudo {
-            grant.find_velero().await?;
+            grant.find_velero(allow_velero_install).await?;
         }
         Ok(Some(grant))
     }
 
-    /// Moves Testudo's Role to Velero's namespace. A Cluster that exists has its own credential.
-    async fn find_velero(&mut self) -> anyhow::Result<()> {
+    /// Moves Testudo's Roles to Velero's namespace. A Cluster that exists has its own credential.
+    async fn find_velero(&mut self, allow_install: bool) -> anyhow::Result<()> {
         let (site, api) = (self.site, farshore_api::testudo::API_VERSION);
         let path = format!("/apis/{api}/clusters/{}", site.place.name);
         let cluster = rest::found(rest::get(&self.hub.cluster.client, &path).await)?;
@@ -89,6 +97,17 @@ impl<'a> Grant<'a> {
             None => found.first().map(namespace),
         }
         .map(Into::into);
+        // The site's own Velero is never changed, so Testudo need not be an administrator there.
+        let is_managed = cluster.is_some_and(|it| {
+            condition(&it, "VeleroManaged")["reason"] != "InstalledByOthers"
+                && it["spec"]["veleroInstall"].is_object()
+        });
+        self.installs_velero = allow_install && (found.is_empty() || is_managed);
+        if self.installs_velero {
+            let installer = include_str!("../../charts/testudo-velero-installer.yaml");
+            self.manifests
+                .extend(serde_saphyr::from_multiple::<Value>(installer)?);
+        }
         let home = self.velero.as_deref().unwrap_or(VELERO_NAMESPACE);
         for manifest in &mut self.manifests {
             if namespace(manifest) == VELERO_NAMESPACE {
@@ -113,7 +132,12 @@ impl<'a> Grant<'a> {
             false => format!("its token is in Secret {}", object::path(&self.secret)),
         };
         let (component, site) = (self.component.name(), &self.site.place.name);
-        format!("access of {component} to cluster {site} granted; {credential}")
+        let extent = if self.installs_velero {
+            ", also to install Velero"
+        } else {
+            ""
+        };
+        format!("access of {component} to cluster {site} granted{extent}; {credential}")
     }
 
     /// Comes before the operator's upgrade, because a new version may need more permissions.

@@ -6,6 +6,7 @@ pub mod renew;
 mod testudo;
 mod values;
 mod zone;
+mod zone_flags;
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ use serde_json::{Value, json};
 
 use self::access::{Grant, PLANS_NAMESPACE};
 use self::values::Setting;
-use self::zone::Zone;
+use self::zone::{Wanted, Zone};
+use self::zone_flags::ZoneFlags;
 use crate::cluster::{Access, name};
 use crate::exit::Exit;
 use crate::install::component::{Component, Package, RAMEN_SITE};
@@ -36,12 +38,18 @@ pub struct Args {
     /// A workload cluster, with an administrator's context [default: NAME]; give it twice, the primary first
     #[arg(long, value_name = "NAME[=CONTEXT]", value_parser = site::parse)]
     site: Vec<SiteFlag>,
-    /// Site Recovery: create this zone from the two sites, with their credentials
+    /// Site Recovery: create this zone from the two sites, with their permissions and credentials
     #[arg(long, value_name = "NAME", value_parser = name, requires = "site")]
     zone: Option<String>,
-    /// Testudo and plans: create their ServiceAccounts on the sites, and store the tokens on the hub
+    #[command(flatten)]
+    zone_flags: ZoneFlags,
+    /// Testudo and plans: create their ServiceAccounts on the sites, and store the tokens on the hub. Site Recovery alone:
+    /// let the sites of an existing zone keep recovery points
     #[arg(long, requires = "site")]
     grant_access: bool,
+    /// Testudo: let it install Velero on the sites that have none. This makes it a cluster administrator there
+    #[arg(long, requires = "grant_access")]
+    allow_velero_install: bool,
     /// Set a Helm value, in every chart that has it or in one component's; can be repeated
     #[arg(long, value_name = "[COMPONENT:]KEY=VALUE")]
     set: Vec<String>,
@@ -76,6 +84,7 @@ pub struct Args {
 
 const EXAMPLES: &str = "Examples:
   kubectl dr install site-recovery --registry registry.example/dr --zone metro --site east --site west
+  kubectl dr install site-recovery --zone metro --site east --site west --module-loader
   kubectl dr install testudo plans console --registry registry.example/dr --set console:ingress.host=dr.example
   kubectl dr install testudo --registry registry.example/dr --site east --site west --grant-access
   kubectl dr install ramen --registry registry.example/dr --site east --site west -f ramen.yaml
@@ -95,6 +104,19 @@ impl Args {
         self.components.contains(&component)
     }
 
+    /// Whether --grant-access is about recovery points. Beside Testudo or plans it is a part of their usual upgrade.
+    fn grants_points(&self) -> bool {
+        self.grant_access && !self.has(Component::Testudo) && !self.has(Component::Plans)
+    }
+
+    /// ` --site east --site west`.
+    fn site_flags(&self) -> String {
+        match self.site.as_slice() {
+            [] => " --site PRIMARY --site STANDBY".into(),
+            sites => String::from_iter(sites.iter().map(|site| format!(" --site {site}"))),
+        }
+    }
+
     fn validate(&self) -> anyhow::Result<()> {
         let (has_sites, has_zone) = (!self.site.is_empty(), self.zone.is_some());
         let why = if has_zone && !self.has(Component::SiteRecovery) {
@@ -103,9 +125,10 @@ impl Args {
             "a zone has two sites. Give --site twice, the primary first"
         } else if has_sites && !has_zone && self.has(Component::SiteRecovery) {
             "with --site, site-recovery needs the name of the sites' zone. Add --zone NAME"
-        } else if self.grant_access && !self.has(Component::Testudo) && !self.has(Component::Plans)
-        {
-            "--grant-access is only for testudo and plans"
+        } else if self.grants_points() && !has_zone {
+            "--grant-access is only for testudo, plans and site-recovery"
+        } else if self.allow_velero_install && !self.has(Component::Testudo) {
+            "--allow-velero-install is only for testudo"
         } else if self.grant_access && self.site.len() != 2 {
             "--grant-access is for two sites. Give --site twice, the primary first"
         } else if has_sites && self.components.iter().all(|it| *it == Component::Console) {
@@ -144,7 +167,7 @@ impl Args {
         Ok(on_hub.into_iter().chain(on_sites).collect())
     }
 
-    /// Refuses a setting that no chart has, or that one would misread.
+    /// Refuses a setting that no chart has, or that one would misread. Warns of unknown keys below the top level.
     fn check_settings(&self, settings: &[Setting]) -> anyhow::Result<()> {
         let on_hub = self.components.iter().map(|it| (*it, it.package()));
         // One file of values serves both of Ramen's charts, also when only the hub's is installed.
@@ -154,7 +177,12 @@ impl Args {
         let charts = on_hub
             .chain(on_sites)
             .map(|(component, package)| Ok((component, Chart::embedded(package.chart)?)));
-        values::check(settings, &charts.collect::<anyhow::Result<Vec<_>>>()?)
+        let charts = charts.collect::<anyhow::Result<Vec<_>>>()?;
+        values::check(settings, &charts)?;
+        for warning in values::unknown::warnings(settings, &charts) {
+            output::note(&format!("warning: {warning}"));
+        }
+        Ok(())
     }
 
     async fn install(&self, hub: &Site, access: &Access) -> anyhow::Result<()> {
@@ -166,8 +194,10 @@ impl Args {
         )?;
         self.check_settings(&settings)?;
         let sites = site::connect(&self.site, access).await?;
+        let names = Vec::from_iter(sites.iter().map(|it| it.place.name.as_str()));
+        let spec = self.zone_flags.spec(&names)?;
         if !self.skip_checks {
-            check::before_install(hub, &sites, &self.components).await?;
+            check::before_install(hub, &sites, &self.components, &spec).await?;
         }
         let mut changes = Vec::<Change>::new();
         for target in self.targets(hub, &sites).await? {
@@ -190,14 +220,11 @@ impl Args {
                 "warning: Flux manages this release, and will revert what its HelmRelease {flux} does not have."
             ));
         }
-        let zone = match &self.zone {
-            Some(name) => Some(Zone::plan(name, hub, &sites).await?),
-            None => None,
-        };
+        let zone = self.plan_zone(spec, &changes, hub, &sites).await?;
         let mut grants = Vec::new();
         for change in changes.iter().filter(|_| self.grant_access) {
             for site in &sites {
-                grants.extend(Grant::plan(change, site).await?);
+                grants.extend(Grant::plan(change, site, self.allow_velero_install).await?);
             }
         }
         match self.dry_run {
@@ -214,6 +241,35 @@ impl Args {
             true => Ok(()),
             false => self.output.print(&result, ""),
         }
+    }
+
+    /// Only reads. `spec` has the fields that the flags set.
+    async fn plan_zone<'a>(
+        &'a self,
+        spec: Value,
+        changes: &[Change],
+        hub: &'a Site,
+        sites: &'a [Site],
+    ) -> anyhow::Result<Option<Zone<'a>>> {
+        let Some(name) = &self.zone else {
+            return Ok(None);
+        };
+        let is_on = |part: &str| {
+            changes
+                .iter()
+                .any(|it| it.values["workload"][part]["enabled"] == true)
+        };
+        let wanted = Wanted {
+            spec,
+            points: self.grants_points(),
+            monitoring: is_on("monitoring") || is_on("dashboard"),
+            command: format!("install site-recovery --zone {name}{}", self.site_flags()),
+        };
+        let zone = Box::pin(Zone::plan(name, wanted, hub, sites)).await?;
+        if let Some(note) = zone.points_note() {
+            output::note(&note);
+        }
+        Ok(Some(zone))
     }
 
     /// For a script, text is progress: stdout has only the one document at the end.
@@ -255,8 +311,9 @@ impl Args {
             change.await_ready(self.timeout).await?;
         }
         if let Some(zone) = zone {
-            zone.create().await?;
+            zone.store().await?;
             self.print(&zone.outcome())?;
+            self.print(&zone.details("applied").join("\n"))?;
             zone.await_ready(self.timeout).await?;
         }
         for step in changes.iter().filter_map(|change| self.next_step(change)) {
@@ -288,10 +345,7 @@ impl Args {
         if !change.is_new() || target.package.chart == RAMEN_SITE.chart {
             return None;
         }
-        let sites = match self.site.as_slice() {
-            [] => " --site PRIMARY --site STANDBY".into(),
-            sites => String::from_iter(sites.iter().map(|site| format!(" --site {site}"))),
-        };
+        let sites = self.site_flags();
         let again = |flags: &str| {
             let words = format!("install {}{sites}{flags}", target.component.name());
             format!("Run: {}", target.site.place.command(&words))
@@ -334,7 +388,7 @@ fn preview(changes: &[Change], grants: &[Grant<'_>], zone: Option<&Zone<'_>>) ->
     );
     if let Some(zone) = zone {
         lines.push(format!("{} (dry run)", zone.outcome()));
-        lines.push("  apply the zone's ServiceAccount and permissions on both sites".into());
+        lines.extend(zone.details("apply"));
         lines.push("  store a token of each site on the hub, unless it has one".into());
     }
     lines.join("\n")

@@ -24,13 +24,18 @@ pub fn next_commands(release: &Change, sites: [&Grant<'_>; 2]) -> String {
             None => {
                 let kubectl = format!("kubectl{}", place.context_flag);
                 script += &format!(
-                    r#"# Cluster {} has no Velero. The third command makes Testudo an administrator there, to install it.
+                    r#"# Cluster {} has no Velero. Testudo will install it.
 {kubectl} label namespace {VELERO_NAMESPACE} pod-security.kubernetes.io/enforce=privileged
 {kubectl} -n {VELERO_NAMESPACE} create secret generic velero-repo-credentials --from-literal=repository-password="${{VELERO_PASSWORD:?}}"
-{kubectl} apply -f charts/testudo-velero-installer.yaml
 "#,
                     place.name
                 );
+                if !grant.installs_velero {
+                    script += &format!(
+                        "# This makes Testudo an administrator there. Without the file, repeat `install` with --allow-velero-install.\n\
+                         {kubectl} apply -f charts/testudo-velero-installer.yaml\n"
+                    );
+                }
                 format!("veleroInstall: {{imageRegistry: {registry}}}")
             }
         };

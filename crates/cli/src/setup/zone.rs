@@ -5,7 +5,10 @@ use std::time::Duration;
 use farshore_api::conditions::zone::{MODULE_MISSING, READY};
 use farshore_api::meta::KUBECONFIG_KEY;
 use farshore_api::{ProtectionZone, names};
+use farshore_chart::{ZONE_POINTS_ACCESS, merged};
 use farshore_common::object::{items, text};
+use farshore_common::problem::split_command;
+use farshore_common::spelling;
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
@@ -15,12 +18,65 @@ use crate::tsrctl::{Credential, account, probe, store_credential};
 use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
+/// A file of permissions in `charts/`, and its text.
+type File = (&'static str, &'static str);
+
+const POINTS: File = ("zone-points-access.yaml", ZONE_POINTS_ACCESS);
+const MONITORING: File = (
+    "zone-monitoring-access.yaml",
+    include_str!("../../charts/zone-monitoring-access.yaml"),
+);
+/// A site has this once it may keep recovery points.
+const POINTS_BINDING: &str =
+    "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/site-recovery-points";
+
+/// What the command line asks of the zone.
+pub struct Wanted {
+    /// Fields of its spec.
+    pub spec: Value,
+    /// Permit recovery points, also if the zone exists.
+    pub points: bool,
+    /// The sites' chart has monitoring objects.
+    pub monitoring: bool,
+    /// The words after `kubectl dr` that select this zone again.
+    pub command: String,
+}
+
+impl Wanted {
+    /// What a site gets beside `zone-access.yaml`. An upgrade alone does not permit recovery points: a group may have
+    /// `spec.recoveryPoints` already, and would begin to take snapshots.
+    fn files(&self, is_new_zone: bool, permits_points: bool) -> Vec<File> {
+        let points = is_new_zone || permits_points || self.points;
+        let files = [
+            points.then_some(POINTS),
+            self.monitoring.then_some(MONITORING),
+        ];
+        files.into_iter().flatten().collect()
+    }
+}
+
+/// One of the zone's two clusters.
+struct Member<'a> {
+    site: &'a Site,
+    uid: String,
+    files: Vec<File>,
+}
+
+impl Member<'_> {
+    fn file_names(&self) -> Vec<&str> {
+        let optional = self.files.iter().map(|(name, _)| *name);
+        std::iter::once("zone-access.yaml")
+            .chain(optional)
+            .collect()
+    }
+}
+
 /// A zone that can be created, or that exists with these sites.
 pub struct Zone<'a> {
     name: &'a str,
     hub: &'a Site,
-    /// Each with its identity.
-    sites: Vec<(&'a Site, String)>,
+    sites: Vec<Member<'a>>,
+    wanted: Wanted,
     /// The stored zone, or else its manifest.
     object: Value,
     exists: bool,
@@ -28,61 +84,133 @@ pub struct Zone<'a> {
 
 impl<'a> Zone<'a> {
     /// Only reads.
-    pub async fn plan(name: &'a str, hub: &'a Site, sites: &'a [Site]) -> anyhow::Result<Self> {
+    pub async fn plan(
+        name: &'a str,
+        wanted: Wanted,
+        hub: &'a Site,
+        sites: &'a [Site],
+    ) -> anyhow::Result<Self> {
         let home = names::zone_namespace(name);
         let path = rest::path::<ProtectionZone>(&home, name);
         let stored = rest::found(rest::get(&hub.cluster.client, &path).await)?;
         let mut known = Vec::new();
         for site in sites {
             let uid = rest::identity(&site.cluster.client);
-            let read = futures::try_join!(uid, probe::claim(&site.cluster));
-            let (uid, claim) = read.map_err(|error| site.cluster.failed(error))?;
+            let binding = rest::get_opt(&site.cluster.client, POINTS_BINDING);
+            let read = futures::try_join!(uid, probe::claim(&site.cluster), binding);
+            let (uid, claim, binding) = read.map_err(|error| site.cluster.failed(error))?;
             if let Some(why) = conflict(name, stored.as_ref(), &site.place.name, &uid, &claim) {
                 return Err(Exit::Refused.because(format!("nothing was changed: {why}")));
             }
-            known.push((site, uid));
+            let files = wanted.files(stored.is_none(), binding.is_some());
+            known.push(Member { site, uid, files });
         }
         let clusters = Vec::from_iter(sites.iter().map(|site| {
             let secret = format!("{}-kubeconfig", site.place.name);
             json!({ "name": site.place.name, "kubeconfigSecretRef": { "name": secret } })
         }));
-        Ok(Self {
+        let spec = merged(&json!({ "clusters": clusters }), &wanted.spec);
+        let zone = Self {
             name,
+            wanted,
             hub,
             sites: known,
             exists: stored.is_some(),
             object: stored.unwrap_or_else(|| {
                 json!({
                     "apiVersion": format!("{}/v1alpha1", farshore_api::GROUP), "kind": "ProtectionZone",
-                    "metadata": { "name": name, "namespace": home }, "spec": { "clusters": clusters },
+                    "metadata": { "name": name, "namespace": home }, "spec": spec,
                 })
             }),
-        })
+        };
+        if let Some(edit) = zone.edit() {
+            rest::patch(&hub.cluster.client, &format!("{path}?dryRun=All"), &edit).await?;
+        }
+        Ok(zone)
+    }
+
+    /// The patch of a stored zone that differs from the flags.
+    fn edit(&self) -> Option<Value> {
+        let patch = json!({ "spec": self.wanted.spec });
+        (merged(&self.object, &patch) != self.object).then_some(patch)
+    }
+
+    fn result(&self) -> &'static str {
+        match self.edit() {
+            Some(_) => "updated",
+            None if self.exists => "unchanged",
+            None => "created",
+        }
     }
 
     pub fn json(&self) -> Value {
-        json!({ "name": self.name, "result": if self.exists { "unchanged" } else { "created" } })
+        let files = self
+            .sites
+            .iter()
+            .map(|it| (it.site.place.name.as_str(), it.file_names()));
+        json!({ "name": self.name, "result": self.result(), "files": Value::from_iter(files) })
     }
 
     pub fn outcome(&self) -> String {
-        let verb = if self.exists { "unchanged" } else { "created" };
-        let sites = Vec::from_iter(self.sites.iter().map(|(site, _)| site.place.name.as_str()));
+        let verb = self.result();
+        let sites = Vec::from_iter(cluster_names(&self.object));
         format!("zone {} of {} {verb}", self.name, sites.join(" and "))
+    }
+
+    /// The files of each site, and the fields that change.
+    pub fn details(&self, verb: &str) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.sites.iter().map(|it| {
+            format!(
+                "  {verb} on {}: {}",
+                it.site.place.name,
+                it.file_names().join(", ")
+            )
+        }));
+        for (field, value) in self.wanted.spec.as_object().into_iter().flatten() {
+            let stored = &self.object["spec"][field];
+            if !self.exists || merged(stored, value) != *stored {
+                lines.push(format!("  set spec.{field}: {value}"));
+            }
+        }
+        lines
+    }
+
+    /// How to permit recovery points, if this command does not.
+    pub fn points_note(&self) -> Option<String> {
+        let lacking = self.sites.iter().filter(|it| !it.files.contains(&POINTS));
+        let lacking = Vec::from_iter(lacking.map(|it| it.site.place.name.as_str()));
+        (!lacking.is_empty()).then(|| {
+            format!(
+                "Recovery points are not permitted on {}. To permit them, run: {}",
+                lacking.join(" and "),
+                self.command("--grant-access")
+            )
+        })
+    }
+
+    fn command(&self, flag: &str) -> String {
+        self.hub
+            .place
+            .command(&format!("{} {flag}", self.wanted.command))
     }
 
     /// Comes before the controller's upgrade, because a new version may need more permissions.
     pub async fn grant(&self) -> anyhow::Result<()> {
-        for (site, _) in &self.sites {
+        for Member { site, files, .. } in &self.sites {
             account::grant(&site.cluster, account::DEFAULT).await?;
+            for (_, file) in files {
+                let manifests: Vec<Value> = serde_saphyr::from_multiple(file)?;
+                account::apply(&site.cluster, &manifests, "kubectl-dr").await?;
+            }
         }
         Ok(())
     }
 
-    /// A credential that exists is kept.
-    pub async fn create(&self) -> anyhow::Result<()> {
+    /// Creates or edits the zone. A credential that exists is kept.
+    pub async fn store(&self) -> anyhow::Result<()> {
         let hub = &self.hub.cluster;
         install::namespace(hub, &names::zone_namespace(self.name)).await?;
-        for (site, uid) in &self.sites {
+        for Member { site, uid, .. } in &self.sites {
             let secret = &named(&self.object["spec"], &site.place.name)["kubeconfigSecretRef"];
             let credential = Credential {
                 zone: self.name,
@@ -95,6 +223,8 @@ impl<'a> Zone<'a> {
         }
         if !self.exists {
             rest::create_manifest(&hub.client, &self.object).await?;
+        } else if let Some(edit) = self.edit() {
+            rest::patch(&hub.client, &rest::path_of(&self.object), &edit).await?;
         }
         Ok(())
     }
@@ -109,7 +239,21 @@ impl<'a> Zone<'a> {
             let zone = rest::get(&hub.client, &rest::path_of(&self.object)).await?;
             let (ready, phase) = (condition(&zone, READY), zone["status"]["phase"].as_str());
             let why = text(&ready["message"]);
-            if phase == Some("Failed") || ready["reason"] == MODULE_MISSING {
+            if zone["status"]["observedGeneration"] != zone["metadata"]["generation"] {
+                let lines = vec![line(&title, "Pending", None)];
+                return Ok(Progress { end: None, lines });
+            }
+            let lacks_module = ready["reason"] == MODULE_MISSING;
+            if lacks_module && zone["spec"]["moduleLoader"].is_null() {
+                anyhow::bail!(
+                    "{title} is not ready: {}\nFor the loader's images, see docs/install/drbd-module.md. Run: {}",
+                    split_command(why).0,
+                    self.command("--module-loader")
+                );
+            }
+            // The reports of the earlier agents stay while the loader builds the module.
+            let may_be_loading = self.exists && !self.wanted.spec["moduleLoader"].is_null();
+            if phase == Some("Failed") || (lacks_module && !may_be_loading) {
                 anyhow::bail!("{title} is not ready: {why}");
             }
             let is_ready = ready["status"] == "True";
@@ -121,6 +265,10 @@ impl<'a> Zone<'a> {
         })
         .await
     }
+}
+
+fn cluster_names(zone: &Value) -> impl Iterator<Item = &str> {
+    items(&zone["spec"]["clusters"]).map(|it| text(&it["name"]))
 }
 
 /// The entry of a cluster in a zone's spec or status.
@@ -145,7 +293,8 @@ fn conflict(
     let known = named(&stored["status"], site)["clusterUID"].as_str();
     if named(&stored["spec"], site).is_null() {
         Some(format!(
-            "zone {zone} exists, and has no cluster {site}. Correct --site or --zone"
+            "zone {zone} exists, and has no cluster {site} {}. Correct --site or --zone",
+            spelling::choices(site, cluster_names(stored))
         ))
     } else if known.is_some_and(|known| known != uid) {
         Some(format!(
@@ -159,6 +308,20 @@ fn conflict(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_upgrade_alone_permits_no_recovery_points() {
+        let wanted = |points, monitoring| Wanted {
+            spec: json!({}),
+            points,
+            monitoring,
+            command: String::new(),
+        };
+        assert!(wanted(false, false).files(false, false).is_empty());
+        assert_eq!(wanted(false, false).files(false, true), [POINTS]);
+        assert_eq!(wanted(true, false).files(false, false), [POINTS]);
+        assert_eq!(wanted(false, true).files(true, false), [POINTS, MONITORING]);
+    }
 
     #[test]
     fn a_site_must_be_unclaimed_or_the_one_that_the_zone_knows() {

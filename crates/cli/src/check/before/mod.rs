@@ -4,6 +4,7 @@ mod observe;
 mod peers;
 mod vm_nodes;
 
+use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_common::object::{items, name};
 use farshore_common::{Seen, words};
 use futures::future::join_all;
@@ -11,20 +12,20 @@ use serde_json::Value;
 
 use self::observe::{Facts, Observed};
 use super::finding::{Finding, Place, Report};
-use super::server;
+use super::{read, server};
 use crate::install::component::Component;
 use crate::install::rollout::condition;
 use crate::install::site::Site;
 
-/// Observes the hub and the sites, and judges them.
-pub async fn report(hub: &Site, sites: &[Site], components: &[Component]) -> Report {
+/// Observes the hub and the sites, and judges them. `zone` has the fields that the zone's spec will get.
+pub async fn report(hub: &Site, sites: &[Site], components: &[Component], zone: &Value) -> Report {
     let all = std::iter::once(hub).chain(sites).enumerate();
     let all = all.map(|(n, site)| observe::cluster(site, n == 0, components));
-    decide(&join_all(all).await, components)
+    decide(&join_all(all).await, components, zone)
 }
 
 /// The first cluster is the hub.
-fn decide(clusters: &[Observed], components: &[Component]) -> Report {
+fn decide(clusters: &[Observed], components: &[Component], zone: &Value) -> Report {
     let mut checks = Vec::new();
     for (n, cluster) in clusters.iter().enumerate() {
         let (place, earlier) = (&cluster.place, &clusters[..n]);
@@ -33,7 +34,12 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
         let Some(facts) = &cluster.facts else {
             continue;
         };
-        checks.extend(identity(place, facts, earlier, components));
+        let specs = [zone, stored_spec(&clusters[0], facts)];
+        let has_gate = specs
+            .iter()
+            .any(|it| it["featureGates"][HUB_ON_SITE] == true);
+        let may_be_hub = has_gate || !components.contains(&Component::SiteRecovery);
+        checks.extend(identity(place, facts, earlier, may_be_hub));
         checks.extend([permissions(place, facts), nodes(place, facts)]);
         checks.extend(match n {
             0 => peers::of_hub(place, facts, components),
@@ -41,6 +47,12 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
         });
         if n > 0 && components.contains(&Component::SiteRecovery) {
             checks.extend(vm_nodes::of_site(place, facts, &clusters[1..]));
+            if specs
+                .iter()
+                .all(|it| it["moduleLoader"][&place.name]["enabled"] != true)
+            {
+                checks.extend(vm_nodes::module(place, facts));
+            }
         }
     }
     let has = |component| components.contains(&component);
@@ -52,7 +64,7 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
         ),
         (
             has(Component::SiteRecovery),
-            "The DRBD module, and the ports and round trip between the sites. `check` and `check --link` report them once a zone's agents run.",
+            "The DRBD module, and the ports and round trip between the sites. `check` and `check --link` report them once a zone's agents run. For nodes without the module, install with --module-loader.",
         ),
         (
             has(Component::Testudo) || has(Component::Ramen),
@@ -66,12 +78,24 @@ fn decide(clusters: &[Observed], components: &[Component]) -> Report {
     Report::new(checks, &limits)
 }
 
+/// The spec of the hub's zone that has this site, or null. Another zone may have a site of the same name.
+fn stored_spec<'a>(hub: &'a Observed, site: &Facts) -> &'a Value {
+    let is_site = |it: &Value| {
+        site.uid
+            .present()
+            .is_some_and(|uid| it["clusterUID"] == *uid)
+    };
+    let mut zones = hub.facts.iter().flat_map(|it| read::all(&it.zones));
+    let zone = zones.find(|it| items(&it["status"]["clusters"]).any(is_site));
+    zone.map_or(&Value::Null, |it| &it["spec"])
+}
+
 /// Only for a site that is one of the earlier clusters, or may be.
 fn identity(
     place: &Place,
     facts: &Facts,
     earlier: &[Observed],
-    components: &[Component],
+    may_be_hub: bool,
 ) -> Option<Finding> {
     let check = place.check("identity");
     if let Seen::Unknown(cause) = &facts.uid {
@@ -88,9 +112,9 @@ fn identity(
     let own = &place.name;
     let other_context = format!("Select another cluster with --site {own}=CONTEXT");
     Some(match same {
-        0 if components.contains(&Component::SiteRecovery) => check.failed(
+        0 if !may_be_hub => check.failed(
             format!("cluster {own} is the hub, which Site Recovery accepts only with the feature gate HubOnSite"),
-            format!("{other_context} or --context, or see docs/operations/losing-the-hub.md#a-hub-on-a-site"),
+            format!("{other_context} or --context, or add --hub-on-site: docs/operations/losing-the-hub.md#a-hub-on-a-site"),
         ),
         0 => check.warning(
             format!("cluster {own} is the hub. If it is lost, you must rebuild the hub before you can fail over"),
@@ -153,6 +177,7 @@ fn nodes(place: &Place, facts: &Facts) -> Finding {
 
 #[cfg(test)]
 mod tests {
+    use farshore_api::meta::annotations::NODE_REPORT;
     use farshore_common::{Cause, CauseKind};
     use serde_json::json;
 
@@ -186,6 +211,8 @@ mod tests {
                 veleros: one(json!({"spec": {"template": pod}})),
                 ramendr: Seen::Present(vec![]),
                 ocm: Seen::Present(vec![]),
+                zones: Seen::Absent,
+                agent_leases: Seen::Absent,
             }),
         }
     }
@@ -197,7 +224,7 @@ mod tests {
     ) -> Vec<(&'static str, Outcome)> {
         let mut clusters = ["hub", "east", "west"].map(fit);
         change(clusters[2].facts.as_mut().unwrap());
-        let mut checks = decide(&clusters, components).checks;
+        let mut checks = decide(&clusters, components, &Value::Null).checks;
         checks.retain(|it| it.result != Outcome::Passed);
         assert!(
             checks.iter().all(
@@ -259,6 +286,28 @@ mod tests {
     }
 
     #[test]
+    fn a_finding_names_its_flag_until_the_flag_or_the_stored_zone_has_the_setting() {
+        let fixes = |wanted: &Value, stored: &Value| {
+            let mut clusters = ["hub", "east", "west"].map(fit);
+            clusters[0].facts.as_mut().unwrap().zones = Seen::Present(vec![
+                json!({"spec": stored, "status": {"clusters": [{"clusterUID": "hub"}]}}),
+            ]);
+            let west = clusters[2].facts.as_mut().unwrap();
+            west.uid = Seen::Present("hub".into());
+            west.agent_leases = Seen::Present(vec![
+                json!({"metadata": {"annotations": {NODE_REPORT: "{}"}}}),
+            ]);
+            let checks = decide(&clusters, &[Component::SiteRecovery], wanted).checks;
+            let fixes = String::from_iter(checks.into_iter().filter_map(|it| it.fix));
+            ["--hub-on-site", "--module-loader"].map(|flag| fixes.contains(flag))
+        };
+        let spec = json!({"featureGates": {"HubOnSite": true}, "moduleLoader": {"west": {"enabled": true}}});
+        assert_eq!(fixes(&Value::Null, &Value::Null), [true; 2]);
+        assert_eq!(fixes(&spec, &Value::Null), [false; 2]);
+        assert_eq!(fixes(&Value::Null, &spec), [false; 2]);
+    }
+
+    #[test]
     fn lvms_needs_a_selector_or_the_static_policy() {
         for (class, warnings) in [
             (json!({}), 1),
@@ -295,12 +344,13 @@ mod tests {
         west.nodes = nodes("Ubuntu 24.04 LTS", json!({old: "true"}));
         west.volumes = Seen::Present(vec![json!({"spec": {"fc": {"lun": 1}}})]);
         west.lvm_clusters = Seen::Unknown(Cause::new(CauseKind::Forbidden, "no"));
-        let report = decide(&clusters, &[Component::SiteRecovery]);
+        let report = decide(&clusters, &[Component::SiteRecovery], &Value::Null);
         let warnings = report.checks.iter().filter(|it| it.result == Warning);
         assert_eq!(
             Vec::from_iter(warnings.map(|it| (it.cluster.as_str(), it.check))),
             [
                 ("east", "multipath"),
+                ("east", "drbd-module"),
                 ("west", "lvms"),
                 ("west", "multipath"),
                 ("west", "lvm-filter"),

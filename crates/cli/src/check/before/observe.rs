@@ -1,5 +1,6 @@
 //! Reads what an installation depends on.
 
+use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_common::{Cause, Seen};
 use farshore_site_recovery_core::zone::permissions::Permission;
 use futures::future::try_join_all;
@@ -57,6 +58,10 @@ pub struct Facts {
     pub ramendr: List,
     /// At most one ManagedClusterView, the kind of Open Cluster Management that is installed last.
     pub ocm: List,
+    /// The hub's ProtectionZones.
+    pub zones: List,
+    /// The Leases on which node agents report, if a zone has installed them already.
+    pub agent_leases: List,
 }
 
 pub async fn cluster(site: &Site, is_hub: bool, components: &[Component]) -> Observed {
@@ -85,6 +90,7 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
     };
     let named =
         |name: &str| format!("/apis/apps/v1/deployments?fieldSelector=metadata.name%3D{name}");
+    let leases = format!("/apis/coordination.k8s.io/v1/namespaces/{WORKLOAD_NAMESPACE}/leases");
     let velero = named("velero");
     let original = named(if is_hub {
         "ramen-hub-operator"
@@ -105,6 +111,8 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         ocm,
         volumes,
         lvm_clusters,
+        zones,
+        agent_leases,
     ) = futures::join!(
         read::look(rest::identity(&cluster.client)),
         read::look(denied(cluster, is_hub)),
@@ -128,6 +136,11 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         ),
         list(vms, "/api/v1/persistentvolumes"),
         list(vms, "/apis/lvm.topolvm.io/v1alpha1/lvmclusters"),
+        list(
+            is_hub && components.contains(&Component::SiteRecovery),
+            "/apis/siterecovery.trilio.io/v1alpha1/protectionzones"
+        ),
+        list(vms, &leases),
     );
     Facts {
         uid,
@@ -143,6 +156,8 @@ async fn facts(cluster: &Cluster, is_hub: bool, components: &[Component]) -> Fac
         ocm,
         volumes,
         lvm_clusters,
+        zones,
+        agent_leases,
     }
 }
 

@@ -169,6 +169,6 @@ fn ramendr(place: &Place, facts: &Facts) -> Option<Finding> {
             "RamenDR's operator {} runs, and must not run beside Farshore's",
             path(running)
         ),
-        "Follow docs/install/ramen.md#take-over-from-ramendr",
+        "Follow docs/install/ramen-takeover.md",
     ))
 }

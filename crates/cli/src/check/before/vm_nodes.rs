@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::object::{name, text};
 use farshore_common::words;
+use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::zone::lvms;
 use serde_json::Value;
 
@@ -36,6 +37,8 @@ const SCANNING_SYSTEMS: [&str; 7] = [
     "Server 8",
     "Stream 8",
 ];
+/// Parts of the `osImage` of systems whose kernel comes without DRBD.
+const WITHOUT_DRBD: [&str; 4] = ["Red Hat", "CentOS", "Rocky", "AlmaLinux"];
 
 /// Has no finding for what is in order.
 pub fn of_site(place: &Place, facts: &Facts, sites: &[Observed]) -> Vec<Finding> {
@@ -50,6 +53,33 @@ pub fn of_site(place: &Place, facts: &Facts, sites: &[Observed]) -> Vec<Finding>
         .flatten()
         .map(Finding::into_advice)
         .collect()
+}
+
+/// For a site without the module loader. Only node agents see the module; until they run, the nodes' system is a hint.
+pub fn module(place: &Place, facts: &Facts) -> Option<Finding> {
+    let report = |lease: &Value| NodeReport::of(&serde_json::from_value(lease.clone()).ok()?);
+    let reports = Vec::from_iter(all(&facts.agent_leases).iter().filter_map(report));
+    let fact = match reports.iter().filter(|it| it.module.is_none()).count() {
+        0 if reports.is_empty() => format!(
+            "{} comes without the DRBD module",
+            system_among(facts, &WITHOUT_DRBD)?
+        ),
+        0 => return None,
+        lacking => format!(
+            "no DRBD module is loaded on {}",
+            words::count(lacking, "node")
+        ),
+    };
+    let fix = "Install DRBD 9 on the nodes, or add --module-loader to `kubectl dr install`: docs/install/drbd-module.md";
+    Some(place.check("drbd-module").warning(fact, fix).into_advice())
+}
+
+/// The first `osImage` of a node that has one of these parts.
+fn system_among<'a>(facts: &'a Facts, parts: &[&str]) -> Option<&'a str> {
+    all(&facts.nodes)
+        .iter()
+        .map(|node| text(&node["status"]["nodeInfo"]["osImage"]))
+        .find(|it| parts.iter().any(|part| it.contains(*part)))
 }
 
 fn device_discovery(place: &Place, facts: &Facts) -> Option<Finding> {
@@ -107,10 +137,7 @@ fn multipath(place: &Place, facts: &Facts) -> Option<Finding> {
 }
 
 fn lvm_filter(place: &Place, facts: &Facts) -> Option<Finding> {
-    let mut systems = all(&facts.nodes)
-        .iter()
-        .map(|node| text(&node["status"]["nodeInfo"]["osImage"]));
-    let system = systems.find(|it| SCANNING_SYSTEMS.iter().any(|part| it.contains(*part)))?;
+    let system = system_among(facts, &SCANNING_SYSTEMS)?;
     Some(place.check("lvm-filter").warning(
         format!(
             "by default, LVM on {system} activates a guest's volume groups, which blocks a failover"

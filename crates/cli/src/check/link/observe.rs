@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
 use farshore_api::{DRBDResource, FailoverRequest, ProtectionRequest, ProtectionZone, names};
 use farshore_common::object::{name, text};
-use farshore_common::{meta, projection, words};
+use farshore_common::{meta, projection, spelling};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::zone::hand_over::Record;
@@ -203,12 +203,13 @@ pub async fn zone_and_nodes<'a>(
     let is_known = |typed: &str| all.iter().any(|(c, node)| c.is_meant(node, typed));
     if let Some(typed) = only.iter().find(|typed| !is_known(typed)) {
         return Err(Exit::Usage.because(format!(
-            "zone {} has no node {typed:?} with an agent (available: {})",
+            "zone {} has no node {typed:?} with an agent {}",
             zone.name_any(),
-            words::list_by(&all, |(c, node)| format!(
-                "{}/{}",
-                c.site.place.name, node.name
-            ))
+            spelling::choices(
+                typed,
+                all.iter()
+                    .map(|(c, node)| format!("{}/{}", c.site.place.name, node.name))
+            )
         )));
     }
     Ok(Ok((zone.clone(), clusters.map(|it| it.ends(zone, only)))))

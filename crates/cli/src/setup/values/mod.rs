@@ -2,10 +2,12 @@
 
 mod assignment;
 mod file;
+pub mod unknown;
 
 use clap::ValueEnum;
 use farshore_chart::{Chart, MANAGER_CONTROL_PLANE, WORKLOAD_CONTROL_PLANE, overlay};
 use farshore_common::object::items;
+use farshore_common::spelling;
 use serde_json::{Value, json};
 
 use self::assignment::Step;
@@ -111,9 +113,11 @@ pub fn check(settings: &[Setting], charts: &[(Component, Chart)]) -> anyhow::Res
         let schemas = Vec::from_iter(own.filter_map(|(_, chart)| chart.values_schema()));
         if schemas.is_empty() {
             let prefix = setting.only.map(|only| format!("{}:", only.name()));
+            let defaults = charts.iter().filter_map(|(_, it)| it.values.as_object());
             return Err(Exit::Usage.because(format!(
-                "no chart that this command installs has the value {}{key}. See docs/reference/helm-values.md",
+                "no chart that this command installs has the value {}{key}{}. See docs/reference/helm-values.md",
                 prefix.unwrap_or_default(),
+                spelling::hint(key, defaults.flat_map(|it| it.keys())),
             )));
         }
         let of = |schema: &Value| {
@@ -213,12 +217,12 @@ fn enter<'a>(value: &'a mut Value, step: &Step) -> &'a mut Value {
 mod tests {
     use super::*;
 
-    fn set(assignments: &[&str]) -> anyhow::Result<Vec<Setting>> {
+    pub fn set(assignments: &[&str]) -> anyhow::Result<Vec<Setting>> {
         let all = Vec::from_iter(assignments.iter().map(|it| it.to_string()));
         read(&[], None, &all, &[])
     }
 
-    fn of_file(text: &str) -> anyhow::Result<Vec<Setting>> {
+    pub fn of_file(text: &str) -> anyhow::Result<Vec<Setting>> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         read(&[file.path().display().to_string()], None, &[], &[])

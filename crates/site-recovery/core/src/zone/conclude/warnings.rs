@@ -135,7 +135,7 @@ impl Writer<'_> {
         let toolkit = "On OpenShift, set driverToolkitImage of the cluster's moduleLoader to the output of `oc adm release info --image-for=driver-toolkit`. During an upgrade, list the images of both releases, separated by a comma";
         if off.is_empty() {
             let cluster = clusters.first().map_or("", |c| &c.name);
-            return problem.advise("The module loader has failed. Fix the cause in its log, then delete the agent's pod").advise(toolkit).run(format!(
+            return problem.advise("The module loader is still running, or has failed. If its log has an error, fix the cause and delete the agent's pod").advise(toolkit).run(format!(
                 "kubectl --context {cluster} -n {WORKLOAD_NAMESPACE} logs -l app.kubernetes.io/component=drbd-node-agent -c drbd-module-loader --prefix"
             ));
         }
