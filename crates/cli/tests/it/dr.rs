@@ -1,21 +1,19 @@
-//! `kubectl dr` and its page, in a lab with all engines.
+//! `kubectl dr` and its pages, in a lab with all engines.
 
 use farshore_needs::needs;
 use serde_json::Value;
 
-use crate::night::until;
+use crate::night::{self, until};
 use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, on_tty, page, says};
 
 const PAGE: &str = "docs/operations/kubectl-dr.md";
-const PLANNED: [&str; 2] = [
-    "docs/operations/kubectl-dr.md#Test",
-    "docs/operations/kubectl-dr.md#Fail over and back",
-];
-const LOST_SITE: [&str; 2] = [
-    "docs/operations/kubectl-dr.md#All workloads of a site",
-    "docs/operations/kubectl-dr.md#Stop protecting",
-];
+const FAIL_OVER: &str = "docs/operations/fail-over-workloads.md";
+const REBUILD: &str = "docs/operations/losing-the-hub.md#Rebuild the hub from a site";
+const PROTECT_ALL: &str = "kubectl dr protect database/db01 --group database
+    kubectl dr protect namespace/shop
+    kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source east
+    kubectl dr wait --for protected";
 const UNTIL_RECOVERABLE: &str =
     "kubectl -n disaster-system wait di/shop --for=condition=Recoverable --timeout=2m
     kubectl -n dr-metro wait pg/database --for=condition=Recoverable --timeout=2m
@@ -38,7 +36,7 @@ pub fn lab(arguments: &[&str]) -> Terminal {
 /// That lab, with one protected workload of each engine.
 fn protected_lab() -> Terminal {
     let t = lab(&["--all"]);
-    confirm(&t, &Reader::of(&t, &[PAGE]).take("protect namespace/shop"));
+    confirm(&t, PROTECT_ALL);
     t.does(UNTIL_RECOVERABLE);
     t
 }
@@ -100,7 +98,9 @@ fn one_workload_is_shown_and_checked(t: &Terminal, page: &mut Reader<'_>) {
     t.does(UNTIL_RECOVERABLE);
     let check = page.take("check --workload");
     let warning = "it was never tested";
-    says(&t.exits(6, &check), &[warning, "1 warning, 0 failed"]);
+    let out = t.exits(6, &check);
+    page.printed(&check, &out);
+    says(&out, &[warning, "1 warning, 0 failed"]);
     for format in ["yaml", "html", "txt"] {
         says(&t.does(&format!("cat report/report.{format}")), &[warning]);
     }
@@ -140,7 +140,7 @@ fn a_bundle_gives_the_reports_of_its_clusters(t: &Terminal, page: &mut Reader<'_
     );
 }
 
-fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<'_>) {
+fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal) {
     let mut failover = Running::start(t, "kubectl dr failover di/shop --yes --wait");
     failover.says("not the operation. To follow it again, run: kubectl dr wait do/");
     failover.interrupt();
@@ -149,13 +149,13 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
         &t.does("kubectl dr wait di/shop --for completed"),
         &["Cluster west is the primary"],
     );
-    let protect = page.take("protect di/shop");
-    says(&t.does("kubectl dr status di/shop"), &[protect.trim()]);
+    let protect = "kubectl dr protect di/shop --wait";
+    says(&t.does("kubectl dr status di/shop"), &[protect]);
     says(
         &t.exits(1, "kubectl dr check --workload di/shop"),
-        &[protect.trim()],
+        &[protect],
     );
-    says(&confirm(t, &protect), &["overwrites its volumes on east"]);
+    says(&confirm(t, protect), &["overwrites its volumes on east"]);
 
     t.does("kubectl dr wait && kubectl apply -f examples/plans/shop.yaml");
     t.does("kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=2m");
@@ -169,7 +169,7 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
         &["plan/shop  ", "pg/database  "],
     );
     says(
-        &confirm(t, &page.take("failback plan/shop")),
+        &confirm(t, "kubectl dr failback plan/shop"),
         &["Steps: check", "created"],
     );
     t.does("kubectl -n dr-plans wait recoveryrun --all --for=jsonpath='{.status.phase}'=WaitingForApproval --timeout=5m");
@@ -188,7 +188,7 @@ fn testudo_fails_over_and_a_plan_brings_it_back(t: &Terminal, page: &mut Reader<
 #[test]
 fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
     let t = lab(&["--all"]);
-    let mut page = Reader::of(&t, &[PAGE]).without(&[PLANNED, LOST_SITE].concat());
+    let mut page = Reader::of(&t, &[PAGE]);
     says(
         &t.does("kubectl dr status"),
         &["Not protected on east", "database/db01", "shop"],
@@ -210,7 +210,7 @@ fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
         &t.exits(2, "kubectl dr protect namespace/shop -n shop --yes"),
         &["Here -n names"],
     );
-    confirm(&t, &page.take("protect namespace/shop"));
+    confirm(&t, PROTECT_ALL);
     for refused in [
         "database/nosuch --group database",
         "database/db01 --group other",
@@ -220,6 +220,9 @@ fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
     }
     assert_eq!(t.does("kubectl get pr,pg,di -A -o name").lines().count(), 3);
 
+    t.does(UNTIL_RECOVERABLE);
+    page.follow("dr status", &["Not protected: no VM"]);
+    page.follow("status pg/database", &[]);
     let out = page.follow(
         "kubectl dr tree",
         &[
@@ -227,7 +230,6 @@ fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
             "vm/database/db01",
             "no problem found",
             "(hub)",
-            "Not protected: no VM",
         ],
     );
     assert!(!out.contains('\x1b'), "{out}");
@@ -263,10 +265,10 @@ fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
         ));
         assert!(out.starts_with(offered), "{typed}: {out}");
     }
-    page.finish();
 
     t.does(UNTIL_RECOVERABLE);
     each_engine_recovers_from_a_lost_site(&t);
+    page.finish();
     assert!(t.close());
 }
 
@@ -274,8 +276,11 @@ fn kubectl_dr_protects_shows_and_recovers_a_workload_of_each_engine() {
 #[test]
 fn kubectl_dr_tests_and_fails_over_with_each_engine() {
     let t = protected_lab();
-    let mut page = Reader::of(&t, &PLANNED);
-    page.follow("test database", &["Running", "cleaned up"]);
+    let mut page = Reader::of(&t, &[FAIL_OVER, REBUILD]);
+    says(
+        &t.does("kubectl dr test database --wait; kubectl dr test database --cleanup --wait"),
+        &["Running", "cleaned up"],
+    );
     says(
         &t.exits(4, "kubectl dr test billing"),
         &["Ramen has no test failover"],
@@ -304,14 +309,15 @@ fn kubectl_dr_tests_and_fails_over_with_each_engine() {
     t.fault("link heal");
     t.does("kubectl dr wait");
 
-    let out = confirm(&t, &page.take("failback billing"));
     says(
-        &out,
-        &[
-            "Nothing was changed",
-            "Fail over pg/database, drpc/billing (planned)?",
-        ],
+        &t.does("kubectl dr failover di/shop --dry-run"),
+        &["Nothing was changed"],
     );
+    page.confirm(
+        "failover database billing",
+        &["Fail over pg/database, drpc/billing (planned)?"],
+    );
+    page.confirm("failback billing", &[]);
     assert_eq!(
         places(&t),
         ["di/shop east", "drpc/billing east", "pg/database west"]
@@ -320,16 +326,19 @@ fn kubectl_dr_tests_and_fails_over_with_each_engine() {
         &again_after_a_timeout(&t, "kubectl dr failback database --yes"),
         &["The group is running on east", "database/db01  Running"],
     );
-    testudo_fails_over_and_a_plan_brings_it_back(&t, &mut page);
+    testudo_fails_over_and_a_plan_brings_it_back(&t);
+
+    t.fault("hub down");
+    page.confirm("recover", &["is rebuilt"]);
     page.finish();
     assert!(t.close());
 }
 
 fn each_engine_recovers_from_a_lost_site(t: &Terminal) {
-    let mut page = Reader::of(t, &LOST_SITE);
+    let command = Reader::of(t, &night::PAGES).take("failover --from east");
     t.fault("east down");
     until(t, "kubectl dr status | grep -q '3 active workloads'");
-    let (status, command) = (t.does("kubectl dr status"), page.take("--from east"));
+    let status = t.does("kubectl dr status");
     assert!(
         status.starts_with("Cluster east is unreachable"),
         "{status}"
@@ -376,10 +385,12 @@ fn each_engine_recovers_from_a_lost_site(t: &Terminal) {
         &t.exits(4, "kubectl dr failback shop --yes"),
         &["no standby"],
     );
-    says(&confirm(t, &page.take("unprotect billing")), &["Deleted"]);
+    says(
+        &confirm(t, "kubectl dr unprotect billing --wait"),
+        &["Deleted"],
+    );
 
     t.fault("hub down");
     says(&t.exits(3, "kubectl dr status"), &["kubectl dr recover"]);
     t.fault("hub up");
-    page.finish();
 }

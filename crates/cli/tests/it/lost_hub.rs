@@ -2,13 +2,19 @@
 
 use farshore_needs::needs;
 
-use crate::night::{PAGE, until};
+use crate::night::{PAGES, PROTECT_AGAIN, until};
 use crate::quickstart;
 use crate::reader::Reader;
-use crate::terminal::{Terminal, says};
+use crate::terminal::{Terminal, on_tty, says};
 
 pub const BOTH_SYNCS_ARE_COPIED: &str = "kubectl --context west -n velero get configmap testudo-hub-instance-shop -o jsonpath='{.data.copy}' | grep -q 'lastSuccess.*lastSuccess'";
 const ON_WEST: &str = "kubectl --context west -n dr-metro";
+
+/// Runs a step of the emergency pages. They show the output of all engines together, so it is not compared.
+fn confirm_step(terminal: &Terminal, words: &str, printed: &[&str]) {
+    let command = Reader::of(terminal, &PAGES).take(words);
+    says(&terminal.does(&on_tty(100, "y", &command)), printed);
+}
 
 fn protected_shop() -> Terminal {
     let terminal = Terminal::open();
@@ -34,10 +40,9 @@ fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() 
     terminal.does("pgctl --context west recover --from .farshore/zone-west.kubeconfig --yes");
     assert_eq!(terminal.does(instances), before);
     let failover = "pgctl --context west failover shop --to west --type unplanned --yes --wait";
-    says(
-        &terminal.does(failover),
-        &["is only disconnected", "Completed"],
-    );
+    let out = terminal.does(failover);
+    assert!(!out.contains("Secret"), "{out}");
+    says(&out, &["is only disconnected", "Completed"]);
 
     terminal.fault("wire heal");
     terminal.fault("link heal");
@@ -72,12 +77,14 @@ fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
     terminal.fault("east down");
     terminal.fault("hub down");
 
-    let mut page = Reader::of(&terminal, &[PAGE]);
-
     let manifests = terminal.does("pgctl --context west recover --from west --dry-run -o yaml");
     says(&manifests, &["kind: DisasterInstance", "kind: Cluster"]);
     assert!(!manifests.contains("kind: Secret"), "{manifests}");
-    page.confirm("recover --from west", &["1 instance", "is rebuilt"]);
+    confirm_step(
+        &terminal,
+        "recover --from west",
+        &["1 instance", "is rebuilt"],
+    );
     let replicas = |site: &str| {
         terminal.does(&format!(
             "kubectl --context {site} -n shop get sts db -o jsonpath='{{.spec.replicas}}'"
@@ -88,18 +95,23 @@ fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
         &terminal,
         "kubectl dr --context west status | grep -q 'failover --from east'",
     );
-    page.confirm("failover", &["Completed"]);
+    confirm_step(&terminal, "failover", &["Completed"]);
     assert_eq!(replicas("west"), "2");
 
     terminal.fault("east up");
     terminal.fault("hub up");
-    page.confirm("--from east west", &["is rebuilt"]);
-    until(&terminal, "kubectl dr status | grep -q 'Taken over'");
+    confirm_step(&terminal, "--from east west", &["is rebuilt"]);
+    until(
+        &terminal,
+        "kubectl dr --context hub status | grep -q 'Taken over'",
+    );
     says(
-        &terminal.exits(4, "pgctl recover --from west --yes"),
+        &terminal.exits(4, "pgctl --context hub recover --from west --yes"),
         &["objects of an earlier hub"],
     );
-    terminal.does("kubectl dr --context west protect di/shop --yes --wait");
+    let mut page = Reader::of(&terminal, &[PROTECT_AGAIN]);
+    page.confirm("protect di/shop", &[]);
+    page.finish();
 
     assert_eq!([replicas("east"), replicas("west")], ["0", "2"]);
     assert!(terminal.close());
@@ -127,9 +139,8 @@ fn ramens_hub_and_east_are_lost_and_west_alone_starts_the_applications() {
     terminal.fault("east down");
     terminal.fault("hub down");
 
-    let mut page = Reader::of(&terminal, &[PAGE]);
-
-    page.confirm(
+    confirm_step(
+        &terminal,
         "recover --from west",
         &["is rebuilt", "failover --from east"],
     );
@@ -148,17 +159,20 @@ fn ramens_hub_and_east_are_lost_and_west_alone_starts_the_applications() {
             done"
         ))
     };
-    page.confirm("failover", &["FailedOver"]);
+    confirm_step(&terminal, "failover", &["FailedOver"]);
     started("west");
 
     terminal.fault("east up");
     terminal.fault("hub up");
-    page.confirm("--from east west", &["is rebuilt"]);
+    confirm_step(&terminal, "--from east west", &["is rebuilt"]);
     terminal.does("kubectl dr --context west wait");
     assert_eq!(roles("east"), "secondary secondary");
-    until(&terminal, "kubectl dr status | grep -q 'Taken over'");
+    until(
+        &terminal,
+        "kubectl dr --context hub status | grep -q 'Taken over'",
+    );
     says(
-        &terminal.exits(4, "pgctl recover --from west --yes"),
+        &terminal.exits(4, "pgctl --context hub recover --from west --yes"),
         &["objects of an earlier hub"],
     );
     terminal.does("kubectl dr --context west failback app-1 --yes --wait");

@@ -1,11 +1,15 @@
-//! The page "A site is lost", with all engines under one plan, and without the hub.
+//! The pages "A site is lost" and "A lost site returns", with all engines under one plan, and without the hub.
 
 use farshore_needs::needs;
 
 use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, says};
 
-pub const PAGE: &str = "docs/a-site-is-lost.md";
+pub const PAGES: [&str; 2] = ["docs/a-site-is-lost.md", "docs/a-site-returns.md"];
+/// Its output is that of a working hub, so the test of plans follows it.
+pub const SEE_WHAT_IS_DOWN: &str = "docs/a-site-is-lost.md#1. See what is down";
+/// A plan's failback makes this step needless, so the test of Testudo alone follows it.
+pub const PROTECT_AGAIN: &str = "docs/a-site-returns.md#5. Protect Testudo's applications again";
 const COLUMNS: usize = 80;
 
 /// Repeats a check for at most five minutes.
@@ -32,6 +36,13 @@ fn typed(t: &Terminal, command: &str) -> String {
         !is_progress && *line != "y"
     };
     Vec::from_iter(out.lines().filter(stays)).join("\n")
+}
+
+/// The pages switch to the context `west`. This test passes it as a flag, which each proposed command must then repeat.
+fn with_context(block: &str) -> String {
+    block
+        .replace("kubectl config use-context west\n", "")
+        .replace("kubectl dr ", "kubectl dr --context west ")
 }
 
 fn last_line_of_status(t: &Terminal) -> String {
@@ -64,6 +75,7 @@ fn the_old_hub_returns_and_is_removed(t: &Terminal) {
         t,
         &format!("test $({} | grep -c 'Taken over') = 3", status.trim()),
     );
+    page.printed(&status, &t.does(&status));
     says(
         &t.exits(4, "pgctl recover --from east west --yes"),
         &["Site Recovery objects of an earlier hub"],
@@ -101,20 +113,12 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
         &["No resources"],
     );
 
-    let mut page = Reader::of(t, &[PAGE]);
-    let [
-        status,
-        recover,
-        fail_over,
-        approve,
-        rejoin,
-        status_again,
-        fail_back,
-    ] = [
-        "status", "recover", "failover", "approve", "recover", "status", "failback",
-    ]
-    .map(|words| page.take(words));
-    page.finish();
+    let mut lost = Reader::of(t, &PAGES[..1]).without(&[SEE_WHAT_IS_DOWN]);
+    let mut returns = Reader::of(t, &PAGES[1..]).without(&[PROTECT_AGAIN]);
+    let lost_blocks = ["recover", "failover", "approve"].map(|words| lost.take(words));
+    let return_blocks = ["recover", "status", "failback"].map(|words| returns.take(words));
+    let [recover, fail_over, approve] = lost_blocks.each_ref().map(|it| with_context(it));
+    let [rejoin, status, fail_back] = return_blocks.each_ref().map(|it| with_context(it));
 
     let mut screens = vec![typed(t, &status), typed(t, &recover)];
     says(&screens[0], &[recover.trim()]);
@@ -131,6 +135,8 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
             "{out}"
         );
     }
+    let without_plan = t.does(&fail_over.replace("--wait", "--ignore-recovery-plans --dry-run"));
+    assert!(!without_plan.contains("Secret"), "{without_plan}");
     screens.extend(approved(t, &fail_over, &approve));
     says(&last_line_of_status(t), &[rejoin.trim()]);
 
@@ -142,7 +148,7 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
         t,
         &format!("{} | grep -q 'Runs on both sites'", status.trim()),
     );
-    screens.push(typed(t, &status_again));
+    screens.push(typed(t, &status));
     screens.extend(approved(t, &fail_back, &approve));
     t.does("kubectl dr --context west wait --for cluster=east");
     the_old_hub_returns_and_is_removed(t);
@@ -152,6 +158,17 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
             .contains("pg/trilio")
     );
     t.does("kubectl --context east -n database wait --for=condition=Ready vm/db01 --timeout=2m");
+
+    for (mut page, blocks, screens) in [
+        (lost, lost_blocks, &screens[1..4]),
+        (returns, return_blocks, &screens[4..7]),
+    ] {
+        for (block, screen) in blocks.iter().zip(screens) {
+            let screen = screen.replace("dr --context west ", "dr ");
+            page.printed(block, &screen.replace("[y/N]\n", "[y/N] "));
+        }
+        page.finish();
+    }
 
     let all = screens.join("\n");
     let words = all.split_whitespace().count();

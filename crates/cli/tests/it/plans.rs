@@ -1,8 +1,9 @@
-//! Runs and readiness, with the commands of the quickstart and of docs/plans.md.
+//! Runs and readiness, with the commands of the quickstart and of the guides to plans.
 
 use farshore_needs::needs;
 use serde_json::{Value, json};
 
+use crate::night::{SEE_WHAT_IS_DOWN, until};
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
 
@@ -18,23 +19,33 @@ fn until_it_asks(terminal: &Terminal) {
     ));
 }
 
-fn until_ready_for(terminal: &Terminal, site: &str) {
-    terminal.does(&format!(
-        "kubectl -n dr-plans wait recoveryplan/shop --for=jsonpath='{{.status.targetCluster}}'={site} --timeout=5m
-        kubectl -n dr-plans wait recoveryplan/shop --for=condition=Ready --timeout=5m"
-    ));
-}
-
 #[needs(kubectl, script)]
 #[test]
 fn the_commands_of_the_plans_page_work_as_they_stand() {
     let terminal = Terminal::open_with(&["--all"]);
-    let mut page = Reader::of(&terminal, &[crate::quickstart::PLAN, "docs/plans.md"]);
+    let mut page = Reader::of(
+        &terminal,
+        &[
+            crate::quickstart::PLAN,
+            "docs/plans.md",
+            "docs/plans/test.md",
+            "docs/plans/run.md",
+            "docs/plans/abort.md",
+            SEE_WHAT_IS_DOWN,
+        ],
+    );
     page.follow("workloads-hub.yaml", &[]);
+    page.follow("plans/shop.yaml", &[]);
+    let example = crate::terminal::page("examples/plans/shop.yaml");
+    let (_comment, manifest) = example.split_once('\n').unwrap();
+    says(&page.take("kind: RecoveryPlan"), &[manifest]);
     page.follow("plans/shop.yaml", &[]);
     page.follow("dr readiness", &["No test has passed"]);
     says(&terminal.does("pgctl readiness shop -o wide"), &["Copied"]);
-    page.follow("--dry-run", &["Critical path", "Data at risk in di/shop"]);
+    says(
+        &terminal.does("kubectl dr run start shop --mode unplanned --dry-run"),
+        &["Critical path", "Data at risk in di/shop"],
+    );
     let preview = parsed(&terminal, "pgctl run start shop --mode unplanned --dry-run");
     assert_eq!(preview["prediction"]["criticalPath"][0], "failover/db");
     says(
@@ -49,15 +60,13 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     terminal.exits(4, "pgctl run start shop --mode planned --to north");
 
     page.follow(
-        "--mode test",
+        "test plan/shop",
         &["Tested on west: db, web. Not tested: billing."],
     );
     terminal.exits(4, "pgctl run approve shop");
-    says(
-        &terminal.does("kubectl dr status plan/shop"),
-        &["Steps: db,", "(Test, Completed)"],
-    );
+    page.follow("status plan/shop", &["Steps: db,", "(Test, Completed)"]);
 
+    page.follow("--dry-run", &[]);
     page.confirm("--mode planned", &["created"]);
     page.follow("run pause", &["paused", "resumed"]);
     until_it_asks(&terminal);
@@ -70,20 +79,27 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
         &["This aborts run"],
     );
     terminal.exits(5, "pgctl run status shop --wait --timeout 1s");
-    page.follow("run approve", &["On west: db, billing, web."]);
-    let listed = page.follow("run list", &["Planned", "Test"]);
-    let record: Value = serde_json::from_str(&listed[listed.find('{').unwrap()..]).unwrap();
+    page.follow("run status", &["WaitingForApproval"]);
+    page.confirm("run approve", &["On west: db, billing, web."]);
+    page.follow("run list", &["Planned", "Test"]);
+    let record = parsed(&terminal, "kubectl dr run status shop");
     assert_eq!(record["spec"]["reason"], "maintenance of east");
     assert_eq!(record["status"]["rpoSeconds"], json!(0));
 
-    until_ready_for(&terminal, "east");
+    let until_ready = page.take("targetCluster");
+    terminal.does(&until_ready);
     page.confirm("--mode failback", &["created"]);
     until_it_asks(&terminal);
     terminal.does("pgctl run approve shop --wait");
 
-    until_ready_for(&terminal, "west");
+    terminal.does(&until_ready.replace("=east", "=west"));
     page.follow("east down", &[]);
     terminal.does("kubectl -n dr-metro wait pg/database --for=condition=Ready=False --timeout=3m");
+    until(
+        &terminal,
+        "kubectl dr status | grep -q '3 active workloads'",
+    );
+    page.follow("dr status", &[]);
     terminal.exits(1, "pgctl readiness");
     terminal.exits(4, "pgctl run start shop --mode planned --dry-run");
     let requests = |flags: &str| {

@@ -54,7 +54,6 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     let mut page = Reader::of(&t, &["docs/recovery-points.md"]);
     page.follow("zone-points-access.yaml", &[]);
     page.follow("patch di/shop", &[]);
-    t.does("kubectl -n disaster-system wait di/shop --for=condition=RecoveryPointsCurrent=False --timeout=2m");
     page.follow("kind: DisasterOperation", &[]);
     page.follow("RecoveryPointsCurrent", &[]);
     let point = newest(&t, "database");
@@ -62,31 +61,36 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     assert!(point["verifiedAt"].is_null());
     page.follow("dr points", &[name, "di/shop", "drpc/billing: Ramen"]);
 
-    // This lab's points have other names, and are seconds old.
-    let mut block = |words: &str| {
-        let block = page.take(words).replace("west-20260301-090000", name);
-        block.replace("--before 2h", "--before 0s")
-    };
-    says(&t.does(&block("test database --point")), &[name]);
-    t.does(&block("--cleanup"));
-    says(&t.does(&block("test plan/shop")), &[name]);
+    says(
+        &t.does("kubectl dr points database -o wide"),
+        &["ONE-MOMENT"],
+    );
+
+    page.follow("test database --before", &[name]);
+    page.follow("--cleanup", &[]);
+    page.follow("test plan/shop", &[name]);
     assert!(newest(&t, "database")["verifiedAt"].is_string());
-    let preview = parsed(&t, 4, block("restore plan/shop").trim_end());
+    let refused = page.take("restore plan/shop");
+    page.printed(&refused, &t.exits(4, &refused));
+    let preview = parsed(&t, 4, refused.trim_end());
     assert_eq!(preview["points"]["chosen"]["db"]["name"], name);
     assert_eq!(preview["points"]["without"], json!(["billing"]));
 
-    let plan = parsed(&t, 0, block("--dry-run").trim_end());
+    page.follow("--dry-run", &[name]);
+    let by_name = format!("kubectl dr restore database --point {name} --dry-run");
+    let plan = parsed(&t, 0, &by_name);
     assert_eq!(
         plan["plans"][0]["writes"][0]["create"]["spec"]["targetCluster"],
         "west"
     );
     wrong_restores_change_nothing(&t);
-    for command in block("restore di/shop").lines() {
-        says(
-            &t.does(&on_tty(200, "y", command)),
-            &["Data at risk", "Completed"],
-        );
+    let (restores, mut screen) = (page.take("restore di/shop"), String::new());
+    for command in restores.lines() {
+        let out = t.does(&on_tty(100, "y", command));
+        says(&out, &["Data at risk", "Completed"]);
+        screen += &out;
     }
+    page.printed(&restores, &screen);
     t.does("kubectl dr wait database di/shop --for cluster=west --timeout 2m");
     page.confirm("dr failback", &["Completed"]);
     for workload in ["database", "di/shop"] {

@@ -8,19 +8,12 @@ use crate::quickstart;
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
 
-/// Runs the page, which holds for every engine. `engine` is the only one that the lab has.
-fn follow_the_page(terminal: &Terminal, engine: &str, on_link: &str) {
-    let mut page = Reader::of(terminal, &["docs/operations/whatif.md"]);
-    let out = page.follow(
-        "--lose site east",
-        &[engine, "Recoverable", "no earlier failover"],
-    );
+/// Asks what holds for every engine. `engine` is the only one that the lab has.
+fn ask_about_site_link_and_hub(terminal: &Terminal, engine: &str, on_link: &str) {
+    let out = terminal.does("kubectl dr whatif --lose site east");
+    says(&out, &[engine, "Recoverable", "no earlier failover"]);
     assert!(!out.contains("could not be read"), "{out}");
-    page.follow(
-        "--lose link",
-        &[on_link, "kubectl dr --context west recover --from west"],
-    );
-    page.finish();
+    says(&terminal.does("kubectl dr whatif --lose link"), &[on_link]);
     says(
         &terminal.does("pgctl whatif --lose hub --lose site=east -o json"),
         &["pgctl --context west recover --from west"],
@@ -54,7 +47,14 @@ fn whatif_predicts_the_losses_of_a_zone() {
     terminal.does(
         "kubectl -n dr-metro wait --for=condition=Recoverable pr/db01 pr/web01 --timeout=120s",
     );
-    follow_the_page(&terminal, "Site Recovery", "no longer replicated");
+    let mut page = Reader::of(&terminal, &["docs/operations/whatif.md"]);
+    page.follow("--lose site east", &[]);
+    page.follow(
+        "--lose hub",
+        &["kubectl dr --context west recover --from west"],
+    );
+    page.finish();
+    ask_about_site_link_and_hub(&terminal, "Site Recovery", "no longer replicated");
 
     let node = terminal.does("kubectl -n dr-metro get pr db01 -o jsonpath='{.status.sourceNode}'");
     says(
@@ -103,7 +103,7 @@ fn whatif_predicts_the_losses_of_a_testudo_instance() {
     setup.follow("1-config.yaml", &[]);
     setup.follow("3-instance.yaml", &[]);
     terminal.does("kubectl wait di/shop --for=condition=Recoverable --timeout=2m");
-    follow_the_page(&terminal, "Testudo", "Unaffected");
+    ask_about_site_link_and_hub(&terminal, "Testudo", "Unaffected");
     says(
         &terminal.does("pgctl whatif --lose store lab"),
         &["Degraded", "Syncs stop"],
@@ -124,7 +124,7 @@ fn whatif_predicts_the_losses_of_a_testudo_instance() {
 fn whatif_predicts_the_losses_of_a_ramen_group() {
     let terminal = Terminal::open_with(&["--ramen"]);
     Reader::of(&terminal, &["docs/quickstart/ramen.md"]).follow("1-policy.yaml", &[]);
-    follow_the_page(&terminal, "Ramen", "no longer reach west");
+    ask_about_site_link_and_hub(&terminal, "Ramen", "no longer reach west");
     let without_stores = "pgctl whatif --lose site east --lose store s3-east --lose store s3-west";
     says(
         &terminal.exits(4, without_stores),
