@@ -8,37 +8,46 @@ use crate::terminal::{Terminal, says};
 #[needs(kubectl)]
 #[test]
 fn the_commands_of_the_ramen_pages_work_as_they_stand() {
-    let terminal = Terminal::open_with(&["--ramen"]);
+    // At the default interval, most of the time would pass waiting for views.
+    let terminal = Terminal::open_with(&["--ramen", "--view-interval", "2"]);
+    quickstart(&terminal);
     let mut pages = Reader::of(
         &terminal,
         &[
-            "docs/quickstart/ramen.md",
-            "docs/ramen/protect.md",
-            "docs/ramen/failover.md",
             "docs/ramen/test.md",
             "docs/ramen/troubleshooting.md",
+            "docs/ramen/protect.md",
+            "docs/ramen/failover.md",
+            "docs/ramen/unplanned-failover.md",
+            "docs/ramen/unprotect.md",
         ],
     );
-    pages.follow("1-policy.yaml", &["global-replication-group-01", "Primary"]);
-    pages.follow("kind: DRPolicy", &["policy-0m unchanged"]);
-    pages.follow("kind: DRPlacementControl", &["app-1 unchanged"]);
-    pages.follow("app-1 --for=condition=Protected", &[]);
-    pages.follow("condition=PeerReady", &[]);
-    pages.follow("fault east down", &["DRPC app-2-ns/app-2 wants no action"]);
-    pages.follow("get drglobalgroup", &["global-replication-group-01"]);
-    pages.follow("fault east up", &["Secondary"]);
-    pages.follow("Relocate", &["Relocated"]);
-
-    let function = pages.take("request()");
-    let mut request = |words: &str| terminal.does(&format!("{function}{}", pages.take(words)));
     terminal.does(
         "kubectl wait drpc --all -A --for=jsonpath='{.status.progression}'=Completed --timeout=3m",
     );
-    says(&request("lastGroupSyncTime"), &["app-1", "app-2"]);
-    for words in ["request Failover", "=Completed", "request Relocate"] {
-        says(&request(words), &["app-2 condition met"]);
-    }
-    pages.follow("describe drglobalgroup", &["Relocated", "app-2-ns"]);
+    pages.follow("condition=PeerReady", &[]);
+    pages.follow("PROGRESSION", &["Relocated"]);
+
+    pages.follow("kind: DRPolicy", &["policy-5m unchanged"]);
+    // Both applications mostly wait for the storage, so they do that side by side.
+    std::thread::scope(|scope| {
+        scope.spawn(|| without_git(&terminal));
+        pages.follow("lab.farshore.io/app", &[]);
+        pages.confirm("protect placement/billing", &[]);
+        let spec = || terminal.does("kubectl -n billing-ns get drpc billing -o jsonpath='{.spec}'");
+        let created = spec();
+        pages.follow("kind: DRPlacementControl", &[]);
+        assert_eq!(spec(), created);
+        pages.confirm("--to west", &["Relocated"]);
+        pages.follow("--for protected", &[]);
+    });
+
+    terminal.fault("west down");
+    pages.confirm("--type unplanned", &["FailedOver"]);
+    terminal.fault("west up");
+    pages.follow("--for protected", &[]);
+
+    pages.confirm("unprotect drpc/billing", &[]);
     pages.follow("leave-global-group", &["deleted"]);
     terminal.fault("west down");
     pages.follow("delete drcluster", &[]);
@@ -48,4 +57,28 @@ fn the_commands_of_the_ramen_pages_work_as_they_stand() {
     );
     pages.finish();
     assert!(terminal.close());
+}
+
+/// Ends with a global group of two applications on east.
+fn quickstart(terminal: &Terminal) {
+    let mut page = Reader::of(terminal, &["docs/quickstart/ramen.md"]);
+    page.follow("1-policy.yaml", &["global-replication-group-01", "Primary"]);
+    page.follow("fault east down", &["DRPC app-2-ns/app-2 wants no action"]);
+    page.follow("get drglobalgroup", &["global-replication-group-01"]);
+    page.follow("fault east up", &["Secondary"]);
+    page.follow("Relocate", &["Relocated"]);
+    page.finish();
+}
+
+fn without_git(terminal: &Terminal) {
+    let mut page = Reader::of(terminal, &["docs/ramen/resources.md"]);
+    page.follow("5-discovered-app.yaml", &[]);
+    page.follow("kind: DRPlacementControl", &[]);
+    page.follow("--for protected", &[]);
+    page.confirm("failover drpc/shop", &[]);
+    page.follow(
+        "=Relocated",
+        &["deployment.apps/shop", "configmap/settings"],
+    );
+    page.finish();
 }
