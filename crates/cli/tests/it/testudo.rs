@@ -9,74 +9,90 @@ use crate::terminal::{Terminal, says};
 #[test]
 fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand() {
     let terminal = Terminal::open_with(&["--testudo"]);
+    quickstart(&terminal);
     let mut pages = Reader::of(
         &terminal,
         &[
-            "docs/quickstart/testudo.md",
+            "docs/testudo/unprotect.md",
+            "docs/testudo/static-volumes.md",
             "docs/testudo/protect.md",
-            "docs/testudo/failover.md",
-            "docs/testudo/test.md",
             "docs/testudo/troubleshooting.md",
+            "docs/testudo/snapshots.md",
+            "docs/testudo/operations.md",
+            "docs/testudo/test.md",
+            "docs/testudo/groups.md",
+            "docs/testudo/failover.md",
+            "docs/testudo/unplanned-failover.md",
+            "docs/testudo/backups.md",
         ],
     );
-    let function = pages.take("operate()");
-    // Waits for the operations that the commands create, then for the state that follows, and returns the primary cluster.
-    let operate = |commands: &str, state: &str| {
-        for created in terminal.does(&format!("{function}{commands}")).lines() {
-            let name = created.trim_end_matches(" created");
-            terminal.does(&format!(
-                "kubectl wait {name} --for=jsonpath='{{.status.state}}'=Completed --timeout=3m || ! kubectl get {name} -o yaml"
-            ));
-        }
-        terminal.does(&format!(
-            "kubectl wait di/shop --for=jsonpath='{{.status.fsmState}}'={state} --timeout=2m"
-        ));
-        terminal.does("kubectl get di shop -o jsonpath='{.status.primaryCluster}'")
-    };
 
-    pages.follow("1-config.yaml", &[]);
-    pages.follow("3-instance.yaml", &["Protected", "0/0", "Bound"]);
+    // The guides begin with an unprotected application on east, and nothing on west.
+    terminal.fault("west up");
+    terminal.does(
+        "kubectl --context west delete namespace shop --timeout=2m
+        kubectl wait dc/east-west --for=jsonpath='{.status.status}'=Ready --timeout=2m
+        kubectl delete disasteroperations --all --timeout=2m
+        kubectl config set-context hub --namespace default",
+    );
+    pages.confirm("unprotect di/shop", &[]);
+    // They outlive the instance for a moment, and the next one uses their names.
+    terminal.does(
+        "kubectl -n disaster-system delete datasync,resourcesync,appbackup --all --timeout=3m",
+    );
+
+    pages.follow("kind: PersistentVolume", &[]);
     pages.follow("kind: DisasterConfig", &["east-west unchanged"]);
-    pages.follow("kind: DisasterInstance", &["shop unchanged"]);
-    pages.follow("disaster-system wait di/shop", &[]);
+    pages.confirm("protect namespace/shop", &[]);
+    let spec = || terminal.does("kubectl -n disaster-system get di shop -o jsonpath='{.spec}'");
+    let created = spec();
+    pages.follow("kind: DisasterInstance", &[]);
+    assert_eq!(spec(), created);
+    pages.follow("condition=Recoverable", &["0/0"]);
+    pages.follow("get pvc uploads", &["shop-uploads"]);
+
     troubleshoot(&terminal);
-    terminal.does("kubectl wait di/shop --for=condition=Recoverable --timeout=2m");
     pages.follow("\"Recoverable\"", &["west"]);
-    pages.follow("ExpectedDowntime", &["lossless"]);
     // Softcdata's page has `-A` before `get`, where kubectl refuses it.
     pages.follow("get pod -A -l trafficless=true", &["dr-ds-shop"]);
-    pages.follow("4-failover.yaml", &["db-1", "Running"]);
-    pages.follow("5-reprotect.yaml", &[]);
-    pages.follow("6-drill.yaml", &["db-1", "Running"]);
-    pages.follow("7-source-lost.yaml", &["shop-source-lost"]);
 
-    terminal.fault("west up");
-    terminal.does("kubectl wait dc/east-west --for=jsonpath='{.status.status}'=Ready --timeout=2m");
-    assert_eq!(
-        operate(&pages.take("operate reprotect"), "Protected"),
-        "east"
-    );
-    assert_eq!(operate(&pages.take("FailingOver"), "Active"), "west");
-    assert_eq!(operate(&pages.take("FailingBack"), "Protected"), "west");
-    pages.follow("kind: DisasterDrill", &[]);
-    pages.follow("wait drill/friday", &[]);
+    let turn_on = pages.take("syncFromSnapshots");
+    terminal.does(&turn_on);
+    pages.follow("operationType: synconce", &[]);
+    pages.follow("wait do/shop-sync", &[]);
+    pages.follow(".status.volumes", &["uploads Verified"]);
+    // West becomes the source below, and its NFS volume has no snapshots.
+    terminal.does(&turn_on.replace("true", "false"));
+
+    pages.confirm("test di/shop --wait", &[]);
+    pages.follow("-n shop-drill get", &["2/2"]);
+    pages.confirm("--cleanup", &[]);
+
     pages.follow("kind: DisasterGroup", &[]);
+    pages.follow("failover dg/store", &[]);
+    terminal.does("kubectl -n disaster-system delete disastergroup store");
+
+    pages.confirm("di/shop --to west", &["Cluster west is the primary"]);
+    pages.confirm("protect di/shop", &[]);
     terminal.fault("west down");
-    pages.follow("-o wide", &["RPO"]);
-    assert_eq!(operate(&pages.take("force: true"), "Active"), "east");
-    pages.follow("get disasteroperations", &["Completed"]);
+    pages.confirm("--type unplanned", &["Cluster east is the primary"]);
 
-    // The pages name the repository that the installation page creates. `tools::install` follows that page.
-    terminal.does(
-        "kubectl get storagerepository lab -o yaml | sed 's/^  name: lab$/  name: default/; s/^  bucket: .*/  bucket: second/; /^  resourceVersion:/d; /^  uid:/d' | kubectl create -f -",
-    );
     pages.follow("kind: AppBackup", &[]);
-    terminal.does(
-        "kubectl wait appbackup/nightly --for=jsonpath='{.status.status}'=Ready --timeout=2m",
-    );
-
+    pages.follow("wait appbackup/nightly", &[]);
     pages.finish();
     assert!(terminal.close());
+}
+
+/// Ends with the application on east, and west down.
+fn quickstart(terminal: &Terminal) {
+    let mut page = Reader::of(terminal, &["docs/quickstart/testudo.md"]);
+    page.follow("1-config.yaml", &[]);
+    page.follow("3-instance.yaml", &["Protected", "0/0", "Bound"]);
+    page.follow("4-failover.yaml", &["db-1", "Running"]);
+    page.follow("5-reprotect.yaml", &[]);
+    page.follow("6-drill.yaml", &["db-1", "Running"]);
+    page.follow("7-source-lost.yaml", &["shop-source-lost"]);
+    page.finish();
 }
 
 /// The troubleshooting commands that Softcdata documents.

@@ -92,7 +92,7 @@ start_database() {
 }
 
 protect_database() {
-    awk '/^### CloudNativePG/ { found = 1 } found && /^```$/ { exit } found && /^  /' "$here/../../../../docs/testudo/protect.md" |
+    awk '/^### CloudNativePG/ { found = 1 } found && /^```$/ { exit } found && /^  /' "$here/../../../../docs/testudo/operators.md" |
         cat "$here/cloudnativepg/instance.yaml" - | hub apply -f -
 }
 

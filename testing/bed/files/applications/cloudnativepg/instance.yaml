@@ -1,4 +1,4 @@
-# user.sh appends the recipe of docs/testudo/protect.md to the spec.
+# user.sh appends the recipe of docs/testudo/operators.md to the spec.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterInstance
 metadata: {name: shop, namespace: disaster-system}

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::data_sync::has;
 use super::{CheckedUser, lab};
 
-const MANUAL: &str = include_str!("../../../../../../docs/testudo/protect.md");
+const MANUAL: &str = include_str!("../../../../../../docs/testudo/operators.md");
 const ACCESS: &str = include_str!("../../../../../../examples/testudo/cloudnativepg-access.yaml");
 
 async fn protect(user: &User, database: Value, pod: &str, spec: Value) -> Result<()> {
