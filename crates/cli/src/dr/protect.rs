@@ -310,7 +310,11 @@ impl Protect {
                 let site = sites::connect(&cx.hub, inventory, source).await;
                 match lookup::on_site(site, source, "namespace", namespace).await {
                     Lookup::Found => {}
-                    Lookup::Missing(why) => proposal.blockers.push(format!("The source {why}")),
+                    Lookup::Missing(why) if self.options.dry_run => {
+                        proposal.blockers.push(format!("The source {why}"))
+                    }
+                    // A script may protect a namespace before it deploys to it.
+                    Lookup::Missing(why) => proposal.warnings.push(format!("The source {why}")),
                     Lookup::Unknown(why) => proposal.warnings.push(format!("On {source}, {why}.")),
                 }
                 Ok(Some(proposal))

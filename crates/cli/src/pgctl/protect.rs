@@ -413,9 +413,14 @@ impl Protect {
             let obstacle = obstacle.map(String::from);
             let mut plan = Plan::of(&request.spec, target, objects, obstacle);
             if objects.has_no_vms() {
-                plan.add(&session.look_up(source, "namespace", &vm.namespace).await);
+                plan.add(
+                    &session.look_up(source, "namespace", &vm.namespace).await,
+                    self.options.dry_run,
+                );
             }
-            named.iter().for_each(|lookup| plan.add(lookup));
+            named
+                .iter()
+                .for_each(|lookup| plan.add(lookup, self.options.dry_run));
             plans.push(plan);
         }
         Plan::predict(&mut plans, &link);

@@ -165,12 +165,14 @@ impl Plan {
         plan
     }
 
-    /// Refuses the VM if something that was named for it is missing.
-    pub fn add(&mut self, lookup: &Lookup) {
+    /// A missing name fails a dry run. The real run only warns, because releases have accepted it.
+    pub fn add(&mut self, lookup: &Lookup, dry_run: bool) {
         match lookup {
             Lookup::Found => {}
-            Lookup::Missing(why) => self.refused.push(why.clone()),
-            Lookup::Unknown(why) => self.plan.push(format!("Warning: {why}")),
+            Lookup::Missing(why) if dry_run => self.refused.push(why.clone()),
+            Lookup::Missing(why) | Lookup::Unknown(why) => {
+                self.plan.push(format!("Warning: {why}"))
+            }
         }
     }
 
