@@ -232,7 +232,7 @@ pub(super) fn run(pass: &mut Pass) {
                 message,
             );
         }
-        Err(cause) => cause,
+        Err((reason, problem)) => (reason, primary::with_refused_interval(pass, problem)),
     };
     pass.look_again(POLL);
     // The original's hub reads this one only.

@@ -193,11 +193,7 @@ fn capture(
     let fact = "kubeObjectProtection cannot capture the resources";
     let failed = |cause: String| unprotected(CAPTURE_ERROR, Problem::new(fact, cause));
     let (spec, plan) = planned(pass, spec).map_err(failed)?;
-    let reported = o
-        .vrg
-        .condition(KUBE_OBJECTS_PROTECTED)
-        .map_or("", |it| &it.message);
-    let interval = interval(&spec.capture_interval, reported).map_err(failed)?;
+    let interval = interval(&spec.capture_interval, reported(pass)).map_err(failed)?;
     let stop = spec
         .recipe_parameters
         .get("STOP_RECIPE_RECONCILE")
@@ -278,7 +274,23 @@ fn capture(
     }
 }
 
-/// `reported` is the stored message about captures.
+/// The stored message about captures.
+fn reported<'a>(pass: &Pass<'a>) -> &'a str {
+    let condition = pass.o.vrg.condition(KUBE_OBJECTS_PROTECTED);
+    condition.map_or("", |it| &it.message)
+}
+
+/// Adds the refusal of `captureInterval` to another problem. A value that a release has refused stays off only while it is
+/// reported.
+pub(super) fn with_refused_interval(pass: &Pass, problem: Problem) -> Problem {
+    let spec = pass.o.vrg.spec.kube_object_protection.as_ref();
+    let text = spec.and_then(|it| it.0.get("captureInterval")?.as_str());
+    match interval(text.unwrap_or_default(), reported(pass)) {
+        Err(why) if !problem.to_string().contains(&why) => problem.advise(why),
+        _ => problem,
+    }
+}
+
 fn interval(text: &str, reported: &str) -> Result<SignedDuration, String> {
     const PATH: &str = "spec.kubeObjectProtection.captureInterval";
     if text.is_empty() {

@@ -100,8 +100,13 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
 
 fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
     let run = run(ctx, Which::Source);
+    // Every message has it, because a schedule that a release has refused stays off only while it is reported.
+    let invalid = schedule(ctx)
+        .and_then(Result::err)
+        .map(|why| format!("spec.verifySchedule of the DRBDReplicationPolicy is invalid: {why}."));
     if let Some(cause) = differing(ctx.resources()) {
         let problem = remedy(ctx, run, Problem::new("The replicas differ", cause));
+        let problem = invalid.into_iter().fold(problem, Problem::advise);
         return Some((
             Truth::False,
             condition::REPLICAS_DIFFER,
@@ -118,9 +123,7 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
         let message = format!("Verifying the replicas. {detail}");
         return Some((Truth::Unknown, condition::VERIFYING, message));
     }
-    if let Some(Err(why)) = schedule(ctx) {
-        let message =
-            format!("spec.verifySchedule of the DRBDReplicationPolicy is invalid: {why}.");
+    if let Some(message) = invalid {
         return Some((Truth::Unknown, condition::SCHEDULE_INVALID, message));
     }
     if let Some(at) = latest(ctx.resources()).and_then(|v| v.completed_at.as_ref()) {
