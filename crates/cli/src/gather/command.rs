@@ -55,7 +55,7 @@ pub struct Args {
     /// Keep only log lines newer than this, such as 30m or 2d
     #[arg(long, env = "MUST_GATHER_SINCE", value_name = "DURATION", value_parser = crate::time::ago)]
     since: Option<Duration>,
-    /// Keep only log lines after this time (RFC 3339)
+    /// Keep only log lines after this time, such as 2026-03-01T09:30:00Z or "2h ago"
     #[arg(
         long,
         env = "MUST_GATHER_SINCE_TIME",

@@ -188,7 +188,7 @@ fn add_downtime(
     let hides_first_sync = |drpc: &&DRPlacementControl| {
         drpc.recovery_point().is_none()
             && policy(objects, drpc)
-                .is_some_and(|it| it.spec.scheduling_interval == UNSCHEDULED && !shares_storage(it))
+                .is_some_and(|it| it.spec.interval() == UNSCHEDULED && !shares_storage(it))
     };
     if leaving.iter().any(hides_first_sync) {
         sentences +=
