@@ -448,6 +448,22 @@ spec:
             description: Status of the volumes.
             nullable: true
             properties:
+              captureProgress:
+                description: How far Velero has come with a long step of the running capture.
+                nullable: true
+                properties:
+                  itemsDone:
+                    description: The most objects that were backed up so far, summed over the S3 stores.
+                    format: int64
+                    type: integer
+                  lastProgressTime:
+                    description: When that number last grew.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - itemsDone
+                type: object
               conditions:
                 description: DataReady, DataProtected, ClusterDataReady, ClusterDataProtected and others.
                 items:

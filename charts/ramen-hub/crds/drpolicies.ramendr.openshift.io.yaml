@@ -103,9 +103,19 @@ spec:
                   Time between syncs, such as 5m. It must equal the schedulingInterval parameter
                   of a replication class. `0m` leaves the timing to the storage system. Leave it
                   empty for storage that both clusters share.
-                pattern: ^(|\d+[mhd])$
+                maxLength: 64
                 type: string
                 x-kubernetes-validations:
+                - message: must be whole minutes in m, h, d or w, such as 5m, 1h30m or 1d
+                  rule: >-
+                    self.matches('^([0-9]+[mhd])?$') || self != '' && self.matches('^(([0-9]{1,4}[
+                    \xa0]?(w|weeks?) ?)?([0-9]{1,5}[ \xa0]?(d|days?) ?)?([0-9]{1,6}[
+                    \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[ \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[
+                    \xa0]?(s|secs?|seconds?) ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && !self.contains('.') && (int('0' +
+                    self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 + int('0' +
+                    self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' + self.find('[0-9.]+[
+                    \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[ \xa0]?m').find('[0-9]+'))
+                    * 60 + int('0' + self.find('[0-9.]+[ \xa0]?s').find('[0-9]+')) * 1) % 60 == 0
                 - message: schedulingInterval is immutable
                   rule: self == oldSelf
               volumeGroupSnapshotClassSelector:

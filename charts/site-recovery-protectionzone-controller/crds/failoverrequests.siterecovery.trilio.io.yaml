@@ -202,7 +202,7 @@ spec:
               timeoutSeconds:
                 description: Timeout of this failover in seconds. The default is the zone's.
                 format: int32
-                maximum: 3600.0
+                maximum: 86400.0
                 minimum: 60.0
                 nullable: true
                 type: integer
@@ -365,7 +365,7 @@ spec:
                   timeoutSeconds:
                     description: Timeout in seconds.
                     format: int32
-                    maximum: 3600.0
+                    maximum: 86400.0
                     minimum: 60.0
                     nullable: true
                     type: integer

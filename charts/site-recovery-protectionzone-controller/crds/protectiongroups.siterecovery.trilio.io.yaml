@@ -66,7 +66,7 @@ spec:
                     default: 120
                     description: Timeout in seconds for the VMs to stop on the source.
                     format: int32
-                    maximum: 3600.0
+                    maximum: 86400.0
                     minimum: 1.0
                     type: integer
                 type: object
@@ -222,8 +222,8 @@ spec:
                 properties:
                   retention:
                     description: >-
-                      How long each point is kept, such as `48h`. A change applies only to later
-                      points. The last point never expires.
+                      How long each point is kept, such as `48h` or `30d`. A change applies only to
+                      later points. The last point never expires.
                     type: string
                   schedule:
                     description: >-

@@ -323,7 +323,7 @@ spec:
                     default: 300
                     description: Timeout of a failover in seconds, including its hooks.
                     format: int32
-                    maximum: 3600.0
+                    maximum: 86400.0
                     minimum: 60.0
                     type: integer
                   lockLeaseSeconds:

@@ -307,9 +307,18 @@ spec:
                 description: >-
                   Timeout of a backup, excluding its time in Velero's queue. The default, 2h,
                   counts from the last progress.
+                maxLength: 64
                 nullable: true
-                pattern: ^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in s, m (minutes), h, d or w, such as 90s, 1h30m or 30d, and
+                    not negative or centuries long
+                  rule: >-
+                    self == '' || self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?)
+                    ?)?([0-9]{1,5}[ \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                    \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                    ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$')
               useOwnerReferencesInBackup:
                 description: Passed to the Velero Schedule.
                 nullable: true

@@ -190,12 +190,25 @@ spec:
                 properties:
                   retention:
                     description: >-
-                      How far the points reach back from the newest, in hours. Default `48h`. One is
-                      kept for each hour of the last two days, and one for each day before. The 10
+                      How far the points reach back from the newest, such as `30d`. Default `48h`.
+                      One is kept for each hour of the last two days, and one for each day before. The 10
                       newest always stay.
+                    maxLength: 64
                     nullable: true
-                    pattern: ^[1-9][0-9]{0,3}h$
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a duration from 1h to 416d in m (minutes), h, d or w, such as 48h, 30d
+                        or 2w
+                      rule: >-
+                        self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                        \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                        \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                        ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                        int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                        self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                        \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                        \xa0]?s').find('[0-9]+')) * 1)].all(s, s >= 3600 && s <= 9999 * 3600)
                 type: object
               resourceSyncPolicy:
                 description: DisasterPolicy of the resource sync. Overrides the config's.
@@ -1111,6 +1124,35 @@ spec:
                 description: Why the instance is not protected, in CamelCase.
                 nullable: true
                 type: string
+              recoveryPointClaims:
+                description: >-
+                  The PVCs of the recovery points. Points with the same PVCs share an entry.
+                  Those of release 0.2.0 have none.
+                items:
+                  description: The PVCs of some recovery points, each as `namespace/name`.
+                  properties:
+                    copied:
+                      description: The PVCs whose data they hold.
+                      items:
+                        type: string
+                      type: array
+                    points:
+                      description: The names of the points.
+                      items:
+                        type: string
+                      type: array
+                    skipped:
+                      description: >-
+                        The PVCs that their backups skipped, as when no pod mounted them. A restore
+                        keeps the standby's data for those. Once that data is from after a point, the point
+                        is `partial`.
+                      items:
+                        type: string
+                      type: array
+                  required:
+                  - points
+                  type: object
+                type: array
               recoveryPoints:
                 description: The recovery points, oldest first.
                 items:
@@ -1192,6 +1234,10 @@ spec:
                 type: string
               resourceSyncName:
                 description: Name of its ResourceSync.
+                nullable: true
+                type: string
+              restoringPoint:
+                description: The recovery point of a restore that is running or has stopped halfway.
                 nullable: true
                 type: string
               rpo:

@@ -839,7 +839,7 @@ spec:
                 type: object
               skipFinalSync:
                 default: false
-                description: Skips the step `FinalSync`.
+                description: Skips the step `FinalSync`. A restore then takes no undo point.
                 type: boolean
               skipPodReadyCheck:
                 description: Skips waiting for ready pods. Overrides the instance's setting.
@@ -1161,6 +1161,13 @@ spec:
                 - currentLevelIndex
                 - totalLevels
                 type: object
+              longestSyncSeconds:
+                description: >-
+                  The longest that the last sync was expected to take when the failover began. A
+                  later prediction does not extend the deadline that follows from it.
+                format: int64
+                nullable: true
+                type: integer
               manualInterventionRequired:
                 default: false
                 description: The operation stopped halfway. You must choose where the application runs.

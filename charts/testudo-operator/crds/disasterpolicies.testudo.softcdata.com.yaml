@@ -46,7 +46,7 @@ spec:
                 nullable: true
                 type: string
               schedule:
-                description: Five-field cron expression.
+                description: Five cron fields, a descriptor such as `@daily`, or `@every 1d`.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -66,10 +66,19 @@ spec:
                 nullable: true
                 type: string
               ttl:
-                description: "How long backups are kept, in h, m or s: 720h for 30 days. For AutoBackup only."
+                description: How long backups are kept, such as `30d` or `720h`. For AutoBackup only.
+                maxLength: 64
                 nullable: true
-                pattern: ^(([0-9]{1,6}h)?([0-9]{1,6}m)?([0-9]{1,9}s)?|[0-9]{1,6}\.[0-9]{1,9}[hms])$
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be a duration in s, m (minutes), h, d or w, such as 90s, 1h30m or 30d, and
+                    not negative or centuries long
+                  rule: >-
+                    self == '' || self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?)
+                    ?)?([0-9]{1,5}[ \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                    \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                    ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$')
               type:
                 description: What the policy schedules.
                 enum:
@@ -122,7 +131,7 @@ spec:
                 nullable: true
                 type: string
               reason:
-                description: InvalidSchedule, StepOutOfRange or DeletionBlocked.
+                description: InvalidSchedule, StepOutOfRange, RetentionTooShort or DeletionBlocked.
                 nullable: true
                 type: string
             type: object

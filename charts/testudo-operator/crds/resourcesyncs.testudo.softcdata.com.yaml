@@ -744,6 +744,78 @@ spec:
                 - targetCluster
                 - trigger
                 type: object
+              undoVolumes:
+                description: >-
+                  The PVCs in the backup of a restore's undo point, until the next run. That
+                  backup is not restored, so a PVC with data is `Pending`.
+                items:
+                  description: A PVC of the backup, and its restore.
+                  properties:
+                    backupTime:
+                      description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
+                      format: date-time
+                      nullable: true
+                      type: string
+                    bytes:
+                      default: 0
+                      description: Bytes in the backup.
+                      format: int64
+                      type: integer
+                    bytesDone:
+                      default: 0
+                      description: Bytes that Velero has restored.
+                      format: int64
+                      type: integer
+                    files:
+                      description: Files counted on the target afterwards.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    message:
+                      description: "Why the volume failed. For a verified volume: why it may hold files that are not in the backup."
+                      nullable: true
+                      type: string
+                    namespace:
+                      description: Namespace of the PVC on the target.
+                      type: string
+                    pod:
+                      description: The pod through which the data is restored.
+                      nullable: true
+                      type: string
+                    pvc:
+                      description: Name of the PVC.
+                      type: string
+                    removedFiles:
+                      description: Files removed from the target because they are not in the backup.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    snapshotID:
+                      description: Velero's snapshot; absent when the volume was empty.
+                      nullable: true
+                      type: string
+                    state:
+                      description: Result for the PVC.
+                      enum:
+                      - Pending
+                      - Verified
+                      - Failed
+                      - PodNotRunning
+                      - NotMounted
+                      - Unsupported
+                      - Excluded
+                      - Gone
+                      type: string
+                    volume:
+                      description: Name of the volume in that pod.
+                      nullable: true
+                      type: string
+                  required:
+                  - namespace
+                  - pvc
+                  - state
+                  type: object
+                type: array
               volumes:
                 description: State of every PVC after the last restore.
                 items:
