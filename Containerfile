@@ -1,26 +1,35 @@
-# Every image of Farshore, a target each:
+# Every image of Farshore, a target each. `cargo xtask push REGISTRY` builds and pushes them all. For one:
 #
 #   podman build --target tsr-manager -t registry.example/farshore/tsr-manager:0.3.0 .
 #
 # The builder's C library must not be newer than that of the base.
-ARG BUILDER=rust:1.95-bookworm
-ARG BASE=debian:bookworm-slim
-ARG NODE=node:22-bookworm-slim
+ARG BUILDER=docker.io/library/rust:1.95-bookworm
+ARG BASE=docker.io/library/debian:bookworm-slim
+ARG NODE=docker.io/library/node:22-bookworm-slim
 
-FROM ${NODE} AS pages
+FROM --platform=$BUILDPLATFORM ${NODE} AS pages
 WORKDIR /ui
 COPY ui/ .
 RUN npm ci && npm run build
 
-FROM ${BUILDER} AS build
+# For nodes of another architecture it cross-compiles, because an emulated compiler is many times slower.
+FROM --platform=$BUILDPLATFORM ${BUILDER} AS build
+ARG TARGETARCH
 WORKDIR /src
 COPY . .
 COPY --from=pages /ui/dist ui/dist
-RUN cargo build --release --locked -p farshore-operator -p farshore-cli
+RUN set -e; own=$(dpkg --print-architecture); arch=${TARGETARCH:-$own}; \
+    cpu=$(echo "$arch" | sed 's/amd64/x86_64/; s/arm64/aarch64/'); target=$cpu-unknown-linux-gnu; \
+    if [ "$arch" != "$own" ]; then \
+        apt-get update; apt-get install -y --no-install-recommends "crossbuild-essential-$arch"; rustup target add "$target"; \
+    fi; \
+    TARGET_CC=$cpu-linux-gnu-gcc cargo build --release --locked --target "$target" --config "target.$target.linker='$cpu-linux-gnu-gcc'" \
+        -p farshore-operator -p farshore-cli --bin farshore-operator --bin gather; \
+    mv "target/$target/release/farshore-operator" "target/$target/release/gather" /; rm -r target
 
 # `--build-context programs=target/release` takes programs that are built already.
 FROM scratch AS programs
-COPY --from=build /src/target/release/farshore-operator /src/target/release/gather /
+COPY --from=build /farshore-operator /gather /
 
 FROM ${BASE} AS base
 # For kubeconfigs that name no authority.
@@ -33,6 +42,8 @@ FROM base AS operator
 # Huge pages and freed memory that is kept would count against the pod's limit.
 ENV MIMALLOC_ALLOW_THP=0 MIMALLOC_PURGE_DELAY=0
 COPY --from=programs /farshore-operator /usr/bin/farshore-operator
+RUN said=$(farshore-operator 2>&1); echo "$said" | grep -q '^usage: ' || { echo "$said"; \
+    echo "The program does not start. Build it for this image's platform, with a C library that is not newer than the base's."; exit 1; } >&2
 RUN for name in protectionzone tsr-manager workload-manager drbd-node-agent testudo-operator ramen-hub ramen-dr-cluster plan-operator site-recovery-backend; do ln -s /usr/bin/farshore-operator "/$name"; done
 
 # Users are numbers, so that a kubelet can check runAsNonRoot. Any other user works too, as OpenShift needs.

@@ -7,5 +7,6 @@ pub mod fuzz;
 pub mod layers;
 pub mod mutants;
 pub mod packages;
+mod platform;
 pub mod repo;
 pub mod suites;

@@ -14,6 +14,7 @@ usage: cargo xtask <task>
   docs               generate crds.md and openapi.json in docs/reference
   manifests          generate the charts' CRDs and deploy/
   dist --url URL     make the files of a release; `dist --help` lists the options
+  push REGISTRY      build all images and push them; `push --help` lists the options
   bed up|down|test   run the test bed, which has real nodes
   bench [what]       benchmark the lab, or: site-recovery (1,000 VMs), testudo (200 instances),
                      ramen (500 VRGs), apiserver (against the real one in KUBEBUILDER_ASSETS)
@@ -42,6 +43,7 @@ fn main() -> anyhow::Result<()> {
         Some("verify") => suites::run(Suite::Verify, &arguments),
         Some("soak") => suites::run(Suite::Soak, &arguments),
         Some("dist") => xtask::dist::run(clap::Parser::parse_from(std::env::args().skip(1))),
+        Some("push") => xtask::dist::push::run(clap::Parser::parse_from(std::env::args().skip(1))),
         Some("bed") => {
             // Paths in the arguments and in the environment are the caller's.
             let mut bed = cargo("run --quiet -p farshore-bed --");

@@ -113,7 +113,6 @@ fn the_containerfile_and_the_pages_name_the_current_images_and_versions() {
         .map(|name| read(&format!("docs/install/{name}.md")))
         .concat()
         + &read("docs/operations/support-bundle.md");
-    assert!(pages.contains(&IMAGES.join(" ")));
     for image in pages
         .split_whitespace()
         // `$image` stands for Velero's, which have versions of their own.

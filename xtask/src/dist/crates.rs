@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::programs::PACKAGES;
 use super::tools::names;
+use crate::platform::Platform;
 use crate::repo::{cargo_output, items, root, text};
 
 /// The file with the licence texts that must accompany the programs.
@@ -27,14 +28,18 @@ pub struct Crate {
 }
 
 /// Without what only tests, build scripts and other platforms use.
-pub fn linked() -> Result<Vec<Crate>> {
+pub fn linked(platform: Platform) -> Result<Vec<Crate>> {
+    let target = platform.target;
     // Unlike `cargo metadata`, this resolves features for the named packages alone.
     let tree = cargo_output(&format!(
-        "tree --locked --edges normal --prefix depth --format ,{{p}} -p {}",
+        "tree --locked --target {target} --edges normal --prefix depth --format ,{{p}} -p {}",
         PACKAGES.join(" -p ")
     ))?;
-    let metadata = "metadata --locked --format-version 1 --filter-platform host-tuple";
-    let metadata: Value = serde_json::from_str(&cargo_output(metadata)?)?;
+    // Macros are compiled for this machine.
+    let metadata = format!(
+        "metadata --locked --format-version 1 --filter-platform {target} --filter-platform host-tuple"
+    );
+    let metadata: Value = serde_json::from_str(&cargo_output(&metadata)?)?;
     let lock = fs::read_to_string(root().join("Cargo.lock"))?;
     let described = graph(&tree)?.into_iter().map(|((name, version), uses)| {
         let package = items(&metadata["packages"])

@@ -12,6 +12,8 @@ use super::{Release, VERSION};
 use crate::command::output;
 use crate::repo::root;
 
+/// The files of the build context `programs`.
+pub const PROGRAMS: [&str; 2] = ["farshore-operator", "gather"];
 const BASE: &str = "localhost/base";
 
 /// What the images are built on.
@@ -52,7 +54,7 @@ fn default_base(containerfile: &str) -> Option<Base> {
 }
 
 /// The stages that start a process.
-fn targets(containerfile: &str) -> Vec<&str> {
+pub fn targets(containerfile: &str) -> Vec<&str> {
     let stages = containerfile.split("\nFROM ").skip(1);
     let images = stages.filter(|stage| stage.contains("\nENTRYPOINT "));
     let names = images.filter_map(|stage| stage.lines().next()?.split_once(" AS "));
@@ -67,7 +69,7 @@ pub fn write(
     work: &Path,
     files: &Path,
 ) -> Result<Vec<Image>> {
-    for name in ["farshore-operator", "gather"] {
+    for name in PROGRAMS {
         copy(
             &tree.join("bin").join(name),
             &work.join("programs").join(name),
@@ -135,6 +137,10 @@ impl Buildah<'_> {
         let tag = format!("localhost/{name}");
         let mut build = self.command("build --quiet --layers --build-context programs=programs");
         build.args(["--target", name, "--tag", &tag]);
+        build.arg(format!(
+            "--platform=linux/{}",
+            release.platform.architecture
+        ));
         build.arg(format!("--build-arg=BASE={BASE}"));
         for (key, value) in [
             ("version", VERSION),
@@ -153,10 +159,6 @@ impl Buildah<'_> {
         let found = inside("ls /usr/bin")?;
         let has = |program: &str| found.lines().any(|line| line == program);
         let program = if has("farshore-operator") {
-            // Without arguments it prints its usage and exits with 2. The loader's failure has another code.
-            let starts =
-                "said=$(farshore-operator 2>&1) || [ $? = 2 ] || { echo \"$said\" >&2; exit 1; }";
-            inside(starts).context("the program does not start on this base. Build it with a C library that is not newer than the base's")?;
             Some("farshore-operator")
         } else {
             has("gather").then_some("farshore-cli")

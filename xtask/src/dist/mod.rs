@@ -5,6 +5,7 @@ mod images;
 mod krew;
 mod olm;
 mod programs;
+pub mod push;
 mod sbom;
 mod tools;
 
@@ -12,9 +13,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::command::output;
+use crate::platform::Platform;
 use crate::repo::{root, target};
 use tools::{archive, copy, git, names, sha256};
 
@@ -39,6 +41,9 @@ pub struct Options {
     /// The images' base, a Debian: an image's name, or a tar file of a root file system [default: the Containerfile's]
     #[arg(long, value_name = "IMAGE|FILE")]
     base: Option<String>,
+    /// Also pack the CLIs of other platforms, from this folder's subfolders, such as darwin-arm64
+    #[arg(long, value_name = "FOLDER")]
+    clis: Option<PathBuf>,
 }
 
 fn home_page(text: &str) -> Result<String, &'static str> {
@@ -54,18 +59,19 @@ fn home_page(text: &str) -> Result<String, &'static str> {
 struct Release {
     url: String,
     commit: String,
-    /// Go's name for it, which images and krew use.
-    architecture: &'static str,
+    platform: Platform,
 }
 
 impl Release {
     /// The name of an archive with programs, without its extension.
     fn name(&self, of: &str) -> String {
-        format!("{of}-{VERSION}-linux-{}", self.architecture)
+        format!("{of}-{VERSION}-{}", self.platform.name())
     }
 }
 
 /// Makes a release. The folder appears only when it is complete.
+///
+/// An interrupted run leaves a folder `.tmp…` beside it, in which buildah may have left mounts.
 pub fn run(options: Options) -> Result<()> {
     let out = match options.out {
         Some(folder) => std::path::absolute(folder)?,
@@ -82,7 +88,12 @@ pub fn run(options: Options) -> Result<()> {
     let release = Release {
         url: options.url,
         commit: git("describe --always --abbrev=40 --dirty --exclude=*")?,
-        architecture: architecture()?,
+        platform: Platform::this_linux()
+            .context("a release is made on Linux for amd64 or arm64")?,
+    };
+    let clis = match options.clis {
+        Some(folder) => krew::find(&folder, release.platform)?,
+        None => Vec::new(),
     };
     let built = match options.programs {
         Some(folder) => std::path::absolute(folder)?,
@@ -94,7 +105,7 @@ pub fn run(options: Options) -> Result<()> {
     let work = tempfile::tempdir_in(parent)?;
     let files = work.path().join(format!("farshore-{VERSION}"));
     fs::create_dir(&files)?;
-    assemble(&release, &built, base, work.path(), &files)?;
+    assemble(&release, &built, clis, base, work.path(), &files)?;
     fs::rename(&files, &out).with_context(|| format!("creating {}", out.display()))?;
     println!("The release of {} is in {}:", release.commit, out.display());
     for name in names(&out)? {
@@ -106,6 +117,7 @@ pub fn run(options: Options) -> Result<()> {
 fn assemble(
     release: &Release,
     built: &Path,
+    mut clis: Vec<(Platform, PathBuf)>,
     base: Option<images::Base>,
     work: &Path,
     files: &Path,
@@ -114,14 +126,15 @@ fn assemble(
     let name = release.name("farshore");
     let tree = work.join(&name);
     programs::install(built, &tree)?;
-    let crates = crates::linked()?;
+    let crates = crates::linked(release.platform)?;
     fs::write(tree.join(crates::NOTICES), crates::notices(&crates)?)?;
     for file in git(&format!("ls-files -z {BESIDE_THE_PROGRAMS}"))?.split_terminator('\0') {
         copy(&root().join(file), &tree.join(file))?;
     }
     package_charts(&tree.join("charts"), files)?;
     archive(work, &[&name], &files.join(format!("{name}.tar.gz")))?;
-    krew::write(release, &tree, &work.join("krew"), files)?;
+    clis.insert(0, (release.platform, built.into()));
+    krew::write(&release.url, &clis, &work.join("krew"), files)?;
     olm::write(&tree, work, files)?;
 
     let images = images::write(release, base, &tree, &work.join("images"), files)?;
@@ -170,16 +183,6 @@ fn write_checksums(folder: &Path) -> Result<()> {
     Ok(fs::write(folder.join(CHECKSUMS), lines)?)
 }
 
-fn architecture() -> Result<&'static str> {
-    match (std::env::consts::OS, std::env::consts::ARCH) {
-        ("linux", "x86_64") => Ok("amd64"),
-        ("linux", "aarch64") => Ok("arm64"),
-        (system, processor) => bail!(
-            "a release is made on Linux for x86_64 or aarch64, not on {system} for {processor}"
-        ),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -188,7 +191,7 @@ mod tests {
         Release {
             url: "https://git.example/farshore".into(),
             commit: "abc".into(),
-            architecture: "amd64",
+            platform: crate::platform::LINUX_AMD64,
         }
     }
 
@@ -218,6 +221,7 @@ mod tests {
             out: Some(out.path().into()),
             programs: None,
             base: None,
+            clis: None,
         });
         let why = refused.unwrap_err().to_string();
         assert!(why.contains("is not an empty folder"), "{why}");

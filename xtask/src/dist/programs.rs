@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::VERSION;
-use super::tools::{copy, require};
+use super::tools::{copy, require, require_files};
 use crate::command::{output, run};
 use crate::repo::{self, cargo, items, root, text};
 
@@ -32,10 +32,11 @@ pub fn build() -> Result<PathBuf> {
     Ok(repo::target()?.join("release"))
 }
 
-fn names() -> Result<Vec<String>> {
+/// The programs of these packages.
+pub fn names(of: &[&str]) -> Result<Vec<String>> {
     let metadata = repo::metadata()?;
     let packages = items(&metadata["packages"]).iter();
-    let released = packages.filter(|package| PACKAGES.contains(&text(&package["name"])));
+    let released = packages.filter(|package| of.contains(&text(&package["name"])));
     let targets = released.flat_map(|package| items(&package["targets"]));
     let programs = targets.filter(|target| target["kind"][0] == "bin");
     Ok(programs.map(|bin| text(&bin["name"]).into()).collect())
@@ -43,10 +44,8 @@ fn names() -> Result<Vec<String>> {
 
 /// Fills `bin` and `completions` of a folder.
 pub fn install(built: &Path, tree: &Path) -> Result<()> {
-    let (all, bin) = (names()?, tree.join("bin"));
-    let missing = all.iter().filter(|name| !built.join(name).is_file());
-    let missing = Vec::from_iter(missing.map(String::as_str)).join(", ");
-    ensure!(missing.is_empty(), "{} has no {missing}", built.display());
+    let (all, bin) = (names(&PACKAGES)?, tree.join("bin"));
+    require_files(built, &all)?;
     for name in &all {
         copy(&built.join(name), &bin.join(name))?;
     }

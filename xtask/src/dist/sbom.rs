@@ -138,7 +138,12 @@ mod tests {
             system: "debian-12".into(),
             packages: vec![["libstdc++6", "1:12+b1", "amd64"].map(Into::into)],
         };
-        let bill = document(&release(), &crates::linked().unwrap(), &lock, &[image]);
+        let bill = document(
+            &release(),
+            &crates::linked(release().platform).unwrap(),
+            &lock,
+            &[image],
+        );
         let components = items(&bill["components"]);
         let named = |name: &str| components.iter().find(|one| one["name"] == name);
 

@@ -10,11 +10,14 @@ use sha2::{Digest, Sha256};
 use crate::command::output;
 use crate::repo::root;
 
+pub fn is_installed(program: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
+}
+
 /// Names every program that is not on the `PATH`, before any work is done.
 pub fn require(programs: &[&str]) -> Result<()> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = |name: &str| std::env::split_paths(&path).any(|dir| dir.join(name).is_file());
-    let missing = Vec::from_iter(programs.iter().copied().filter(|name| !found(name)));
+    let missing = Vec::from_iter(programs.iter().copied().filter(|name| !is_installed(name)));
     ensure!(
         missing.is_empty(),
         "these programs are needed, and not on the PATH: {}",
@@ -30,6 +33,14 @@ pub fn git(words: &str) -> Result<String> {
             .current_dir(root())
             .args(words.split(' ')),
     )
+}
+
+/// Names every file that a folder lacks.
+pub fn require_files(folder: &Path, files: &[impl AsRef<str>]) -> Result<()> {
+    let files = files.iter().map(AsRef::as_ref);
+    let missing = Vec::from_iter(files.filter(|file| !folder.join(file).is_file())).join(", ");
+    ensure!(missing.is_empty(), "{} has no {missing}", folder.display());
+    Ok(())
 }
 
 /// The names in a folder, sorted.
