@@ -2,6 +2,7 @@
 
 mod install;
 mod part;
+mod platforms;
 mod shell;
 mod soak;
 mod verify;

@@ -109,6 +109,18 @@ pub(super) const PARTS: &[Part] = &[
         "every crate has an allowed licence, and comes from crates.io",
         licenses,
     ),
+    Part::new(
+        "platforms",
+        "the workspace type-checks for macOS and Linux on arm64, and the CLIs for Windows",
+        super::platforms::check,
+    )
+    .tools(&["rust-src"]),
+    Part::new(
+        "workflows",
+        "actionlint accepts the GitHub workflows",
+        |shell| run(&mut shell.command("actionlint")),
+    )
+    .tools(&["actionlint", "shellcheck"]),
 ];
 
 /// Webhooks, validation rules, finalizers, garbage collection, permissions, and the servers' own processes.
