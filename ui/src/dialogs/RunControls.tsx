@@ -26,7 +26,7 @@ function control({ namespace, name, mode }: Run, which: Schema["RunControl"]) {
         Unplanned: "No further step starts. Failovers that have begun continue, and nothing returns to the source.",
         Planned: ROLLBACK,
         Failback: ROLLBACK,
-        Restore: "Restored workloads stay restored. The others start again with their present data.",
+        Restore: "Restored workloads stay restored. Once one has begun to start, the others stay stopped.",
       }[mode],
       send: () => api.DELETE("/runs/{namespace}/{name}", { params }),
     },

@@ -223,6 +223,10 @@ impl Round<'_> {
                 self.names(|t| t.action == Action::Rollback && t.state == State::Completed),
             ),
             (
+                "Left stopped".into(),
+                self.names(|t| t.action == Action::Rollback && t.state == State::Skipped),
+            ),
+            (
                 "Not tested".into(),
                 self.names(|t| t.state == State::NotTested),
             ),

@@ -270,8 +270,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             Ok(message)
         }
         _ => {
-            cx.steer_hold(&key, &request.metadata, task.action);
-            match task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
+            let is_held = conditions::is_true(&status.conditions, HELD);
+            cx.steer_request(&key, &request.metadata, task.action, is_held)?;
+            match task.action == Action::Stop && is_held {
                 true => Ok(format!(
                     "The VMs on {} have stopped.",
                     source(&cx.scope, at)
@@ -296,7 +297,8 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
             Ok(format!("The group is on {}.", source(&cx.scope, at)))
         }
         _ => {
-            cx.steer_hold(&key, &request.metadata, Action::Rollback);
+            let is_held = conditions::is_true(&status.conditions, HELD);
+            cx.steer_request(&key, &request.metadata, Action::Rollback, is_held)?;
             Err(Halt::Wait(message))
         }
     }

@@ -8,10 +8,14 @@ use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
+use farshore_testudo_api::extension::Extended;
 use farshore_testudo_api::instance::{self, FsmState};
-use farshore_testudo_api::operation::{self, OperationState, OperationType};
+use farshore_testudo_api::operation::{
+    self, DisasterOperationStatus, OperationState, OperationType, StepName, StepState,
+};
 use farshore_testudo_api::points::{self, InstancePoints};
 use farshore_testudo_api::{DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation};
+use jiff::SignedDuration;
 use serde_json::{Value, json};
 
 use super::point::verify;
@@ -22,6 +26,8 @@ use super::request::{
 use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
 use crate::timeout;
 
+/// How long the later steps of a restore wait for the undo point of an application that already runs.
+const UNDO_POINT_WAIT: SignedDuration = SignedDuration::from_mins(1);
 const NOT_ISOLATED: &str = "Not tested: a Testudo drill has no network isolation. To accept that, set testWithoutIsolation on the step.";
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
@@ -80,16 +86,18 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
 }
 
 pub(super) fn point_check(scope: &Scope, at: &ObjectRef, point: &str) -> Finding {
-    let instance = match scope.find::<InstancePoints>(&Key::of(INSTANCE, at)) {
+    let found = match scope.find::<Extended<DisasterInstance>>(&Key::of(INSTANCE, at)) {
         Ok(instance) => instance,
         Err(finding) => return finding,
     };
+    let instance = InstancePoints::from(&found);
     let usable = match scope.mode {
         Mode::Test => instance.testable(point),
         _ => instance.restorable(point, false),
     };
-    match usable {
-        Ok(_) => passed("Point"),
+    match usable.map(|it| it.gaps(&found.extension.status.recovery_point_claims)) {
+        Ok(gaps) if gaps.is_empty() => passed("Point"),
+        Ok(gaps) => ("Point", CheckResult::Warning, gaps.join(" ")),
         Err(refusal) => ("Point", CheckResult::Failed, refusal.message),
     }
 }
@@ -246,8 +254,12 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     })?;
     let status = operation.status.clone().unwrap_or_default();
     if !operation.has_ended() {
-        cx.steer_hold(&key, &operation.metadata, task.action);
-        if task.action == Action::Stop && conditions::is_true(&status.conditions, HELD) {
+        let is_held = conditions::is_true(&status.conditions, HELD);
+        if is_held || task.action == Action::Start {
+            cx.forbid_rollback(&key, &operation.metadata);
+        }
+        cx.steer_request(&key, &operation.metadata, task.action, is_held)?;
+        if task.action == Action::Stop && is_held {
             let source = cx.scope.source();
             let synced = if cx.scope.mode.is_planned() {
                 ", and is synced"
@@ -256,6 +268,12 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             };
             return Ok(format!("The application on {source} has stopped{synced}."));
         }
+    }
+    if points::is_restore(&operation) && has_slow_undo_point(cx, task, &status) {
+        return Ok(quote(
+            &key,
+            Some("The application runs. It has no standby until its undo point is taken."),
+        ));
     }
     let message = outcome(&key, &operation)?;
     let began = Scope {
@@ -267,6 +285,22 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         false => began.loss_since(status.recovery_point.map(|point| point.0)),
     });
     Ok(message)
+}
+
+/// After ransomware, that backup uploads every byte. It must neither keep later steps down nor time this one out.
+fn has_slow_undo_point(cx: &Context, task: &Task, restore: &DisasterOperationStatus) -> bool {
+    let now = cx.scope.now;
+    let is_late = task
+        .start_time
+        .as_ref()
+        .is_some_and(|began| now >= timeout::for_task(cx.step, task).deadline(began.0, None));
+    restore.steps.iter().any(|step| {
+        let is_slow = step
+            .start_time
+            .as_ref()
+            .is_some_and(|since| now >= since.0 + UNDO_POINT_WAIT);
+        step.name == StepName::Sync && step.state == StepState::Running && (is_slow || is_late)
+    })
 }
 
 fn is_lossless(failover: &DisasterOperation) -> bool {
@@ -299,7 +333,8 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
         Ok(message) => Err(Halt::Fail(message)),
         other => {
             if !operation.has_ended() {
-                cx.steer_hold(&key, &operation.metadata, Action::Rollback);
+                let is_held = conditions::is_true(&status.conditions, HELD);
+                cx.steer_request(&key, &operation.metadata, Action::Rollback, is_held)?;
             }
             other
         }

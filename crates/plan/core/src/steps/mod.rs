@@ -6,6 +6,7 @@ mod instance;
 pub(crate) mod job;
 mod point;
 pub(crate) mod request;
+mod restore;
 pub(crate) mod work;
 
 use farshore_common::{Cause, Problem, Seen, words};

@@ -371,8 +371,11 @@ impl Context<'_> {
             _ if until < now + HOLD / 2 => self.scope.hold_until().into(),
             _ => return,
         };
-        let patch =
-            json!({ "metadata": { "uid": request.uid, "annotations": { HOLD_UNTIL: value } } });
+        self.annotate(key, request, HOLD_UNTIL, value);
+    }
+
+    pub fn annotate(&mut self, key: &Key, request: &ObjectMeta, name: &str, value: Value) {
+        let patch = json!({ "metadata": { "uid": request.uid, "annotations": { name: value } } });
         self.commands.push(Command::Patch(key.clone(), patch));
     }
 

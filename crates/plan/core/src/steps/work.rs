@@ -38,7 +38,7 @@ struct Status {
     conditions: Vec<Condition>,
 }
 
-fn requests(cx: &Context, action: Action) -> Vec<Key> {
+pub(super) fn requests(cx: &Context, action: Action) -> Vec<Key> {
     let (of_group, of_instance) = match action {
         Action::Test | Action::Verify | Action::Cleanup => (TEST, DRILL),
         _ => (FAILOVER, OPERATION),

@@ -1,6 +1,7 @@
 //! A run for a time.
 
 use farshore_common::admission::Change;
+use farshore_common::hold::{HOLD_UNTIL, NO_ROLLBACK};
 use farshore_common::verdict::VERDICT;
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{State, User};
@@ -184,4 +185,47 @@ fn a_restore_needs_a_past_time_and_a_failover_takes_none() {
         });
         assert_eq!(admitted.unwrap_err().field.as_deref(), Some("spec.before"));
     }
+}
+
+#[test]
+fn the_rest_stays_stopped_unless_the_first_restore_was_rolled_back() {
+    for rolled_back in [false, true] {
+        let mut world = with_points([step("db", &[], db()), step("web", &["db"], web())]);
+        let annotation = |world: &World, name: &str| {
+            world.only("DisasterOperation")["metadata"]["annotations"][name].to_string()
+        };
+        start(&mut world, "Restore");
+        report(&mut world, "DisasterOperation", "Held");
+        assert!(annotation(&world, HOLD_UNTIL).contains("2026"));
+        report(&mut world, "FailoverRequest", "Held");
+        assert!(annotation(&world, HOLD_UNTIL).contains("9999"));
+        assert!(annotation(&world, NO_ROLLBACK).contains("true"));
+
+        let failed = json!({ "status": { "state": "Failed", "rolledBack": rolled_back } });
+        world.patch_all("FailoverRequest", "", failed);
+        world.pass(1);
+        let year = if rolled_back { "1970" } else { "9999" };
+        assert!(annotation(&world, HOLD_UNTIL).contains(year));
+        assert_eq!(world.record().contains("Left stopped: web."), !rolled_back);
+    }
+}
+
+#[test]
+fn a_slow_undo_point_does_not_keep_later_steps_down() {
+    let mut world = with_points([step("web", &[], web())]);
+    start(&mut world, "Restore");
+    report(&mut world, "DisasterOperation", "Held");
+    let steps = json!([
+        { "name": "RestoreResource", "state": "Completed" }, { "name": "RestoreData", "state": "Completed" },
+        { "name": "Sync", "state": "Running", "startTime": world.now },
+    ]);
+    world.patch_all(
+        "DisasterOperation",
+        "",
+        json!({ "status": { "steps": steps } }),
+    );
+    world.pass(59);
+    assert_eq!(world.task("start/web").state, State::Running);
+    world.pass(1);
+    assert_eq!(world.task("start/web").state, State::Completed);
 }
