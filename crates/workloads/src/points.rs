@@ -4,7 +4,9 @@
 use farshore_api::conditions::group;
 use farshore_api::failover_request::FailoverType;
 use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::points::{InstancePoints, POINT, RECOVERY_POINTS_CURRENT, restore_spec};
+use farshore_api::testudo::points::{
+    InstancePoints, POINT, PointClaims, Purpose, RECOVERY_POINTS_CURRENT, restore_spec,
+};
 use farshore_api::testudo::{DisasterInstance, DisasterOperation};
 use farshore_api::{FailoverRequest, ProtectionGroup, restore};
 use farshore_common::points::{Point, newest_before};
@@ -23,9 +25,36 @@ const RAMEN: &str = "Ramen keeps no recovery points: its standby has no PVCs to 
 #[serde(tag = "kind")]
 pub enum Workload {
     ProtectionGroup(Box<ProtectionGroup>),
-    DisasterInstance(Box<InstancePoints>),
+    DisasterInstance(Box<Instance>),
     #[serde(rename = "DRPlacementControl")]
     Application {},
+}
+
+/// A DisasterInstance, read for its points and their PVCs.
+#[derive(Deserialize)]
+#[serde(try_from = "Value")]
+pub struct Instance {
+    pub(crate) points: InstancePoints,
+    claims: Vec<PointClaims>,
+}
+
+impl TryFrom<Value> for Instance {
+    type Error = serde_json::Error;
+
+    fn try_from(object: Value) -> Result<Self, Self::Error> {
+        let claims: Option<_> = Deserialize::deserialize(&object["status"]["recoveryPointClaims"])?;
+        Ok(Self {
+            claims: claims.unwrap_or_default(),
+            points: serde_json::from_value(object)?,
+        })
+    }
+}
+
+impl Instance {
+    pub(crate) fn gaps(&self, point: &str) -> Vec<String> {
+        let found = self.points.usable(point, Purpose::Drill);
+        found.map(|it| it.gaps(&self.claims)).unwrap_or_default()
+    }
 }
 
 response_types! {
@@ -51,8 +80,11 @@ pub struct Restore<'a> {
     pub point: &'a Point,
     /// Whether it needs both sites.
     pub planned: bool,
-    /// Only Site Recovery has this, and `reason`.
+    /// Whether it overrides the checks of the target, and accepts a partial point.
     pub force: bool,
+    /// Only Testudo has this.
+    pub skip_undo_point: bool,
+    /// Only Site Recovery has this.
     pub reason: Option<&'a str>,
 }
 
@@ -83,8 +115,11 @@ impl Workload {
                 )
             }
             Self::DisasterInstance(own) => (
-                own.summaries().cloned().collect(),
-                conditions::get(&own.status.released.conditions, RECOVERY_POINTS_CURRENT),
+                own.points.summaries().cloned().collect(),
+                conditions::get(
+                    &own.points.status.released.conditions,
+                    RECOVERY_POINTS_CURRENT,
+                ),
             ),
             Self::Application {} => (Vec::new(), None),
         };
@@ -97,6 +132,16 @@ impl Workload {
             (_, Some(it)) => (it.status != "True" || points.is_empty()).then(|| it.message.clone()),
         };
         RecoveryPoints { points, message }
+    }
+
+    /// Why an ordinary restore of a point would be refused now, and what the point may lack. Only Testudo reports these.
+    pub fn notes(&self, point: &str) -> Vec<String> {
+        let Self::DisasterInstance(own) = self else {
+            return Vec::new();
+        };
+        let refusal = own.points.restorable(point, false).err();
+        let refusal = refusal.map(|it| format!("A restore would be refused. {}", it.message));
+        refusal.into_iter().chain(own.gaps(point)).collect()
     }
 
     /// The selected point, or why there is none.
@@ -121,6 +166,9 @@ impl Workload {
     pub fn restore(&self, asked: Restore, mut metadata: Value) -> Result<Value, &'static str> {
         let point = asked.point;
         match self {
+            Self::ProtectionGroup(_) if asked.skip_undo_point => Err(
+                "A restore of VMs always takes an undo point. Only a restore of Testudo can skip it.",
+            ),
             Self::ProtectionGroup(own) => {
                 let (namespace, name) = meta::namespace_and_name(&own.metadata);
                 let kind = match asked.planned {
@@ -134,13 +182,19 @@ impl Workload {
                 });
                 Ok(manifest::<FailoverRequest>(namespace, metadata, spec))
             }
-            Self::DisasterInstance(_) if asked.force || asked.reason.is_some() => {
-                Err("A restore of Testudo takes neither force nor a reason.")
+            Self::DisasterInstance(_) if asked.reason.is_some() => {
+                Err("A restore of Testudo takes no reason.")
             }
             Self::DisasterInstance(own) => {
-                let (namespace, name) = meta::namespace_and_name(&own.metadata);
+                let (namespace, name) = meta::namespace_and_name(&own.points.metadata);
                 let mut spec = restore_spec(name, &point.name);
                 spec["force"] = json!(!asked.planned);
+                if asked.force {
+                    spec["allowIncompleteStandby"] = true.into();
+                }
+                if asked.skip_undo_point {
+                    spec["skipFinalSync"] = true.into();
+                }
                 metadata["annotations"][POINT] = json!(point.name);
                 Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
             }

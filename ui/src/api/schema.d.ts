@@ -3706,7 +3706,7 @@ export interface components {
         /** @description The restore of a recovery point. */
         NewRestore: {
             /**
-             * @description Site Recovery: overrides the safety check, and lets VMs and disks that the point lacks keep their data.
+             * @description Overrides the safety check, and lets VMs, disks and PVCs that the point lacks keep their data.
              * @default false
              */
             force: boolean;

@@ -1,7 +1,7 @@
 //! `kubectl dr points`, and the flags that select a point.
 
 use farshore_common::points::Point;
-use farshore_common::words::moment;
+use farshore_common::words::{self, moment};
 use farshore_workloads::points::{RecoveryPoints, Selection, Workload, path};
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
@@ -88,6 +88,31 @@ struct Listed<'a> {
     reference: &'a str,
     #[serde(flatten)]
     found: RecoveryPoints,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<Note>,
+}
+
+/// A message that applies to some points.
+#[derive(Serialize)]
+struct Note {
+    points: Vec<String>,
+    message: String,
+}
+
+fn notes(workload: &Workload, points: &[Point]) -> Vec<Note> {
+    let mut all: Vec<Note> = Vec::new();
+    for point in points {
+        for message in workload.notes(&point.name) {
+            match all.iter_mut().find(|it| it.message == message) {
+                Some(same) => same.points.push(point.name.clone()),
+                None => all.push(Note {
+                    points: vec![point.name.clone()],
+                    message,
+                }),
+            }
+        }
+    }
+    all
 }
 
 impl Points {
@@ -111,9 +136,11 @@ impl Points {
             _ => vec![named],
         };
         let reads = stream::iter(objects).map(|object| async move {
-            let found = read(hub, object).await?.points();
+            let workload = read(hub, object).await?;
+            let found = workload.points();
             anyhow::Ok(Listed {
                 reference: &object.reference,
+                notes: notes(&workload, &found.points),
                 found,
             })
         });
@@ -124,7 +151,15 @@ impl Points {
 
 fn text(all: &[Listed], is_brief: bool) -> String {
     let (mut rows, mut lines) = (Vec::new(), Vec::new());
-    for Listed { reference, found } in all {
+    for Listed {
+        reference,
+        found,
+        notes,
+    } in all
+    {
+        for Note { points, message } in notes {
+            lines.push(format!("{reference} {}: {message}", words::list(points)));
+        }
         rows.extend(found.points.iter().map(|point| row(reference, point)));
         lines.extend(
             found

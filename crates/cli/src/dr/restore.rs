@@ -29,9 +29,12 @@ pub struct Restore {
     /// `planned` needs both sites; `unplanned` needs only the point's
     #[arg(long = "type", value_name = "TYPE", value_parser = failover::kind(), default_value = "planned")]
     kind: FailoverType,
-    /// Site Recovery: override the safety check, and let VMs and disks that the point lacks keep their data
+    /// Override the safety check, and let VMs, disks and PVCs that the point lacks keep their data
     #[arg(long)]
     force: bool,
+    /// Testudo: do not back up the present state; the old site keeps it until you reprotect
+    #[arg(long)]
+    skip_undo_point: bool,
     /// Site Recovery and plans: the reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -63,6 +66,7 @@ impl Restore {
             point: &point,
             planned: self.kind == FailoverType::Planned,
             force: self.force,
+            skip_undo_point: self.skip_undo_point,
             reason: self.reason.as_deref(),
         };
         let request =
@@ -90,9 +94,7 @@ impl Restore {
         }
         proposal.writes.push(Write::Create(request));
         let undo = "If there is a new point with the reason BeforeRestore, it undoes this.";
-        proposal.next = self
-            .waiting
-            .wait
+        proposal.next = (self.waiting.wait && !self.skip_undo_point)
             .then(|| (format!("points {name}"), undo.into()));
         plans::warn_of_bypassed(&inventory, &[object], Mode::Restore);
         let how = Submission {
@@ -109,8 +111,12 @@ impl Restore {
     }
 
     async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
-        if self.kind != FailoverType::Planned || self.force || self.skip_preview {
-            return Err(Exit::Usage.because("--type unplanned, --force and --skip-preview apply only to the restore of one workload"));
+        if self.kind != FailoverType::Planned
+            || self.force
+            || self.skip_undo_point
+            || self.skip_preview
+        {
+            return Err(Exit::Usage.because("--type unplanned, --force, --skip-undo-point and --skip-preview apply only to the restore of one workload"));
         }
         let start = run::Start {
             plan: plan.name.clone(),

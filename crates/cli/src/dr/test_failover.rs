@@ -135,7 +135,11 @@ impl Test {
                 return start.run(&hub.within(&object.namespace)).await;
             }
             (Kind::DisasterInstance | Kind::DisasterGroup, false) => {
-                testudo::drill(hub, &inventory, object, point)
+                let mut drill = testudo::drill(hub, &inventory, object, point);
+                if let Some((workload, point)) = &selected {
+                    drill.warnings.extend(workload.notes(&point.name));
+                }
+                drill
             }
             (Kind::DisasterInstance | Kind::DisasterGroup | Kind::DisasterDrill, true) => {
                 testudo::end_drills(&inventory, object)?

@@ -20,7 +20,8 @@ fn wrong_restores_change_nothing(t: &Terminal) {
         (2, "database --before 0s"),
         (2, "database --before 2999-01-01T00:00:00Z --yes"),
         (2, "vm/database/db01 --before 0s --yes"),
-        (2, "di/shop --before 0s --force --yes"),
+        (2, "di/shop --before 0s --reason any --yes"),
+        (2, "database --before 0s --skip-undo-point --yes"),
         (2, "plan/shop --point any --yes"),
         (2, "plan/shop --yes"),
         (4, "database --point missing --yes"),
@@ -85,6 +86,10 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     );
     wrong_restores_change_nothing(&t);
     let (restores, mut screen) = (page.take("restore di/shop"), String::new());
+    let mut testudo = Reader::of(&t, &["docs/testudo/points.md"]);
+    testudo.follow("--dry-run", &["undo point"]);
+    assert!(restores.contains(testudo.take("--wait").trim()));
+    testudo.finish();
     for command in restores.lines() {
         let out = t.does(&on_tty(100, "y", command));
         says(&out, &["Data at risk", "Completed"]);

@@ -24,7 +24,7 @@ pub struct NewRestore {
     /// Needs only the point's site.
     #[serde(default)]
     unplanned: bool,
-    /// Site Recovery: overrides the safety check, and lets VMs and disks that the point lacks keep their data.
+    /// Overrides the safety check, and lets VMs, disks and PVCs that the point lacks keep their data.
     #[serde(default)]
     force: bool,
     /// Site Recovery: the reason, recorded for audits.
@@ -37,6 +37,7 @@ impl NewRestore {
             point,
             planned: !self.unplanned,
             force: self.force,
+            skip_undo_point: false,
             reason: self.reason.as_deref(),
         }
     }

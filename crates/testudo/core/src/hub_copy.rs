@@ -193,7 +193,7 @@ fn manifest(object: &Value) -> Value {
 }
 
 fn roles(status: &Value) -> Value {
-    const KEPT: [&str; 8] = [
+    const KEPT: [&str; 10] = [
         "primaryCluster",
         "secondaryCluster",
         "standbyLock",
@@ -202,6 +202,8 @@ fn roles(status: &Value) -> Value {
         "scopeChangeTime",
         "recoveryPoints",
         "recoveryPointsSince",
+        "recoveryPointClaims",
+        "restoringPoint",
     ];
     let mut kept = only(status, |key| KEPT.contains(&key));
     if let Some(overlap) = items(&status["conditions"]).find(|c| c["type"] == OVERLAP) {

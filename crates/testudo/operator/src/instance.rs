@@ -56,20 +56,32 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
             return Ok(Requeue::Change);
         }
     }
-    let seen = Box::pin(observe(cx, instance, operations)).await?;
+    let seen = Box::pin(observe(
+        cx,
+        instance,
+        operations,
+        stored.restoring_point.clone(),
+    ))
+    .await?;
     let requests = Box::pin(points::requests(cx, &before)).await?;
     let mut decision = decide(&seen, cx.now());
     decision.notes.extend(discarded(&before, false));
-    let status = with_points(&seen, &before, &requests, decision.status, cx.now());
-    let (mut instance, mut later) = (seen.instance, stored.clone());
+    let mut later = stored.clone();
+    let status = with_points(
+        &seen,
+        &before,
+        &requests,
+        decision.status,
+        &mut later,
+        cx.now(),
+    );
+    let mut instance = seen.instance;
     (
         later.expected_backup_seconds,
         later.expected_restore_seconds,
     ) = seen.syncs.last_sync_seconds().unzip();
     later.progress = decision.progress;
-    later.recovery_points = status.recovery_points;
-    later.recovery_points_since = status.recovery_points_since;
-    cx.write_extended_status(&mut instance, &status.released, &stored, &later)
+    cx.write_extended_status(&mut instance, &status, &stored, &later)
         .await?;
     cx.publish(&instance, &decision.notes).await;
     for action in decision.actions {
@@ -91,6 +103,7 @@ async fn observe(
     cx: &Context,
     instance: DisasterInstance,
     operations: Vec<DisasterOperation>,
+    restoring_point: Option<String>,
 ) -> Result<Observed> {
     // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
     let mut applications: Option<[_; 2]> = None;
@@ -155,6 +168,7 @@ async fn observe(
         applications,
         rivals,
         standby,
+        restoring_point,
     })
 }
 

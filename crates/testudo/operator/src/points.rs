@@ -2,7 +2,7 @@
 
 use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::points::InstancePoints;
+use farshore_testudo_api::points::{InstancePoints, is_restore};
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_testudo_core::instance::points::Requests;
 use kube::ResourceExt;
@@ -34,8 +34,13 @@ pub(crate) async fn requests(cx: &Context, of: &InstancePoints) -> Result<Reques
         ..
     } in operations
     {
-        all.operations
-            .extend(extension.spec.point.filter(|_| !operation.has_ended()));
+        if operation.has_ended() {
+            continue;
+        }
+        if is_restore(&operation) {
+            all.restoring.clone_from(&extension.spec.point);
+        }
+        all.operations.extend(extension.spec.point);
     }
     let drills = cx.hub::<Extended<DisasterDrill>>().list("").await?;
     for Extended {

@@ -1,6 +1,6 @@
 //! The restore of a recovery point.
 
-use farshore_api::testudo::points::InstancePoints;
+use farshore_api::testudo::points::Purpose;
 use farshore_common::points::PointReason;
 use farshore_common::words::moment;
 use farshore_site_recovery_core::failover::plan::for_display;
@@ -8,7 +8,7 @@ use farshore_site_recovery_core::failover::plan::for_display;
 use super::Severity::{Refused, Stalls, Warning};
 use super::{Assessment, site_recovery, testudo};
 use crate::board::Unusable;
-use crate::points::{Restore, Workload};
+use crate::points::{Instance, Restore, Workload};
 
 /// `lines` are the hub's warnings for a dry run of [`Workload::restore`].
 pub fn assess(
@@ -63,24 +63,31 @@ fn of_group(asked: Restore, lines: &[String]) -> Assessment {
     out
 }
 
-fn of_instance(instance: &InstancePoints, asked: Restore) -> Assessment {
+fn of_instance(own: &Instance, asked: Restore) -> Assessment {
+    let instance = &own.points;
     let (status, site) = (&instance.status.released, &asked.point.site);
     let primary = status.primary_cluster.as_deref().unwrap_or("the primary");
     let unless = if asked.planned { "" } else { ", if reachable" };
     let mut out = Assessment {
         steps: vec![
-            format!(
-                "Sync from {primary}{unless}, and keep that as a recovery point. It lacks the writes until the stop."
-            ),
             format!("Restore the point's objects and data on {site}."),
             format!("Stop the workloads on {primary}{unless}, and start them on {site}."),
-            format!(
-                "If that sync and the stop have succeeded, make {primary} the standby. This overwrites its volumes."
-            ),
         ],
         ..Assessment::default()
     };
-    if let Err(refusal) = instance.restorable(&asked.point.name, !asked.planned) {
+    if asked.skip_undo_point || status.standby_lock.is_some() {
+        out.steps.push(format!("Take no undo point. {primary} keeps its present data, and there is no standby until you reprotect."));
+    } else {
+        out.steps.push(format!("Take the undo point on {primary}{unless}. If that succeeds, make it the standby, which overwrites its volumes."));
+    }
+    for gap in own.gaps(&asked.point.name) {
+        out.add(Warning, gap);
+    }
+    let purpose = Purpose::Restore {
+        force: !asked.planned,
+        allow_incomplete: asked.force,
+    };
+    if let Err(refusal) = instance.usable(&asked.point.name, purpose) {
         out.add(Refused, refusal.message);
     } else if instance.restores_in_place() {
         out.steps = vec![format!(

@@ -29,6 +29,7 @@ fn is_refused(workload: &Workload, planned: bool, line: &str, lost: &[&str]) -> 
         point,
         planned,
         force: false,
+        skip_undo_point: false,
         reason: None,
     };
     let lost = Vec::from_iter(lost.iter().map(|name| Unusable {
@@ -75,6 +76,7 @@ fn a_restore_of_testudo_that_has_not_begun_is_no_failover() {
         point,
         planned: true,
         force: false,
+        skip_undo_point: false,
         reason: None,
     };
     let request = own.restore(asked, json!({"name": "back"})).unwrap();
@@ -89,4 +91,41 @@ fn a_restore_is_refused_for_what_its_engine_reports() {
     assert!(is_refused(&instance, true, WHOLE, &[]));
     assert!(is_refused(&group, true, WAITS, &[]));
     assert!(!is_refused(&group, false, WAITS, &[]));
+}
+
+#[test]
+fn a_point_of_testudo_names_what_it_lacks_and_why_it_cannot_be_restored() {
+    let claims = json!([{"points": ["late"], "skipped": ["shop/db"]}]);
+    let own = workload(
+        "DisasterInstance",
+        json!({"recoveryPointClaims": claims, "scopeHash": "other"}),
+    );
+    let notes = own.notes("late").join(" ");
+    for part in [
+        "would be refused",
+        "objects are from 2026-01-01T00:00:00Z",
+        "PVC shop/db",
+    ] {
+        assert!(notes.contains(part), "{notes}");
+    }
+    assert!(!own.notes("early").join(" ").contains("shop/db"));
+}
+
+#[test]
+fn only_testudo_skips_the_undo_point() {
+    let [group, instance] = KINDS.map(|kind| workload(kind, json!({})));
+    let point = &group.select(Selection::Named("early")).unwrap();
+    let asked = Restore {
+        point,
+        planned: true,
+        force: true,
+        skip_undo_point: true,
+        reason: None,
+    };
+    assert!(group.restore(asked, json!({})).is_err());
+    let spec = &instance.restore(asked, json!({})).unwrap()["spec"];
+    assert_eq!(
+        ["skipFinalSync", "allowIncompleteStandby", "force"].map(|it| spec[it] == true),
+        [true, true, false]
+    );
 }

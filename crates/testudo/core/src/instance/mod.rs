@@ -56,6 +56,8 @@ pub struct Observed {
     pub rivals: Option<overlap::EarlierInstances>,
     /// The check of its standby, if it was made this time.
     pub standby: Option<Report>,
+    /// Its `status.restoringPoint`.
+    pub restoring_point: Option<String>,
 }
 
 /// A change to one of the instance's syncs or clusters.

@@ -7,11 +7,14 @@ use std::collections::BTreeSet;
 use farshore_common::points::{Point, PointReason};
 use farshore_common::verdict::Verdict;
 use farshore_common::{Note, conditions, meta, time};
+use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::drill::{DisasterDrill, DrillState};
+use farshore_testudo_api::extension::InstanceStatusExtension;
 use farshore_testudo_api::instance::{DisasterInstanceStatus, StandbyLock};
 use farshore_testudo_api::names;
 use farshore_testudo_api::points::{
-    InstancePoints, KeptPoint, PointsStatus, RECOVERY_POINTS_CURRENT, is_restore, reason,
+    InstancePoints, KeptPoint, PointClaims, PointsStatus, RECOVERY_POINTS_CURRENT, is_restore,
+    reason,
 };
 use farshore_testudo_api::sync::{Cause, Run};
 use jiff::Timestamp;
@@ -19,6 +22,8 @@ use jiff::Timestamp;
 use super::Observed;
 use crate::app_backup::manifests::list_command;
 use crate::schedule::{RETENTION_TOO_SHORT, Schedule};
+use crate::sync::points::goes_with;
+use crate::volumes::left_behind;
 use crate::{queue, readiness};
 
 const HOUR: i64 = 3600;
@@ -32,18 +37,21 @@ const HOURLY: i64 = 48 * HOUR;
 pub struct Requests {
     /// The points of the operations that have not ended.
     pub operations: Vec<String>,
+    /// The point of the restore that is running.
+    pub restoring: Option<String>,
     /// The drills, each with its point.
     pub drills: Vec<(String, DisasterDrill)>,
 }
 
-/// Adds the points to the status that [`super::decide`] has made.
+/// Adds the points to the status that [`super::decide`] has made, and to its stored `later` fields.
 pub fn with_points(
     seen: &Observed,
     before: &InstancePoints,
     requests: &Requests,
     mut status: DisasterInstanceStatus,
+    later: &mut InstanceStatusExtension,
     now: Timestamp,
-) -> PointsStatus {
+) -> DisasterInstanceStatus {
     let (mut all, mut since) = (before.status.recovery_points.clone(), None);
     // A sync that is deleted takes its backups along.
     if seen.syncs.both().any(|sync| !sync.exists) {
@@ -51,6 +59,11 @@ pub fn with_points(
     }
     verify(&mut all, &requests.drills);
     let mut kept = BTreeSet::from_iter(requests.operations.iter().cloned());
+    // The lock outlasts a restore that has failed, was deleted or was lost with its hub.
+    if requests.restoring.is_some() || status.standby_lock != Some(StandbyLock::Failover) {
+        later.restoring_point.clone_from(&requests.restoring);
+    }
+    kept.extend(later.restoring_point.clone());
     let drilled =
         (requests.drills.iter()).filter(|(_, it)| state(it) != Some(DrillState::CleanedUp));
     kept.extend(drilled.map(|(point, _)| point.clone()));
@@ -60,8 +73,16 @@ pub fn with_points(
             .recovery_points_since
             .clone()
             .or(Some(meta::time(now)));
-        let newest = all.last().map(|it| it.summary.time.0);
-        all.extend(latest(seen, &before.status).filter(|it| Some(it.summary.time.0) > newest));
+        if let Some(new) = latest(seen, &before.status)
+            && all.last().is_none_or(|newest| is_after(&new, newest))
+        {
+            record_claims(
+                &mut later.recovery_point_claims,
+                &new.summary.name,
+                volumes_in(seen, &new),
+            );
+            all.push(new);
+        }
         // A retention that cannot be read expires nothing.
         let seconds = |text| time::signed_duration(text).map_or(i64::MAX, |it| it.as_secs());
         let retention = settings.retention.as_deref();
@@ -91,11 +112,13 @@ pub fn with_points(
     for point in &mut all {
         point.summary.site = site.clone().unwrap_or_default();
     }
-    PointsStatus {
-        released: status,
-        recovery_points: all,
-        recovery_points_since: since,
-    }
+    follow_claims(
+        &mut later.recovery_point_claims,
+        &mut all,
+        &seen.syncs.data.status.volumes,
+    );
+    (later.recovery_points, later.recovery_points_since) = (all, since);
+    status
 }
 
 fn short_retention(seen: &Observed, retention: &str) -> Option<String> {
@@ -126,6 +149,83 @@ pub fn discarded(before: &InstancePoints, is_deleted: bool) -> Option<Note> {
     Some(Note::warning("PointsDiscarded", message))
 }
 
+/// The ways out of a restore that has locked the standby, and has not ended well.
+pub(crate) fn unfinished_restore(
+    instance: &str,
+    point: &str,
+    (primary, standby): (&str, &str),
+) -> String {
+    format!(
+        "The restore of instance {instance} to point {point} stopped halfway. The application may be down, and syncs are stopped. If it already runs on {standby}, keep that with a reset operation. A cancel operation starts the data from before the restore on {primary}. Otherwise restore again, with --type unplanned if {primary} is lost. Run: kubectl dr restore di/{instance} --point {point} --wait"
+    )
+}
+
+/// A later backup of the objects makes no second point of the same data.
+fn is_after(new: &KeptPoint, newest: &KeptPoint) -> bool {
+    new.summary.time > newest.summary.time
+        && (new.data_backup.is_none() || new.data_backup != newest.data_backup)
+}
+
+/// The PVCs of a new point, unless a later run has already replaced their record.
+fn volumes_in<'a>(seen: &'a Observed, point: &KeptPoint) -> &'a [Volume] {
+    let data = &seen.syncs.data;
+    match data.status.history.last() {
+        _ if point.summary.reason == PointReason::BeforeRestore => &data.extension.undo_volumes,
+        Some(run) if run.backup_name == point.data_backup => &data.status.volumes,
+        _ => &[],
+    }
+}
+
+fn claim_path(volume: &Volume) -> String {
+    format!("{}/{}", volume.namespace, volume.pvc)
+}
+
+fn record_claims(all: &mut Vec<PointClaims>, point: &str, volumes: &[Volume]) {
+    if volumes.is_empty() {
+        return;
+    }
+    let mut new = PointClaims::default();
+    new.points.push(point.into());
+    new.copied.extend(
+        volumes
+            .iter()
+            .filter(|it| it.state.is_carried())
+            .map(claim_path),
+    );
+    new.skipped
+        .extend(left_behind(volumes).into_iter().map(claim_path));
+    match all
+        .iter_mut()
+        .find(|it| it.copied == new.copied && it.skipped == new.skipped)
+    {
+        Some(same) => same.points.append(&mut new.points),
+        None => all.push(new),
+    }
+}
+
+/// Forgets the points that have expired, and marks those whose restore would leave later data in a PVC.
+///
+/// A skipped PVC alone makes no point partial. One that a StatefulSet has left unused would then hide all points from `--before`.
+fn follow_claims(all: &mut Vec<PointClaims>, points: &mut [KeptPoint], standby: &[Volume]) {
+    for claims in all.iter_mut() {
+        claims
+            .points
+            .retain(|name| points.iter().any(|it| it.summary.name == *name));
+        let skipped = standby
+            .iter()
+            .filter(|it| claims.skipped.contains(&claim_path(it)));
+        let copied_at = skipped
+            .filter_map(|it| Some(it.backup_time.as_ref()?.0))
+            .max();
+        for point in points.iter_mut().map(|it| &mut it.summary) {
+            if copied_at >= Some(point.end()) && claims.points.contains(&point.name) {
+                point.partial = true;
+            }
+        }
+    }
+    all.retain(|it| !it.points.is_empty());
+}
+
 /// The point that the last successes of both syncs make, or their backups of the source that a restore has stopped.
 fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
     let (syncs, since) = (&seen.syncs, status.recovery_points_since.as_ref()?);
@@ -141,12 +241,14 @@ fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
     if is_unfit(leading)
         || is_unfit(resources)
         || leading.storage_repository != resources.storage_repository
+        || !goes_with(resources, leading)
         || (data.backup_name.is_some() && awaits_resources(seen, data))
     {
         return None;
     }
     let why = undo.map_or(PointReason::Scheduled, |_| PointReason::BeforeRestore);
-    let time = leading.backup_time.0;
+    // Both backups have every write from before the earlier one.
+    let time = leading.backup_time.0.min(resources.backup_time.0);
     let mut summary = Point::new(&time.strftime("%Y%m%d-%H%M%S").to_string(), time, why, "");
     // A backup reads files for as long as it runs. Only the end of its sync is by the hub's clock.
     summary.completed_at = (leading.completion_time.clone()).max(resources.completion_time.clone());
@@ -161,14 +263,12 @@ fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
     })
 }
 
-/// Whether the run of resources that goes with this run of data has yet to end.
+/// Whether the run of resources that was requested with this run of data has yet to end.
 fn awaits_resources(seen: &Observed, data: &Run) -> bool {
     let sync = &seen.syncs.resources;
-    let is_requested = data.trigger == Cause::Manual
+    data.trigger == Cause::Manual
         && sync.trigger.manual == data.manual
-        && (data.manual.as_ref()).is_some_and(|it| sync.status.answer_to(it).is_none());
-    let is_concurrent = |run: &Run| Some(&run.start_time) < data.completion_time.as_ref();
-    is_requested || sync.status.run.as_ref().is_some_and(is_concurrent)
+        && (data.manual.as_ref()).is_some_and(|it| sync.status.answer_to(it).is_none())
 }
 
 fn state(drill: &DisasterDrill) -> Option<DrillState> {
@@ -244,7 +344,7 @@ fn health(
     } else {
         (
             reason::POINT_TAKEN,
-            "Each successful sync yields a recovery point.".into(),
+            "Each successful data sync yields a recovery point.".into(),
         )
     }
 }

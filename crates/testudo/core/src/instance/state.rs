@@ -11,7 +11,7 @@ use farshore_testudo_api::instance::{
 use farshore_testudo_api::operation::{OperationState, OperationType};
 use farshore_testudo_api::sync::condition::SYNC_FAILED;
 
-use super::Observed;
+use super::{Observed, points};
 
 pub(super) struct Verdict {
     pub state: FsmState,
@@ -92,6 +92,11 @@ fn stopped_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<V
         (failed, "stopped")
     };
     let [primary, secondary] = roles(status);
+    if let Some(point) = &seen.restoring_point {
+        let message =
+            points::unfinished_restore(name(&seen.instance.metadata), point, (primary, secondary));
+        return Some(wrong(FsmState::Failed, reason, message));
+    }
     let message = format!(
         "The {kind} {how} halfway. The application may be down, and syncs are stopped. To run it on {secondary}, create another {kind} operation. To run it on {primary}, create a cancel operation."
     );

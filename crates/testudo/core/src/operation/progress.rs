@@ -135,10 +135,10 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         if !holds_instance(seen) {
             return wait_in_queue(seen, instance, out, now);
         }
-        let point = seen.point.as_ref().map(|point| match kind {
-            OperationType::Failover => seen.points.restorable(point, spec.force),
-            _ => seen.points.testable(point),
-        });
+        let point = seen
+            .point
+            .as_ref()
+            .map(|point| seen.points.usable(point, restore::purpose(spec)));
         if let Some(Err(refusal)) = point {
             return out.fail(refusal.reason, refusal.message, now);
         }
@@ -498,8 +498,13 @@ fn step_failed(
         return;
     }
     out.end_step(StepState::Failed, why, now);
+    let stays_stopped = seen.point.is_some()
+        && hold::forbids_rollback(&seen.operation.metadata)
+        && scaling::source_was_stopped(&out.status)
+        && reason != hold::HOLD_EXPIRED;
     if seen.operation.spec.operation_type == OperationType::Failover
         && can_roll_back(&out.status, step)
+        && !stays_stopped
     {
         return roll_back(out, step, reason, message, now);
     }

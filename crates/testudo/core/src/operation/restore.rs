@@ -1,35 +1,34 @@
 //! The restore of a recovery point: a failover whose standby goes back to the point before the source stops.
 //!
 //! The source's volumes are not touched until a reprotect. That follows by itself only if their last state is in a point.
-//! The step `Sync` takes that point from the stopped source once the target runs, so it adds no downtime.
+//! The step `Sync` takes that point from the stopped source once the target runs, so it adds no downtime. No sync comes
+//! before the restore: it would copy the damage to the standby.
 //!
 //! After a failover there is no standby. A forced restore then resumes that failover, with the primary as its target.
 //! Nothing could roll that back, so the user stops the application.
 
 use farshore_common::points::Point;
 use farshore_common::{ObjectRef, conditions, meta, words};
-use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::app_restore::VolumeState;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, OperationType, StepName, StepState, reason,
 };
-use farshore_testudo_api::points::{InstancePoints, KeptPoint, is_restore};
+use farshore_testudo_api::points::{InstancePoints, KeptPoint, Purpose, is_restore};
 use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
 
 use super::step::{Halt, Outcome, Step, fail, refuse, skip, wait_on};
 use super::{Action, scaling};
 use crate::instance::SyncView;
 use crate::queue;
-use crate::sync::points::is_later;
 use crate::volumes::{claim_name, left_behind};
 
 /// The resources go first: they decide where new PVCs bind.
-pub(super) const STEPS: [StepName; 10] = [
+pub(super) const STEPS: [StepName; 9] = [
     StepName::PreCheck,
     StepName::PauseSchedules,
-    StepName::FinalSync,
     StepName::RestoreResource,
     StepName::RestoreData,
     StepName::ScaleDownSource,
@@ -39,11 +38,30 @@ pub(super) const STEPS: [StepName; 10] = [
     StepName::SwitchRoles,
 ];
 
-/// Whether it is a restore that backs up its stopped source. Only a final sync shows that such a backup can be restored.
+/// Whether it is a restore that will back up its source, if it can stop that.
+pub fn wants_undo_point(operation: &DisasterOperation) -> bool {
+    let is_resumed = operation.status.as_ref().is_some_and(|it| it.resumed);
+    is_restore(operation) && !operation.spec.skip_final_sync && !is_resumed
+}
+
+/// Whether such a restore has stopped its source.
 pub fn takes_undo_point(operation: &DisasterOperation) -> bool {
-    let mut steps = operation.status.iter().flat_map(|status| &status.steps);
-    is_restore(operation)
-        && steps.any(|step| step.name == StepName::FinalSync && step.state == StepState::Completed)
+    wants_undo_point(operation)
+        && operation
+            .status
+            .as_ref()
+            .is_some_and(scaling::source_was_stopped)
+}
+
+/// What an operation wants its point for.
+pub(super) fn purpose(spec: &DisasterOperationSpec) -> Purpose {
+    match spec.operation_type {
+        OperationType::Failover => Purpose::Restore {
+            force: spec.force,
+            allow_incomplete: spec.allow_incomplete_standby,
+        },
+        _ => Purpose::Drill,
+    }
 }
 
 impl<'a> Step<'a> {
@@ -56,7 +74,10 @@ impl<'a> Step<'a> {
             .filter(|_| self.is(OperationType::Failover))?;
         Some(match step {
             StepName::PreCheck => self.check_restore(name),
-            StepName::FinalSync => self.keep_present(name),
+            // Only a restore that release 0.2.0 began has this step.
+            StepName::FinalSync => {
+                skip("A restore does not sync the present state to the standby.")
+            }
             StepName::RestoreResource => self.go_back(name, &seen.syncs.resources),
             StepName::RestoreData => self.go_back(name, &seen.syncs.data),
             StepName::ScaleDownSource => self
@@ -70,7 +91,7 @@ impl<'a> Step<'a> {
 
     fn point(&self, name: &str) -> Outcome<&'a KeptPoint> {
         let all: &'a InstancePoints = &self.seen.points;
-        all.restorable(name, self.spec.force)
+        all.usable(name, purpose(self.spec))
             .or_else(|why| fail(why.reason, why.message))
     }
 
@@ -94,50 +115,14 @@ impl<'a> Step<'a> {
         Ok(format!("Ready to restore point {name} on {target}."))
     }
 
-    /// Damage often makes a sync fail. That must not prevent the restore, and loses nothing.
-    fn keep_present(&mut self, name: &str) -> Outcome {
-        match self.present_point(name) {
-            Err(Halt::Skip(why) | Halt::Fail(_, why)) => {
-                self.out.actions.clear();
-                skip(format!("The present state is not kept as a point. {why}"))
-            }
-            outcome => outcome,
-        }
-    }
-
-    /// The field can be removed during the restore. No new point would then ever be listed.
-    fn check_keeps_points(&self) -> Outcome<()> {
-        if self.seen.points.spec.recovery_points.is_none() {
-            return skip("The instance has no spec.recoveryPoints.");
-        }
-        Ok(())
-    }
-
-    fn present_point(&mut self, name: &str) -> Outcome {
-        let seen = self.seen;
-        self.check_keeps_points()?;
-        self.final_sync()?;
-        let present = self.new_point()?;
-        let point = self.point(name)?.run(Part::Data, "");
-        let mut lacking = left_behind(&seen.syncs.data.status.volumes);
-        lacking.retain(|volume| is_later(volume, &point));
-        if !lacking.is_empty() {
-            let claims = words::list_by(&lacking, |volume| claim_name(volume));
-            return skip(format!("Point {} lacks {claims}.", present.name));
-        }
-        Ok(format!("The final sync is point {}.", present.name))
-    }
-
     /// The point that the instance makes of this step's runs.
     fn new_point(&self) -> Outcome<&'a Point> {
         let (seen, trigger) = (self.seen, self.trigger());
-        let leading = [&seen.syncs.data, &seen.syncs.resources]
-            .into_iter()
-            .filter_map(|sync| sync.status.answer_to(&trigger))
-            .find(|run| run.backup_name.is_some());
-        let time = leading.map(|run| &run.backup_time);
-        if let Some(point) = seen.points.summaries().find(|it| Some(&it.time) == time) {
-            return Ok(point);
+        let run = seen.syncs.resources.status.answer_to(&trigger);
+        let backup = run.and_then(|run| run.backup_name.as_ref());
+        let mut points = seen.points.status.recovery_points.iter();
+        if let Some(point) = points.find(|it| Some(&it.resource_backup) == backup) {
+            return Ok(&point.summary);
         }
         let instance = meta::name(&seen.points.metadata);
         let instance = ObjectRef::new("DisasterInstance", self.namespace(), instance);
@@ -161,19 +146,30 @@ impl<'a> Step<'a> {
     }
 
     fn undo_point(&mut self) -> Outcome {
+        if self.spec.skip_final_sync {
+            return skip("spec.skipFinalSync is set.");
+        }
         if !takes_undo_point(&self.seen.operation) {
-            return skip("FinalSync was skipped.");
+            return skip(
+                "The source was not stopped, or an earlier operation had locked the standby.",
+            );
         }
-        if !scaling::source_was_stopped(&self.out.status) {
-            return skip("The source was not stopped.");
+        // The field can be removed during the restore. No new point would then ever be listed.
+        if self.seen.points.spec.recovery_points.is_none() {
+            return skip("The instance has no spec.recoveryPoints.");
         }
-        self.check_keeps_points()?;
         self.await_last_runs()?;
         let point = &self.new_point()?.name;
         let lacking = self.unmounted_claims()?;
         if !lacking.is_empty() {
             let claims = words::list(&lacking);
             return skip(format!("Point {point} may lack PVC {claims}."));
+        }
+        let mut skipped = left_behind(&self.seen.syncs.data.extension.undo_volumes);
+        skipped.retain(|volume| volume.state != VolumeState::NotMounted);
+        if !skipped.is_empty() {
+            let claims = words::list_by(&skipped, |volume| claim_name(volume));
+            return skip(format!("Point {point} lacks {claims}."));
         }
         let findings = self.scan_findings()?;
         if !findings.is_empty() {

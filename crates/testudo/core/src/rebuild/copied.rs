@@ -5,6 +5,7 @@ use farshore_common::kind::Kind;
 use farshore_common::meta;
 use farshore_common::object::name;
 use farshore_testudo_api::hub_copy::{InstanceCopy, name_of};
+use farshore_testudo_api::points::{InstancePoints, KeptPoint};
 use farshore_testudo_api::{DataSync, DisasterConfig, DisasterInstance};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -108,15 +109,37 @@ impl Instance {
         typed(self.syncs.iter().find(|it| it.kind == DATA_SYNC)?)
     }
 
+    /// The point of the restore that the hub had not finished.
+    pub fn restoring_point(&self) -> Option<KeptPoint> {
+        let point = self.object.manifest["status"]["restoringPoint"].as_str()?;
+        let all: InstancePoints = typed(&self.object)?;
+        // Once the roles have changed, the point is production.
+        if all.restores_in_place() {
+            return None;
+        }
+        all.testable(point).ok().cloned()
+    }
+
     fn distrust_unconfirmed_restore(&mut self, backups: &[Backups], plan: &mut Rebuild) {
+        let point = if self.typed.standby_locked() {
+            self.restoring_point()
+        } else {
+            None
+        };
         let status = self.data_sync().and_then(|sync| sync.status);
         let sync = self.syncs.iter_mut().find(|it| it.kind == DATA_SYNC);
         if let (Some(mut status), Some(sync), Some((_, standby))) =
             (status, sync, self.typed.roles())
-            && let Some(run) = interrupted::run(&status, standby, backups)
+            && let Some(run) = match &point {
+                Some(point) => interrupted::run_of_point(&status, standby, point),
+                None => interrupted::run(&status, standby, backups),
+            }
         {
             interrupted::record(&mut status, run);
             sync.manifest["status"] = json!(status);
+            if point.is_some() {
+                return;
+            }
             plan.warnings.push(format!(
                 "A restore of instance {} was not confirmed. A failover repeats it first, which needs the bucket.",
                 name(&self.object.manifest)

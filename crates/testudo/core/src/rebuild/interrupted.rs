@@ -3,6 +3,8 @@
 use farshore_common::hub::rebuild::Facts;
 use farshore_common::object::{name, phase};
 use farshore_common::{Cause, meta};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::points::KeptPoint;
 use farshore_testudo_api::sync::reason::RESTORE_INTERRUPTED;
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, SyncStatus};
 use jiff::Timestamp;
@@ -83,6 +85,24 @@ pub(super) fn run(status: &SyncStatus, standby: &str, sites: &[Backups]) -> Opti
         restore_hook_status: None,
         bytes: None,
         ..last.clone()
+    })
+}
+
+/// The same during the restore of a point. The later backups hold the damage, so no repair may restore one of those.
+pub(super) fn run_of_point(status: &SyncStatus, standby: &str, point: &KeptPoint) -> Option<Run> {
+    let run = point.run(Part::Data, standby);
+    let is_confirmed = status
+        .last_success
+        .as_ref()
+        .is_some_and(|last| last.is_of_point() && last.backup_name == run.backup_name);
+    if is_confirmed || run.backup_name.is_none() {
+        return None;
+    }
+    Some(Run {
+        completion_time: Some(run.start_time.clone()),
+        status: Some(RunResult::Failed),
+        reason: Some(RESTORE_INTERRUPTED.into()),
+        ..run
     })
 }
 

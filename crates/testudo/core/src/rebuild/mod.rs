@@ -24,6 +24,7 @@ use self::copied::{Copied, Instance};
 use self::interrupted::Backups;
 use self::site::Found;
 use crate::hub_copy::{self, Runs};
+use crate::instance::points::unfinished_restore;
 use crate::kinds::own::{CLUSTER, DATA_SYNC, INSTANCE, RESOURCE_SYNC};
 
 const OPERATOR: &str = "testudo-operator";
@@ -240,7 +241,10 @@ fn describe(copied: &Copied, plan: &mut Rebuild) {
         plan.table
             .1
             .push(cells.map(|it| it.unwrap_or("-".into())).into());
-        if let Some((primary, standby)) = roles
+        if let Some((point, roles)) = instance.restoring_point().zip(roles) {
+            plan.next
+                .push((unfinished_restore(own, &point.summary.name, roles), None));
+        } else if let Some((primary, standby)) = roles
             && !plan.has_read(primary)
             && plan.has_read(standby)
         {

@@ -7,7 +7,7 @@ use farshore_common::{ObjectRef, Problem};
 use farshore_testudo_api::app_backup::{
     AppBackupSpec, BackupAction, BackupActionType, BackupState,
 };
-use farshore_testudo_api::app_restore::reason::RESTORE_FAILED;
+use farshore_testudo_api::app_restore::reason::{RESTORE_FAILED, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
 use farshore_testudo_api::sync::{Cause, Run, RunResult, reason};
 
@@ -42,7 +42,7 @@ impl Pass<'_> {
             None if self.is_superseded(&run) => self.supersede(run),
             None if run.is_of_point() && run.backup_name.is_none() => self.restored_no_volumes(run),
             None if observed.only_backs_up(&run) => match self.is_backed_up(&run) {
-                Ok(true) => self.succeed(run, RunResult::Completed),
+                Ok(true) => self.end_undo_backup(run),
                 Ok(false) => self.keep_running(run),
                 Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
             },
@@ -50,6 +50,20 @@ impl Pass<'_> {
                 Ok(()) => self.keep_running(run),
                 Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
             },
+        }
+    }
+
+    /// No restore verifies this backup, so it counts only once it has been read from the bucket.
+    fn end_undo_backup(&mut self, run: Run) {
+        match &self.observed.points.undo_volumes {
+            Some(Ok(volumes)) => {
+                self.out.extension.undo_volumes.clone_from(volumes);
+                self.succeed(run, RunResult::Completed);
+            }
+            Some(Err(fault)) if fault.reason != STORAGE_UNAVAILABLE => {
+                self.fail(run, fault.reason, &fault.cause.to_string())
+            }
+            _ => self.keep_running(run),
         }
     }
 

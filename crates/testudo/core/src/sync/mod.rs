@@ -258,6 +258,10 @@ pub fn decide(observed: &Observed) -> Decision {
         (Some(run), _) => pass.advance(run),
         (None, Some(cause)) => pass.start(cause),
         (None, None) => {
+            pass.out
+                .extension
+                .undo_volumes
+                .clone_from(&observed.extension.undo_volumes);
             pass.out.requeue = observed
                 .next_run()
                 .map(|(at, _)| super::schedule::until(at, now))

@@ -1,14 +1,16 @@
-//! What recovery points ask of a sync: to keep their backups, and to restore one on the standby.
+//! What recovery points ask of a sync: to back up the objects with the data, to keep the backups, and to restore one.
 //!
 //! That restore is a run like a repair. So the sync's status describes the standby as ever, and a failover's checks apply.
 
-use farshore_testudo_api::app_restore::{Part, Volume, VolumeState};
+use farshore_testudo_api::app_backup::BackupState;
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::points::InstancePoints;
-use farshore_testudo_api::sync::Run;
+use farshore_testudo_api::sync::{Cause, Run, SyncStatus};
 
-use super::Observed;
+use super::{Decision, Observed, Pass};
 use crate::queue;
+use crate::readiness::Fault;
 
 /// Velero has no ttl that means never. To extend a short one would need the hub, and the cluster that took the backup.
 pub(super) const TTL: &str = "87600h";
@@ -26,6 +28,10 @@ pub struct Points {
     pub wanted: Option<Run>,
     /// After a run's restore: names the objects from after a restored point that could not be deleted.
     pub left: Option<String>,
+    /// For a ResourceSync: the [`next_point`].
+    pub data_run: Option<Run>,
+    /// The PVCs in the [`Observed::undo_backup`], once that has been read from the bucket.
+    pub undo_volumes: Option<Result<Vec<Volume>, Fault>>,
 }
 
 impl Points {
@@ -50,7 +56,7 @@ impl Points {
                 .collect(),
             is_restoring: restore.is_some(),
             wanted,
-            left: None,
+            ..Self::default()
         }
     }
 
@@ -60,7 +66,45 @@ impl Points {
     }
 }
 
+/// The run of a DataSync that has yet to become a point.
+pub fn next_point(all: &InstancePoints, data: SyncStatus) -> Option<Run> {
+    let run = data.run.or(data.last_success)?;
+    let since = all.status.recovery_points_since.as_ref()?;
+    let is_listed = all
+        .status
+        .recovery_points
+        .iter()
+        .any(|it| it.data_backup == run.backup_name);
+    let backs_up = run.backup_name.is_some() && run.trigger != Cause::Repair;
+    (backs_up && run.backup_time >= *since && !is_listed).then_some(run)
+}
+
+/// Whether a run of resources that has ended is recent enough to make a point with a run of data.
+pub(crate) fn goes_with(resources: &Run, data: &Run) -> bool {
+    let is_one_request = data.trigger == Cause::Manual && resources.manual == data.manual;
+    is_one_request
+        || resources.start_time >= data.start_time
+        || resources.completion_time.as_ref() > Some(&data.start_time)
+}
+
 impl Observed {
+    /// The run in progress, if it has completed the backup of an undo point.
+    pub fn undo_backup(&self) -> Option<&Run> {
+        let run = self.sync.status.run.as_ref()?;
+        let record = self.backup.as_ref()?.record(run.backup_name.as_ref()?)?;
+        (self.only_backs_up(run) && record.managed_status == BackupState::Completed).then_some(run)
+    }
+
+    /// How the backup of a run would be restored.
+    pub fn restore_spec(&self, run: &Run) -> Result<AppRestoreSpec, Fault> {
+        let pass = Pass {
+            observed: self,
+            now: self.now,
+            out: Decision::default(),
+        };
+        pass.restore_spec(run)
+    }
+
     /// Whether a run is the last sync of a restore, whose target already runs the point.
     pub(super) fn only_backs_up(&self, run: &Run) -> bool {
         self.points.is_restoring && self.is_last_sync(&run.manual)
@@ -80,6 +124,6 @@ pub(super) fn is_deletable(volume: &Volume, run: &Run) -> bool {
 }
 
 /// Whether the standby's PVC has data from after the backup of this run.
-pub(crate) fn is_later(volume: &Volume, run: &Run) -> bool {
+fn is_later(volume: &Volume, run: &Run) -> bool {
     volume.backup_time.as_ref() > Some(&run.backup_time)
 }

@@ -6,7 +6,7 @@ use farshore_testudo_api::sync::Cause;
 use farshore_testudo_api::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
 
-use super::{AnySync, Observed};
+use super::{AnySync, Observed, points};
 use crate::schedule::{self, Schedule};
 
 impl AnySync {
@@ -111,6 +111,12 @@ impl Observed {
             .next_retry_time
             .as_ref()
             .map(|at| (at.0, Cause::Retry));
-        tick.into_iter().chain(retry).min()
+        let for_point = match (status.history.last(), &self.points.data_run) {
+            (Some(last), Some(data)) if !points::goes_with(last, data) => {
+                Some((data.start_time.0, Cause::Schedule))
+            }
+            _ => None,
+        };
+        tick.into_iter().chain(retry).chain(for_point).min()
     }
 }

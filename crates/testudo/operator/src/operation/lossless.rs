@@ -10,7 +10,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
 use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source};
-use farshore_testudo_core::operation::{Observed, takes_undo_point};
+use farshore_testudo_core::operation::{Observed, takes_undo_point, wants_undo_point};
 use farshore_testudo_core::queue;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -39,7 +39,8 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
         return Ok(out);
     };
     let is_lossless = out.wanted && operation.spec.operation_type == OperationType::Failover;
-    if !is_lossless && !takes_undo_point(operation) {
+    let backs_up = wants_undo_point(operation) && stage != Stage::Check;
+    if !is_lossless && !backs_up {
         return Ok(out);
     }
     let pods: Option<Vec<Value>> = cx.record(&record_name(operation), "pods").await?;

@@ -4,11 +4,11 @@ use farshore_common::object::find;
 use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_testudo_api::app_restore::reason::BACKUP_UNAVAILABLE;
-use farshore_testudo_api::app_restore::{Part, RestorePhase};
+use farshore_testudo_api::app_restore::{Part, RestorePhase, Volume, VolumeState};
 use farshore_testudo_api::points::TO_DELETE;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::sync::condition::STALE_OBJECTS;
-use farshore_testudo_core::app_restore::Contents;
+use farshore_testudo_core::app_restore::{Contents, Plan};
 use farshore_testudo_core::kinds::{self, PERSISTENT_VOLUME_CLAIM as CLAIM};
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::sync::follow::Id;
@@ -73,6 +73,43 @@ pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<O
         status.differences.remove(STALE_OBJECTS);
     }
     Ok(left(&run.target_cluster, &cluster.namespace, &refused))
+}
+
+/// Runs when the backup of an undo point is complete. It alone has what was created since the last sync, which the reprotect
+/// must delete too. Updates the sync's metadata and points.
+pub(super) async fn after_undo_backup(cx: &Context, seen: &mut Observed) -> Result<()> {
+    let Some(run) = seen.undo_backup() else {
+        return Ok(());
+    };
+    cx.confirm().await;
+    let cx = &cx.unwatched();
+    let point = seen.sync.status.last_success.as_ref().unwrap_or(run);
+    let mut later = Later::new(&seen.sync.metadata, &run.source_cluster, point, &[]);
+    let volumes = compare_undo(cx, seen, run, point, &mut later).await;
+    if volumes.is_ok() && !later.objects().is_empty() {
+        record(cx, &mut seen.sync, Some(&later)).await?;
+    }
+    seen.points.undo_volumes = Some(volumes);
+    Ok(())
+}
+
+async fn compare_undo(
+    cx: &Context,
+    seen: &Observed,
+    undo: &Run,
+    point: &Run,
+    later: &mut Later,
+) -> Result<Vec<Volume>, Fault> {
+    let (spec, present) = (seen.restore_spec(undo)?, contents(cx, undo).await?);
+    if seen.sync.part == Part::Resources {
+        later.add_undo_objects(&spec, &present);
+        later.spare(&contents(cx, point).await?, &[]);
+        return Ok(Vec::new());
+    }
+    let volumes = Plan::of(&spec, present).volumes;
+    later.add_claims(volumes.iter().filter(|it| it.state == VolumeState::Pending));
+    later.spare(&Contents::default(), &seen.sync.status.volumes);
+    Ok(volumes)
 }
 
 async fn compare(cx: &Context, seen: &Observed, run: &Run, later: &mut Later) -> Result<(), Cause> {

@@ -66,6 +66,7 @@ where
     let mut observed = Box::pin(observe::observe(cx, sync, stored)).await?;
     observed.sync.metadata.clone_from(object.meta());
     observed.points.left = Box::pin(later::after_restore(cx, &mut observed)).await?;
+    Box::pin(later::after_undo_backup(cx, &mut observed)).await?;
     let notes = Box::pin(follow::after_restore(cx, &mut observed)).await;
     cx.publish(&object, &notes).await;
     let mut decision = decide(&observed);

@@ -8,7 +8,7 @@ use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::sync::{Cause, reason};
+use farshore_testudo_api::sync::{Cause, DataSync, reason};
 use farshore_testudo_api::{
     AppBackup, AppRestore, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
     StorageRepository,
@@ -16,7 +16,7 @@ use farshore_testudo_api::{
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
-use farshore_testudo_core::sync::points::Points;
+use farshore_testudo_core::sync::points::{Points, next_point};
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
 
@@ -51,6 +51,11 @@ pub(super) async fn observe(
     if let Some(backup) = backups.get(&observed.sync.app_backup()).await? {
         observed.backup = Some(backup.object);
         observed.progress = backup.extension.status.progress;
+    }
+    if observed.points.are_kept && observed.sync.part == Part::Resources {
+        let name = kinds::sync_name(Part::Data, &observed.sync.instance);
+        let data = cx.hub::<Extended<DataSync>>().get(&name).await?;
+        observed.points.data_run = data.and_then(|it| next_point(&kept, it.object.status?));
     }
     let due = observed.due();
     if due.is_none() && observed.sync.status.run.is_none() {

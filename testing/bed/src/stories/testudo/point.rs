@@ -1,4 +1,4 @@
-//! A table is dropped, the damage reaches the standby, and Testudo goes back to an earlier backup.
+//! A table is dropped, and Testudo goes back to an earlier backup.
 
 use anyhow::{Context, ensure};
 use serde_json::json;
@@ -35,7 +35,7 @@ pub async fn restore() -> anyhow::Result<()> {
         .context("the first sync has yielded no recovery point")?;
     let shop = application::serving(East, SHOP).await?;
 
-    // The restore's own final sync copies this to the standby.
+    // Only the restore's undo point will have this.
     shop.query("DROP TABLE IF EXISTS customers").await?;
     command("kubectl --context east -n shop create configmap later --dry-run=client -o yaml | kubectl --context east apply -f -").await?;
     command(&format!(

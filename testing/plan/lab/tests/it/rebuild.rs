@@ -426,3 +426,28 @@ fn the_new_hub_begins_no_action_of_a_drpc() {
     assert!(manifest(&plan, "DRPlacementControl").is_null());
     has(&plan.not_restored, "has no VRG");
 }
+
+#[test]
+fn an_unfinished_restore_of_testudo_is_not_taken_for_a_failover() {
+    let (mut world, time) = (world("ready"), "2026-01-01T00:00:00Z");
+    world.change_testudos("west", SHOP, |copy| {
+        let status = &mut copy["instance"]["status"];
+        status["standbyLock"] = "Failover".into();
+        status["restoringPoint"] = "good".into();
+        status["recoveryPoints"] = json!([{
+            "name": "good", "time": time, "reason": "Scheduled", "site": "west", "sourceCluster": "east",
+            "storageRepository": "s", "dataBackup": "data", "resourceBackup": "objects", "resourceTime": time,
+        }]);
+    });
+    let plan = world.plan(TESTUDO, &["west"]);
+    assert!(plan.stranded.is_empty());
+    assert!(
+        plan.next
+            .iter()
+            .any(|(text, _)| text.contains("restore di/shop --point good"))
+    );
+    assert_eq!(
+        manifest(&plan, "DataSync")["status"]["torn"]["backupName"],
+        "data"
+    );
+}

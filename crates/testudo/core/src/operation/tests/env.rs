@@ -287,6 +287,7 @@ impl OperationEnv {
             contention: Default::default(),
             settings: Default::default(),
             rivals: None,
+            restoring_point: None,
             standby: None,
         };
         let decision = instance::decide(&seen, self.now);

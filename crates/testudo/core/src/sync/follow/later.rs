@@ -1,7 +1,8 @@
 //! The objects that were created after a restored point. Velero deletes none, and any of them may be the damage.
 //!
 //! They are deleted on the standby before it starts, and on the former primary by the first sync to it. Until then the sync
-//! keeps them in an annotation, which the sites' copies carry. Only what a sync has copied is ever deleted.
+//! keeps them in an annotation, which the sites' copies carry. Only what a sync has copied, or the undo point holds, is
+//! ever deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -52,31 +53,41 @@ impl Later {
 
     /// For the run of a point, with the sync's `volumes`. An earlier attempt may have deleted its objects on the standby.
     pub fn new(sync: &ObjectMeta, primary: &str, run: &Run, volumes: &[Volume]) -> Self {
-        let mut objects = Self::of(sync).map(|it| it.objects).unwrap_or_default();
-        for volume in volumes.iter().filter(|it| is_deletable(it, run)) {
-            let entry = (CLAIM.api_version.into(), CLAIM.kind.into(), true);
-            objects.insert(claim(volume), entry);
-        }
-        Self {
+        let mut later = Self {
             cluster: primary.into(),
             after: run.backup_time.clone(),
-            objects,
-        }
+            objects: Self::of(sync).map(|it| it.objects).unwrap_or_default(),
+        };
+        later.add_claims(volumes.iter().filter(|it| is_deletable(it, run)));
+        later
     }
 
     /// Adds what the syncs have restored. A rebuilt hub has no record, and knows only the `latest` backup.
     pub fn add(&mut self, mut record: Record, restore: &AppRestoreSpec, latest: &Contents) {
         let copied = record.clone().copied();
         record.take(String::new(), restore, latest, &Value::Null);
+        self.extend(record, |id| copied.contains(&String::from(id.clone())));
+    }
+
+    /// Adds the objects of the undo point, some of which only the former primary has.
+    pub fn add_undo_objects(&mut self, restore: &AppRestoreSpec, undo: &Contents) {
+        let mut record = Record::default();
+        record.take(String::new(), restore, undo, &Value::Null);
+        self.extend(record, |_| true);
+    }
+
+    /// Adds PVCs whose data a backup holds.
+    pub fn add_claims<'a>(&mut self, volumes: impl Iterator<Item = &'a Volume>) {
+        let entry = || (CLAIM.api_version.into(), CLAIM.kind.into(), true);
+        self.objects.extend(volumes.map(|it| (claim(it), entry())));
+    }
+
+    fn extend(&mut self, record: Record, is_copied: impl Fn(&Id) -> bool) {
         for (id, entry) in record.objects {
             // An operator's own bookkeeping, which no credential is expected to reach.
             let is_derived = id.is_custom() && entry.controller.is_some();
             if id.resource != NAMESPACES && !is_derived {
-                let entry = (
-                    entry.api_version,
-                    entry.kind,
-                    copied.contains(&String::from(id.clone())),
-                );
+                let entry = (entry.api_version, entry.kind, is_copied(&id));
                 // The record forgets what an earlier attempt has deleted.
                 self.objects.entry(id).or_insert(entry);
             }

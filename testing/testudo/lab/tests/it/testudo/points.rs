@@ -2,6 +2,7 @@
 
 use farshore_lab::objects::{condition, items, label, name_of, text};
 use farshore_lab::scenario::{engine, until};
+use farshore_lab::simulators::apps::WRITER;
 use farshore_lab::simulators::snapshots;
 use serde_json::Value;
 
@@ -41,6 +42,11 @@ async fn protect(user: &User, app: &App, spec: Value) -> Result<Value> {
 
 /// Adds a file, a Secret and a workload with a PVC on east, and syncs them.
 async fn damage(user: &User) -> Result<()> {
+    damage_unsynced(user).await?;
+    take(user).await.map(drop)
+}
+
+async fn damage_unsynced(user: &User) -> Result<()> {
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "later"}});
     user.deploy("east", &App::new("shop").deployment("later").with(secret))
         .await?;
@@ -48,7 +54,7 @@ async fn damage(user: &User) -> Result<()> {
         user.volume("east", "shop", claim)?
             .write("later", "x", user.clock.now());
     }
-    take(user).await.map(drop)
+    Ok(())
 }
 
 async fn has_later_objects(user: &User, cluster: &str, expected: bool) -> Result<()> {
@@ -81,7 +87,7 @@ async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_v
     let user = lab().await?;
     let point = protect(&user, &App::shop(), on()).await?;
     let good = user.files("east", "shop");
-    damage(&user).await?;
+    damage_unsynced(&user).await?;
 
     user.testudo.kill_at_each_write(true);
     let restore = user
@@ -91,6 +97,7 @@ async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_v
     let is_late = |it: &Value| it["currentStep"] == "RestoreData";
     user.until("DisasterOperation", &restore, is_late).await?;
     assert_eq!(user.places("shop"), ["east"]);
+    assert_eq!(user.files("west", "shop"), good);
     for claim in ["web", "later"] {
         user.volume("east", "shop", claim)?
             .write("last", "x", user.clock.now());
@@ -194,7 +201,45 @@ async fn a_point_that_cannot_be_restored_costs_no_downtime_and_the_standby_catch
     assert_eq!(failed["autoCancelTriggerStep"], "RestoreData", "{failed}");
     assert_eq!(user.places("shop"), ["east"]);
     protected_on(&user, "east").await?;
-    has_later_objects(&user, "west", true).await
+    has_later_objects(&user, "west", true).await?;
+    Box::pin(a_partial_point_needs_consent(&user)).await
+}
+
+async fn a_partial_point_needs_consent(user: &User) -> Result<()> {
+    let scale = async |replicas: u8| {
+        let all = user.objects("east", "Deployment", "shop");
+        all.patch("later", json!({"spec": {"replicas": replicas}}))
+            .await?;
+        let pods = user.objects("east", "Pod", "shop");
+        until("the pods", async || {
+            let mut all = pods.list("").await?;
+            all.retain(|it| name_of(it).starts_with("later") && it["status"]["phase"] == "Running");
+            Ok(all.len() == usize::from(replicas))
+        })
+        .await
+    };
+    scale(0).await?;
+    // The first sync without the pod fails.
+    user.ended(&user.begin("shop", "synconce", json!({})).await?)
+        .await?;
+    let point = take(user).await?;
+    assert!(point["partial"].is_null());
+    let status = user.status(INSTANCE, "shop").await?;
+    let claims = items(&status["recoveryPointClaims"]).next_back().unwrap();
+    assert_eq!(claims["skipped"], json!(["shop/later"]));
+    scale(1).await?;
+    take(user).await?;
+    let mut spec = json!({"point": point["name"], "skipFinalSync": true});
+    let refused = user.begin("shop", "restore", spec.clone()).await?;
+    assert_eq!(user.ended(&refused).await?["reason"], "StandbyIncomplete");
+
+    spec["allowIncompleteStandby"] = true.into();
+    user.operate("shop", "restore", spec).await?;
+    let status = user
+        .until(INSTANCE, "shop", |it| it["fsmState"] == "Active")
+        .await?;
+    assert!(items(&status["recoveryPoints"]).all(|it| it["reason"] == "Scheduled"));
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
@@ -284,8 +329,35 @@ async fn only_backups_after_the_opt_in_are_points_and_a_pause_is_reported() -> R
         items(&reports("PointTaken").await?["status"]["recoveryPoints"]).len(),
         1
     );
+
+    // A sync of the data alone brings the objects along.
+    pass(2).await;
+    user.operate("shop", "syncdata", json!({})).await?;
+    let (point, sync) = (
+        newest(&user).await?,
+        user.status("DataSync", "dr-ds-shop").await?,
+    );
+    assert_eq!(point["time"], sync["lastSuccess"]["backupTime"]);
+    assert!(text(&point["resourceTime"]) >= text(&point["time"]));
+
     user.operate("shop", "pause", json!({})).await?;
-    reports("PointLate").await.map(drop)
+    reports("PointLate").await?;
+    Box::pin(a_plan_can_forbid_the_rollback(&user, &point)).await
+}
+
+async fn a_plan_can_forbid_the_rollback(user: &User, point: &Value) -> Result<()> {
+    user.apps("west").refuse_image(WRITER, true);
+    let metadata = json!({"name": "back", "annotations": {"farshore.io/no-rollback": "true"}});
+    let spec = json!({"instanceName": "shop", "operationType": "restore", "point": point["name"], "timeoutMinutes": 2});
+    user.hub("DisasterOperation")
+        .create(json!({"metadata": metadata, "spec": spec}))
+        .await?;
+    assert_eq!(user.ended("back").await?["currentStep"], "CheckReplicas");
+    assert!(!user.places("shop").contains(&"east"));
+    let status = user.in_state(INSTANCE, "shop", "Failed").await?;
+    assert_eq!(status["restoringPoint"], point["name"]);
+    assert!(text(&status["message"]).contains("kubectl dr restore"));
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
