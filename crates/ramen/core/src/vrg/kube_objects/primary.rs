@@ -282,11 +282,11 @@ fn reported<'a>(pass: &Pass<'a>) -> &'a str {
 
 /// Adds the refusal of `captureInterval` to another problem. A value that a release has refused stays off only while it is
 /// reported.
-pub(super) fn with_refused_interval(pass: &Pass, problem: Problem) -> Problem {
+pub(super) fn with_refused_interval(pass: &Pass, problem: String) -> String {
     let spec = pass.o.vrg.spec.kube_object_protection.as_ref();
     let text = spec.and_then(|it| it.0.get("captureInterval")?.as_str());
     match interval(text.unwrap_or_default(), reported(pass)) {
-        Err(why) if !problem.to_string().contains(&why) => problem.advise(why),
+        Err(why) if !problem.contains(&why) => format!("{why}. {problem}"),
         _ => problem,
     }
 }
