@@ -120,7 +120,8 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
             .present()
             .and_then(progress)
             .unwrap_or("A node verifies one disk at a time, while it is in sync.");
-        let message = format!("Verifying the replicas. {detail}");
+        let invalid = invalid.map(|why| format!(" {why}")).unwrap_or_default();
+        let message = format!("Verifying the replicas. {detail}{invalid}");
         return Some((Truth::Unknown, condition::VERIFYING, message));
     }
     if let Some(message) = invalid {
