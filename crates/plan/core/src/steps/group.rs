@@ -2,7 +2,7 @@
 
 use farshore_common::hold::HELD;
 use farshore_common::{Seen, conditions, meta};
-use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
+use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_site_recovery_api::conditions::{failover, group, resource, test};
 use farshore_site_recovery_api::failover_request::{FailoverState, plan};
@@ -27,7 +27,9 @@ const LONGEST_TEST: i32 = 604_800;
 /// How long it lives after its last progress by default.
 const DEFAULT_TEST: i32 = 3600;
 /// The least timeout that a FailoverRequest accepts.
-pub(super) const SHORTEST_FAILOVER: i32 = 60;
+const SHORTEST_FAILOVER: i32 = 60;
+/// The most that its CRD accepted up to release 0.2.0.
+const LONGEST_OLD_FAILOVER: i32 = 3600;
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
@@ -134,7 +136,27 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
     }
 }
 
-fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec<String>> {
+/// The nearest to a step's timeout that a FailoverRequest accepts. Site Recovery may be older than the plan operator.
+pub(super) fn accepted_timeout(scope: &Scope, step: &Step, at: &ObjectRef) -> i32 {
+    let wanted = step.timeout_seconds.max(SHORTEST_FAILOVER);
+    let is_refused = |seconds| {
+        let point = scope.point(step).map(|it| it.name.as_str());
+        dry_run_lines(scope, at, point, Some(seconds))
+            .unknown()
+            .is_some_and(|cause| cause.is_invalid)
+    };
+    if wanted > LONGEST_OLD_FAILOVER && is_refused(wanted) && !is_refused(LONGEST_OLD_FAILOVER) {
+        return LONGEST_OLD_FAILOVER;
+    }
+    wanted
+}
+
+fn dry_run_lines(
+    scope: &Scope,
+    at: &ObjectRef,
+    point: Option<&str>,
+    timeout: Option<i32>,
+) -> Seen<Vec<String>> {
     let mut request = json!({
         "apiVersion": FAILOVER.api_version, "kind": FAILOVER.kind, "metadata": { "generateName": "dry-run-" },
         "spec": spec(scope, at),
@@ -142,19 +164,22 @@ fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec
     if let Some(point) = point {
         request["metadata"]["annotations"][restore::POINT] = point.into();
     }
+    if let Some(seconds) = timeout {
+        request["spec"]["timeoutSeconds"] = seconds.into();
+    }
     let query = Query::Warnings(Key::new(FAILOVER, &at.namespace, ""), request.to_string());
     scope.facts.ask(query)
 }
 
 pub(super) fn downtime(scope: &Scope, at: &ObjectRef) -> Option<String> {
-    let lines = dry_run_lines(scope, at, None);
+    let lines = dry_run_lines(scope, at, None, None);
     let is_downtime = |line: &&String| matches!((*line).into(), plan::Line::Downtime(_));
     lines.present()?.iter().find(is_downtime).cloned()
 }
 
 /// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
 fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
-    let (result, message) = match dry_run_lines(scope, at, point) {
+    let (result, message) = match dry_run_lines(scope, at, point, None) {
         Seen::Present(lines) => {
             let obstacle =
                 |line: &String| matches!(line.into(), plan::Line::Ends | plan::Line::Waits);
@@ -246,7 +271,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let mut spec = spec(&cx.scope, at);
         // A restore's clones report no progress, and the engine's default would leave them less time than the step has.
         if timeout::chosen(cx.step).is_some() || cx.scope.mode == Mode::Restore {
-            spec["timeoutSeconds"] = cx.step.timeout_seconds.max(SHORTEST_FAILOVER).into();
+            spec["timeoutSeconds"] = accepted_timeout(&cx.scope, cx.step, at).into();
         }
         spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
         Ok(manifest(cx, &key, task, spec))

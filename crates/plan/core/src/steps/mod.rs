@@ -112,10 +112,16 @@ pub(crate) fn engine_deadline(scope: &Scope, step: &Step) -> Option<String> {
 pub(crate) fn differing_timeout(scope: &Scope, step: &Step) -> Option<String> {
     let chosen = crate::timeout::chosen(step)?;
     match (&step.protection_group, &step.disaster_instance) {
-        (Some(_), _) if chosen < group::SHORTEST_FAILOVER => Some(format!(
-            "Site Recovery gets its least timeout, {} s, instead of {chosen} s.",
-            group::SHORTEST_FAILOVER
-        )),
+        (Some(at), _) => {
+            let sent = group::accepted_timeout(scope, step, at);
+            let why = if sent > chosen {
+                "That is its least timeout"
+            } else {
+                "Upgrade it to allow more"
+            };
+            (sent != chosen)
+                .then(|| format!("Site Recovery gets {sent} s instead of {chosen} s. {why}."))
+        }
         (_, Some(_)) if chosen % 60 != 0 => Some(format!(
             "Testudo gets {chosen} s rounded up to whole minutes."
         )),

@@ -226,3 +226,19 @@ fn a_chosen_timeout_reaches_each_engine_or_the_preview_names_the_difference() {
     let annotations = &world.get(&drpc("one"))["metadata"]["annotations"];
     assert_eq!(annotations["farshore.io/step-timeout"], "2/7200");
 }
+
+#[test]
+fn an_older_site_recovery_gets_the_hour_that_it_accepts() {
+    let mut world = World::new([step(
+        "it",
+        &[],
+        with(db(), json!({ "timeoutSeconds": 7200 })),
+    )]);
+    world.longest_failover = 3600;
+    assert!(planned(&world).deadlines.concat().contains("gets 3600 s"));
+    world.start("Unplanned");
+    assert_eq!(
+        world.only("FailoverRequest")["spec"]["timeoutSeconds"],
+        3600
+    );
+}

@@ -26,6 +26,8 @@ pub struct World {
     /// Such as `create Job on west`, in order.
     pub writes: Vec<String>,
     pub now: Timestamp,
+    /// The most seconds that the CRD allows a FailoverRequest.
+    pub longest_failover: i64,
     last_error: Option<Cause>,
 }
 
@@ -109,6 +111,7 @@ impl World {
             writes: Vec::new(),
             now: "2026-01-01T01:00:00Z".parse().unwrap(),
             last_error: None,
+            longest_failover: 86_400,
         };
         let site =
             |name, secret| json!({ "name": name, "kubeconfigSecretRef": { "name": secret } });
@@ -283,9 +286,15 @@ impl World {
                         .collect(),
                 )
             }
-            Query::Warnings(..) => Some(json!([
-                farshore_site_recovery_api::failover_request::plan::WHOLE
-            ])),
+            Query::Warnings(_, manifest) => {
+                let sent: Value = serde_json::from_str(manifest).unwrap();
+                if sent["spec"]["timeoutSeconds"].as_i64() > Some(self.longest_failover) {
+                    return Err(invalid("too long"));
+                }
+                Some(json!([
+                    farshore_site_recovery_api::failover_request::plan::WHOLE
+                ]))
+            }
             Query::DryRun(key, manifest) => {
                 if let Some(cause) = self.refused.get(key.kind.kind) {
                     return Err(cause.clone());

@@ -101,8 +101,8 @@ pub const PREFLIGHT_LIMIT: Duration = Duration::from_secs(60);
 pub const LOOK_AGAIN: Duration = Duration::from_secs(2);
 /// How often a request that waits for the lock looks again.
 pub const LOCK_AGAIN: Duration = Duration::from_secs(5);
-/// How long a request waits for its turn: the longest budget that the failover before it may have. A
-/// move that begins later than that surprises everybody.
+/// How long a request waits for its turn, even if the failover before it has a longer timeout. A failover that begins
+/// hours after it was requested would stop the VMs at a time that you did not choose.
 pub const PENDING_LIMIT: Duration = Duration::from_secs(3600);
 /// How often a blocked request that queues checks again.
 pub const QUEUE_AGAIN: Duration = Duration::from_secs(15);
