@@ -190,8 +190,10 @@ fn deadlines(scope: &Scope, tasks: &[Task]) -> Vec<String> {
         } else if let Some(limit) = timeout::while_others_are_stopped(timeout, task, tasks) {
             lines.push(format!("{}, because other workloads are stopped meanwhile. If it is stopping by then, its engine's deadline applies.", after(limit)));
         }
-        // A chosen timeout replaces the engine's.
-        if scope.mode.is_planned() && !timeout.is_chosen() {
+        // A chosen timeout replaces the engine's. Ramen's is only lengthened.
+        if scope.mode.is_planned()
+            && (!timeout.is_chosen() || !step.dr_placement_controls.is_empty())
+        {
             lines.extend(steps::engine_deadline(scope, step).map(|line| format!("{name}: {line}")));
         }
     }

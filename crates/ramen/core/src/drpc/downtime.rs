@@ -41,24 +41,27 @@ pub fn chosen_timeout(drpc: &DRPlacementControl) -> Result<Option<SignedDuration
     }
 }
 
-/// The chosen timeout that is in effect: that of the DRPC's owner, else that of a plan's step.
-pub(super) fn fixed_limit(drpc: &DRPlacementControl) -> Option<SignedDuration> {
-    chosen_timeout(drpc)
-        .ok()
-        .flatten()
-        .or_else(|| step_timeout(drpc))
+/// A step only lengthens a default. Earlier releases let a relocation complete after its step had timed out.
+pub(super) fn lengthened_by_step(
+    drpc: &DRPlacementControl,
+    default: SignedDuration,
+) -> SignedDuration {
+    default.max(step_timeout(drpc).unwrap_or_default())
 }
 
 /// How long the application may stay stopped. It allows for the writes of a whole interval, so that it does not depend on
 /// the moment of the request.
 pub fn limit(drpc: &DRPlacementControl, all: &[&DRPlacementControl]) -> SignedDuration {
     // Nothing defaults the annotation, so every value is a choice.
-    if let Some(chosen) = fixed_limit(drpc) {
+    if let Ok(Some(chosen)) = chosen_timeout(drpc) {
         return chosen;
     }
     let alone = last_sync_duration(drpc).unwrap_or_default().as_secs_f64();
     let copy = SignedDuration::from_secs(on_shared_link(drpc, alone, all));
-    Timeout::new(None, DEFAULT_TIMEOUT).while_stopped(copy)
+    lengthened_by_step(
+        drpc,
+        Timeout::new(None, DEFAULT_TIMEOUT).while_stopped(copy),
+    )
 }
 
 /// The seconds from a stop at `now` to the placement on the target, if the storage has reported a regular sync. `all` are

@@ -185,7 +185,7 @@ fn deadline(o: &Observed, added: &DrpcStatusExtension) -> Option<Timestamp> {
 }
 
 fn has_chosen_timeout(o: &Observed) -> bool {
-    downtime::fixed_limit(&o.drpc).is_some()
+    matches!(downtime::chosen_timeout(&o.drpc), Ok(Some(_)))
 }
 
 /// Records since when a relocation keeps the application stopped, and when it will roll back.
@@ -213,7 +213,8 @@ pub(super) fn set_deadline(pass: &Pass, added: &mut DrpcStatusExtension) {
     let mut deadline = deadline(o, added);
     // The time that the last sync has not used is not the promotion's.
     if o.primary().is_some_and(|it| it.stage == Stage::Promoting) && !has_chosen_timeout(o) {
-        deadline = deadline.map(|at| at.min(pass.report.now + downtime::DEFAULT_TIMEOUT));
+        let limit = downtime::lengthened_by_step(&o.drpc, downtime::DEFAULT_TIMEOUT);
+        deadline = deadline.map(|at| at.min(pass.report.now + limit));
     }
     added.rollback_time = deadline.map(meta::time);
 }

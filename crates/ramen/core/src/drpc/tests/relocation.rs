@@ -264,10 +264,10 @@ fn a_member_that_turns_invalid_is_no_longer_ready() {
 fn a_stopped_application_returns_at_a_deadline_that_allows_for_its_last_sync() {
     // The relocation is the DRPC's second generation.
     for (by_hand, chosen, of_step, minutes) in [
-        (false, "", "1/1200", 55),
-        (false, "", "2/1200", 20),
-        (false, "15m", "2/1200", 15),
-        (true, "", "", 55),
+        (false, "", "1/7200", 55),
+        (false, "", "2/7200", 120),
+        (false, "15m", "2/7200", 15),
+        (true, "", "2/300", 55),
     ] {
         let mut env = DrpcEnv::deployed();
         if by_hand {
