@@ -225,7 +225,7 @@ impl<'a> Step<'a> {
             return Ok(());
         }
         refuse(format!(
-            "The last sync would take about {}, and its limit is {}. Try again when no other instance syncs to {}, or raise spec.timeoutMinutes.",
+            "The last sync would take about {}, and its limit is {}. If other instances sync to {}, wait for them. Then try again: a default limit follows the latest sync. Or raise spec.timeoutMinutes.",
             rounded(predicted),
             rounded(limit),
             self.target.cluster

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use farshore_common::object::{Object, find, is_deleted, name, namespace, path, phase, uid};
 use farshore_common::progress::{Progress, last_clone_progress};
-use farshore_common::projection::Claim;
+use farshore_common::projection::{Claim, Pod};
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, quantity, words};
 use farshore_testudo_api::snapshots::SNAPSHOT_FAILED;
@@ -147,8 +147,7 @@ impl Pass<'_> {
             .pods
             .iter()
             .filter(|pod| clones::is_pod_of(pod, manifests.backup()));
-        let mut may_be_copying =
-            !pods.any(|pod| pod.container_statuses().any(|it| it.obstacle().is_some()));
+        let mut may_be_copying = !pods.any(|pod| is_stuck(pod, &source.claims));
         for &(claim, class) in &selection.copied {
             let wanted = manifests.snapshot(claim, class);
             let state = match find(&source.snapshots, namespace(claim), name(&wanted)) {
@@ -195,6 +194,15 @@ impl Pass<'_> {
         self.out.create = missing;
         Ok(awaited.or(first))
     }
+}
+
+/// Whether a pod waits for something else than the copying of its clones. An unbound clone also keeps it unscheduled.
+fn is_stuck(pod: &Pod, claims: &[Claim]) -> bool {
+    let mut own = claims
+        .iter()
+        .filter(|it| namespace(it) == namespace(pod) && pod.uses(name(it)));
+    pod.container_statuses().any(|it| it.obstacle().is_some())
+        || (pod.unscheduled().is_some() && own.all(|it| phase(it) == "Bound"))
 }
 
 /// A PV can become available between the selection and the binding.

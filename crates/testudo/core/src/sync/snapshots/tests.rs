@@ -142,3 +142,15 @@ fn a_snapshot_is_deleted_after_its_clone() {
     assert_eq!(clean_up::deletions(&left), [&left[0]]);
     assert_eq!(clean_up::deletions(&left[1..]), [&left[1]]);
 }
+
+#[test]
+fn an_unschedulable_pod_is_stuck_once_its_clones_are_bound() {
+    let pod = typed(json!({
+        "spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "clone"}}]},
+        "status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}]},
+    }));
+    for (phase, stuck) in [("Pending", false), ("Bound", true)] {
+        let clone = typed(json!({"metadata": {"name": "clone"}, "status": {"phase": phase}}));
+        assert_eq!(super::is_stuck(&pod, &[clone]), stuck);
+    }
+}
