@@ -50,6 +50,10 @@ pub(super) fn condition<'a>(replication: &'a Value, type_: &str) -> Option<&'a V
     items(&replication["status"]["conditions"]).find(|c| c["type"] == type_)
 }
 
+fn is_unknown_with_cause(status: &Value) -> bool {
+    status["state"] == "Unknown" && !text(&status["message"]).is_empty()
+}
+
 fn interval(o: &Observed) -> &str {
     let spec = o.vrg.spec.async_.as_ref();
     spec.map_or("", |spec| &spec.scheduling_interval)
@@ -134,6 +138,10 @@ impl ReplicationRef {
         match role {
             _ if arrived && current("Completed").is_none() => {
                 Verdict::Waiting(said("reports no condition Completed"))
+            }
+            // A provider without conditions has no other way to report a failed promotion.
+            Role::Primary if provider_managed && is_unknown_with_cause(status) => {
+                Verdict::Failed(said("cannot become Primary"))
             }
             _ if !completed => not_yet,
             Role::Primary if is("Degraded", "True") => Verdict::Degraded(said("is degraded")),

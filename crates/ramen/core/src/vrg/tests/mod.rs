@@ -201,6 +201,8 @@ fn a_status_is_read_by_the_rules_of_its_interval() {
     #[rustfmt::skip]
     let cases = [
         ("0m", Role::Primary, json!({"state": "Primary"}), "ProviderManaged"),
+        ("0m", Role::Primary, json!({"state": "Unknown"}), "Waiting"),
+        ("0m", Role::Primary, json!({"state": "Unknown", "message": "the array is busy"}), "Failed"),
         ("0m", Role::Primary, json!({"state": "Secondary"}), "Waiting"),
         ("0m", Role::Primary, json!({"state": "Primary", "observedGeneration": 2}), "Waiting"),
         ("0m", Role::Primary, full("Primary", ["False", "True", "True"]), "ProviderManaged"),
