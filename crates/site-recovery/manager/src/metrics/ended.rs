@@ -37,7 +37,7 @@ impl Ended {
         }
     }
 
-    /// Counts what ended since the last look.
+    /// Counts what ended since the last look. An object that ends and is deleted between two scrapes is missed.
     pub(super) fn count(&mut self, seen: &Seen) {
         let zone = seen.zone.name_any();
         // A series that begins with its first event has no rise that Prometheus could see.
