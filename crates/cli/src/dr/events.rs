@@ -181,6 +181,7 @@ fn paths<'a>(namespaces: impl IntoIterator<Item = &'a str>) -> Vec<String> {
 
 impl Events {
     /// Keeps what was asked for, the oldest first. Events of one second keep their order.
+    /// The times are from each cluster's own clock, so a skew can reorder the events of different clusters.
     fn arrange(&self, events: &mut Vec<Event>, subjects: &Subjects) {
         events.retain(|event| {
             subjects.has(event)

@@ -301,6 +301,7 @@ impl Request<'_> {
     }
 
     /// The manager would wait for a lost target, and move the group if that returned in time.
+    /// `pgctl` only warns of this.
     fn check_target(&self, group: &Object, to: &str) -> anyhow::Result<()> {
         let unusable = self.inventory.board.unusable(&group.pair);
         let target = match unusable.into_iter().find(|it| it.cluster == to) {

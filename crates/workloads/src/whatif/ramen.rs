@@ -28,6 +28,7 @@ fn store(cluster: &DRCluster) -> Option<&String> {
 pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Places) {
     for cluster in objects.all::<DRCluster>() {
         let site = name(&cluster.metadata);
+        // A site is recognized as the hub only if its cluster ID is the UID of its namespace `kube-system`.
         places.add_site(
             site,
             cluster.status.as_ref().map(|s| &*s.cluster_id),

@@ -1,5 +1,7 @@
 //! Restores PVs and PVCs from the S3 store before a cluster becomes primary, so that the application finds its volumes and is
 //! not given empty ones.
+//!
+//! If the cluster refuses a PVC, its restored PV stays: Ramen never deletes a PV.
 
 use farshore_common::object::{
     deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, text, uid,

@@ -228,6 +228,7 @@ impl<'a> Carrier<'a> {
                 term["matchExpressions"] = before.chain([away]).collect();
             }
         }
+        // When a StatefulSet grows, the spread may overlook the volumes that are already bound.
         let spread: Vec<Value> = items(&spec["topologySpreadConstraints"])
             .filter_map(|constraint| self.carried(constraint, all, keys))
             .collect();

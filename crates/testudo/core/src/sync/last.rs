@@ -66,6 +66,7 @@ pub(super) fn adapt_backup(backup: &mut BackupSpec, instance: &str) {
 }
 
 /// Makes a restore's modifier rules and hooks select each source pod as they would the pod that it replaces.
+/// Only label selectors are adapted, and not in a drill. A rule by name, `matches` or a wildcard resource misses these pods.
 pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
     let has_none = (plan.contents.of(POD).iter()).all(|pod| label(pod, LABEL).is_empty());
     // Release 0.1.0 stored the adapted spec.
