@@ -13,7 +13,6 @@ use serde::Deserialize;
 use super::request::{Context, Halt, Outcome};
 use super::work;
 use crate::facts::Key;
-use crate::run::step_of;
 
 /// A hold must have a time.
 const NEVER: &str = "9999-01-01T00:00:00Z";
@@ -48,7 +47,8 @@ impl Context<'_> {
     }
 
     fn is_rolled_back(&self, start: &Task) -> bool {
-        let Some(step) = step_of(self.scope.plan, start) else {
+        let mut steps = self.scope.plan.steps.iter();
+        let Some(step) = steps.find(|step| step.name == start.step) else {
             return false;
         };
         let other = Context {
