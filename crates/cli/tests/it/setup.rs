@@ -13,7 +13,7 @@ const ZONE: &str = "--zone metro --site east --site west";
 const CONSOLE: &str = r#"
 hub() { kubectl config view --raw --flatten --minify -o jsonpath="{.clusters[0].cluster.$1}"; }
 { printf 'hub:\n  server: %s\n  authority: |\n' "$(hub server)"; hub certificate-authority-data | base64 -d | sed 's/^/    /'; } > console.yaml
-kubectl dr install console --registry registry.example/dr -f console:console.yaml --set env.CONSOLE_ADDRESS=127.0.0.1:0
+INSTALL -f console:console.yaml --set env.CONSOLE_ADDRESS=127.0.0.1:0
 "#;
 
 /// The version of every object of the hub that an installation writes, but for the statuses of Deployments.
@@ -67,6 +67,64 @@ fn a_credential_is_renewed_only_from_its_own_cluster(terminal: &Terminal) {
     terminal.does("kubectl dr check --wait");
 }
 
+/// Its check and its installation are the commands of `quick_install`. Returns what they have printed.
+fn the_tutorial_leads_to_a_tested_plan(terminal: &Terminal, quick_install: &str) -> String {
+    let mut page = Reader::of(terminal, &["docs/tutorial.md"]);
+    page.take("cargo install");
+    let node =
+        terminal.does("kubectl --context west get nodes -o jsonpath='{.items[-1].metadata.name}'");
+    terminal.fault(&format!("module west/{node} missing"));
+    let installed = String::from_iter(quick_install.lines().map(|line| page.follow(line, &[])));
+    the_loader_is_added_to_the_zone(terminal);
+    page.follow(
+        "--module-loader",
+        &["zone metro of east and west unchanged"],
+    );
+    for words in [
+        "kind: VirtualMachine",
+        "dr protect",
+        "install plans",
+        "kind: RecoveryPlan",
+        "--mode test",
+        "Verified",
+    ] {
+        page.follow(words, &[]);
+    }
+    page.finish();
+    terminal.does("kubectl -n dr-plans delete recoveryruns,recoveryplans --all");
+    installed
+}
+
+fn the_loader_is_added_to_the_zone(terminal: &Terminal) {
+    says(
+        &terminal.does("kubectl dr check --pre site-recovery --site east --site west -o json"),
+        &["no DRBD module is loaded on 1 node", "add --module-loader"],
+    );
+    says(
+        &terminal.does(&format!(
+            "kubectl dr install site-recovery {ZONE} --module-loader --dry-run"
+        )),
+        &["updated (dry run)", "set spec.moduleLoader"],
+    );
+    let mut page = Reader::of(terminal, &["docs/install/drbd-module.md"]);
+    page.follow("--module-loader", &["zone metro of east and west updated"]);
+    page.follow("https_proxy", &[]);
+    page.finish();
+}
+
+fn an_existing_zone_gets_recovery_points_only_on_request(terminal: &Terminal) {
+    let binding = "clusterrolebinding site-recovery-points --context west";
+    terminal.does(&format!("kubectl delete {binding}"));
+    let upgrade = format!("kubectl dr install site-recovery {ZONE}");
+    let request = format!("{upgrade} --grant-access");
+    says(
+        &terminal.does(&upgrade),
+        &["not permitted on west", &request],
+    );
+    terminal.exits(1, &format!("kubectl get {binding}"));
+    terminal.does(&format!("{request} && kubectl get {binding}"));
+}
+
 #[needs(kubectl, helm)]
 #[test]
 fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds_what_breaks() {
@@ -76,14 +134,10 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         &terminal.exits(1, "kubectl dr check"),
         &["no engine is installed", "check --pre"],
     );
-    page.follow(
-        "check --pre",
-        &[
-            "kubevirt.io/v1 is served",
-            "Not checked:",
-            "zone metro of east and west created",
-        ],
-    );
+    page.take("cargo install");
+    let install = page.take("check --pre");
+    let installed = the_tutorial_leads_to_a_tested_plan(&terminal, &install);
+    page.printed(&install, &installed);
     page.follow("2-vms.yaml", &[]);
     page.follow(
         "dr protect",
@@ -109,7 +163,13 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
             "deployed",
         ],
     );
-    terminal.does(CONSOLE);
+    let mut console = Reader::of(&terminal, &["docs/install/console.md"]);
+    let install = console.take("dr install");
+    let installed = terminal.does(&CONSOLE.replace("INSTALL", install.trim()));
+    console.printed(&install, &installed);
+    console.follow("farshore-console-operator", &[]);
+    console.follow("plan-sites", &[]);
+    console.finish();
     terminal
         .does("kubectl dr install ramen --site east --site west -f .farshore/ramen-values.yaml");
     terminal.does(
@@ -118,7 +178,8 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         done
         kubectl dr check --wait"#,
     );
-    let passed = with_result(&page.follow("-o json", &[]), "Passed");
+    let report = terminal.does(&format!("{} -o json", page.take("check --site").trim()));
+    let passed = with_result(&report, "Passed");
     for (check, times) in [
         ("hub workload", 6),
         ("hub webhook", 2),
@@ -136,6 +197,7 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
     page.finish();
 
     a_credential_is_renewed_only_from_its_own_cluster(&terminal);
+    an_existing_zone_gets_recovery_points_only_on_request(&terminal);
 
     let before = versions(&terminal);
     let again = terminal.does(&format!(
@@ -148,6 +210,14 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
     );
     assert_eq!(again.matches(" unchanged").count(), 8, "{again}");
     assert_eq!(versions(&terminal), before);
+    says(
+        &terminal.does(
+            "kubectl --context west delete -f charts/testudo-velero-installer.yaml
+            kubectl dr install testudo --site east --site west --grant-access --allow-velero-install
+            kubectl --context west get -f charts/testudo-velero-installer.yaml",
+        ),
+        &["east granted;", "west granted, also to install Velero"],
+    );
     for (namespace, release) in [
         ("site-recovery-system", "site-recovery"),
         ("site-recovery-system", "console"),
@@ -260,6 +330,11 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
             4,
             format!("plans {REGISTRY} --set monitoring.enabled=true"),
             "does not serve the kind",
+        ),
+        (
+            0,
+            format!("plans {REGISTRY} --set probe.imgae=x --dry-run"),
+            "Did you mean probe.image?",
         ),
         (
             0,

@@ -47,13 +47,12 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
     for words in ["cargo install", "olm-bundle", "delete pz"] {
         pages.take(words);
     }
-    pages.finish();
     let does = |block: &str| terminal.does(&format!("{registry}{block}"));
     assert!(!does("kubectl get deployments -A").contains("protectionzone"));
     for block in [&install, &zone, &vms, &access] {
-        does(block);
+        pages.printed(block, &does(block));
     }
-    assert!(does(&protect).contains("Protected"));
+    pages.printed(&protect, &does(&protect));
 
     let images = does(
         "for c in hub west; do kubectl --context $c get pods -A -o jsonpath='{..image} '; done",
@@ -78,12 +77,13 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
 
     roles_allow_what_the_page_says(&terminal);
 
-    does(&upgrade);
+    pages.printed(&upgrade, &does(&upgrade));
     does(
         "kubectl --context west -n trilio-site-recovery-system wait daemonset --all --timeout=300s \
         --for=jsonpath='{.spec.template.spec.containers[0].resources.requests.memory}'=48Mi",
     );
-    does(&uninstall);
+    pages.printed(&uninstall, &does(&uninstall));
+    pages.finish();
     for cluster in ["hub", "east", "west"] {
         let left = does(&format!(
             "kubectl --context {cluster} get deployments,daemonsets -A -o name"
@@ -93,6 +93,14 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
     for block in [&plain, &policy, &zone] {
         does(block);
     }
+
+    let mut plans = Reader::of(&terminal, &["docs/install/plans.md"]);
+    plans.take("podman");
+    for words in ["helm install", "create token", "get recoveryplans"] {
+        let block = plans.take(words);
+        plans.printed(&block, &does(&block));
+    }
+    plans.finish();
     assert!(terminal.close());
 }
 
@@ -104,10 +112,11 @@ fn testudos_chart_is_installed_upgraded_and_uninstalled_as_documented() {
         &terminal,
         &[
             "docs/install/testudo.md",
+            "docs/install/own-velero.md",
             "docs/install/upgrade.md#Upgrade Testudo",
         ],
     );
-    pages.take("podman build");
+    pages.take("podman pull");
     let of_the_lab = |key: &str| {
         let value = terminal.does(&format!("sed -n 's/^ *{key}: //p' .farshore/testudo.yaml"));
         value.trim().to_owned()
@@ -134,7 +143,8 @@ fn testudos_chart_is_installed_upgraded_and_uninstalled_as_documented() {
         "kind: StorageRepository",
         "kind: DisasterInstance",
     ] {
-        terminal.does(&format!("{variables}{}", pages.take(words)));
+        let block = pages.take(words);
+        pages.printed(&block, &terminal.does(&format!("{variables}{block}")));
     }
     pages.follow("helm upgrade", &["REVISION: 2"]);
     terminal.does("kubectl --context west create namespace openshift-adp");
@@ -222,9 +232,10 @@ fn roles_allow_what_the_page_says(terminal: &Terminal) {
 #[test]
 fn ramen_is_taken_over_and_handed_back_as_documented() {
     let terminal = Terminal::open_with(&["--ramen", "--bare"]);
-    let sections = ["Take over from RamenDR", "Go back to RamenDR"]
-        .map(|heading| format!("docs/install/ramen.md#{heading}"));
-    let mut pages = Reader::of(&terminal, &[&sections[0], &sections[1]]);
+    let mut pages = Reader::of(
+        &terminal,
+        &["docs/install/ramen-takeover.md", "docs/install/ramen.md"],
+    );
     terminal.does(
         r#"
 printf 'kind: RamenConfig\nhealth:\n  healthProbeBindAddress: :8081\nramenOpsNamespace: theirs\ndrClusterOperator: {}\n' > theirs.yaml
@@ -247,7 +258,11 @@ done"#,
         "--server-side",
         " install ramen",
     ] {
-        terminal.does(&format!("REGISTRY=farshore\n{}", pages.take(words)));
+        let block = pages.take(words);
+        pages.printed(
+            &block,
+            &terminal.does(&format!("REGISTRY=farshore\n{block}")),
+        );
     }
     let config =
         "kubectl -n ramen-system get configmap ramen-hub-operator-config -o jsonpath='{.data.*}'";
@@ -265,6 +280,14 @@ done"#,
     ] {
         assert!(restored.contains(setting), "{restored}");
     }
+
+    // Without RamenDR, the clusters take a first installation.
+    terminal.does(
+        "for cluster in hub east west; do kubectl --context $cluster -n ramen-system delete deployments,configmaps --all; done
+        cp .farshore/ramen-values.yaml values.yaml",
+    );
+    pages.take("xtask push");
+    pages.follow("-f values.yaml", &[]);
     pages.finish();
     assert!(terminal.close());
 }

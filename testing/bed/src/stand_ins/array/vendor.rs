@@ -1,4 +1,4 @@
-//! A vendor's controller for the global group, as `docs/install/ramen.md` asks for it. All of the group's volumes are on
+//! A vendor's controller for the global group, as `docs/reference/installation.md` asks for it. All of the group's volumes are on
 //! one LUN, and change their role together.
 
 use serde_json::{Value, json};

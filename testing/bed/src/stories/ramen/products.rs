@@ -1,6 +1,5 @@
-//! Installs and removes either product. Farshore is installed by the commands of `docs/install/ramen.md`.
+//! Installs and removes either product. Farshore is installed by the commands of `docs/install/`.
 
-use std::fs;
 use std::ops::RangeBounds;
 
 use anyhow::{Context, ensure};
@@ -11,6 +10,10 @@ use crate::peers::Peers;
 use crate::ramen_bed::{apply, delete};
 use crate::shell::{quote, until, user};
 
+const PAGES: &str = concat!(
+    include_str!("../../../docs/install/ramen.md"),
+    include_str!("../../../docs/install/ramen-takeover.md"),
+);
 const INSTALL: &str = "1. Install the charts";
 pub const TAKE_OVER: &str = "Take over from RamenDR";
 pub const GO_BACK: &str = "Go back to RamenDR";
@@ -132,12 +135,11 @@ pub async fn follow_the_manual(
     heading: &str,
     which: impl RangeBounds<usize>,
 ) -> anyhow::Result<()> {
-    let page = fs::read_to_string(layout::repository().join("docs/install/ramen.md"))?;
     let (folder, source) = (
         quote(&layout::state().join("user")),
         quote(&layout::user_folder()),
     );
-    for (number, block) in blocks(&page, heading)?.into_iter().enumerate() {
+    for (number, block) in blocks(heading)?.into_iter().enumerate() {
         if which.contains(&number) {
             user(&format!(
                 "mkdir -p {folder} && cd {folder} && ln -sf {source}/charts ../files/values.yaml .
@@ -150,10 +152,10 @@ pub async fn follow_the_manual(
     Ok(())
 }
 
-fn blocks<'a>(page: &'a str, heading: &str) -> anyhow::Result<Vec<&'a str>> {
-    let (_, rest) = page
+fn blocks(heading: &str) -> anyhow::Result<Vec<&'static str>> {
+    let (_, rest) = PAGES
         .split_once(&format!("# {heading}\n"))
-        .with_context(|| format!("docs/install/ramen.md has no heading \"{heading}\""))?;
+        .with_context(|| format!("docs/install/ has no heading \"{heading}\""))?;
     let section = rest.split("\n##").next().unwrap_or(rest);
     let blocks: Vec<_> = section
         .split("```")
@@ -161,7 +163,7 @@ fn blocks<'a>(page: &'a str, heading: &str) -> anyhow::Result<Vec<&'a str>> {
         .collect();
     ensure!(
         !blocks.is_empty(),
-        "docs/install/ramen.md has no commands below \"{heading}\""
+        "docs/install/ has no commands below \"{heading}\""
     );
     Ok(blocks)
 }
@@ -172,15 +174,8 @@ mod tests {
 
     #[test]
     fn the_page_has_the_commands_that_the_bed_runs() {
-        let page = include_str!("../../../docs/install/ramen.md");
-        assert!(blocks(page, INSTALL).unwrap()[1].starts_with("helm"));
-        assert!(
-            blocks(page, TAKE_OVER)
-                .unwrap()
-                .last()
-                .unwrap()
-                .contains("helm")
-        );
-        assert!(blocks(page, GO_BACK).unwrap()[1].contains("annotate"));
+        assert!(blocks(INSTALL).unwrap()[1].starts_with("helm"));
+        assert!(blocks(TAKE_OVER).unwrap().last().unwrap().contains("helm"));
+        assert!(blocks(GO_BACK).unwrap()[1].contains("annotate"));
     }
 }
