@@ -52,7 +52,7 @@ fn resolves(page: &Path, link: &str) -> bool {
 fn a_missing_file_or_heading_does_not_resolve() {
     let readme = root().join("README.md");
     assert!(resolves(&readme, "#farshore"));
-    assert!(resolves(&readme, "docs/concepts.md#terms"));
+    assert!(resolves(&readme, "docs/concepts.md#how-a-failover-works"));
     assert!(!resolves(&readme, "docs/concepts.md#no-such-heading"));
     assert!(!resolves(&readme, "docs/no-such-page.md"));
     assert!(pages(root()).contains(&root().join("docs/concepts.md")));
