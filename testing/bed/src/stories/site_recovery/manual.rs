@@ -9,6 +9,7 @@ use crate::nodes;
 const PAGES: &str = concat!(
     include_str!("../../../docs/install/site-recovery.md"),
     include_str!("../../../docs/install/upgrade.md"),
+    include_str!("../../../docs/install/uninstall.md"),
 );
 
 pub const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");

@@ -1,4 +1,4 @@
-//! The steps of "Uninstall Testudo or Ramen" in docs/install/upgrade.md.
+//! The steps of "Uninstall Testudo or Ramen" in docs/install/uninstall.md.
 
 use anyhow::Result;
 use farshore_chart::{Chart, Release};
