@@ -1,4 +1,4 @@
-//! The links of all Markdown files resolve, and no page cites a document that its reader lacks.
+//! The links of all Markdown files resolve, guides are short, and no page cites a document that its reader lacks.
 
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
@@ -70,6 +70,17 @@ fn every_relative_link_and_anchor_resolves() {
         }
     }
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn no_guide_has_more_than_1200_words() {
+    const EXEMPT: [&str; 3] = ["reference", "development", "recovery-points.md"];
+    let docs = root().join("docs");
+    let too_long = Vec::from_iter(pages(&docs).into_iter().filter(|page| {
+        let words = fs::read_to_string(page).unwrap().split_whitespace().count();
+        words > 1200 && !EXEMPT.iter().any(|it| page.starts_with(docs.join(it)))
+    }));
+    assert!(too_long.is_empty(), "split these by task: {too_long:#?}");
 }
 
 #[test]
