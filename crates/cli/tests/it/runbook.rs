@@ -25,7 +25,7 @@ fn the_commands_of_the_site_recovery_pages_work_as_they_stand() {
             "docs/site-recovery/unplanned-failover.md",
             "docs/site-recovery/split-brain.md",
             "docs/site-recovery/unprotect.md",
-            "docs/install/upgrade.md#Remove one zone",
+            "docs/install/uninstall.md#Remove one zone",
         ],
     );
     pages.follow("2-vms.yaml", &[]);

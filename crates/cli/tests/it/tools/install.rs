@@ -16,7 +16,7 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         &[
             "docs/install/site-recovery.md",
             "docs/install/upgrade.md#Upgrade Site Recovery",
-            "docs/install/upgrade.md#Uninstall Site Recovery",
+            "docs/install/uninstall.md#Uninstall Site Recovery",
         ],
     );
     let [
@@ -157,7 +157,7 @@ fn testudos_chart_is_installed_upgraded_and_uninstalled_as_documented() {
     assert!(terminal.close());
 }
 
-/// The steps of "Uninstall Testudo or Ramen" in docs/install/upgrade.md.
+/// The steps of "Uninstall Testudo or Ramen" in docs/install/uninstall.md.
 fn uninstalling_testudo_leaves_the_application_running(terminal: &Terminal) {
     let application = || {
         terminal.does(
