@@ -52,7 +52,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
         ],
     );
     says(
-        &follow("pgctl plan"),
+        &follow("pgctl preview"),
         &["Expected downtime", "Nothing was changed"],
     );
     let mut monitoring = Reader::of(
