@@ -2,9 +2,10 @@
 
 use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::points::{InstancePoints, is_restore};
+use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_testudo_core::instance::points::Requests;
+use farshore_testudo_core::operation::has_begun_to_restore;
 use kube::ResourceExt;
 
 use crate::context::labelled;
@@ -37,7 +38,7 @@ pub(crate) async fn requests(cx: &Context, of: &InstancePoints) -> Result<Reques
         if operation.has_ended() {
             continue;
         }
-        if is_restore(&operation) {
+        if has_begun_to_restore(&operation) {
             all.restoring.clone_from(&extension.spec.point);
         }
         all.operations.extend(extension.spec.point);

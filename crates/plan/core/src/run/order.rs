@@ -1,6 +1,6 @@
 //! Which actions begin, which are left out, and which workloads return.
 
-use farshore_plan_api::plan::OnFailure;
+use farshore_plan_api::plan::{Mode, OnFailure};
 use farshore_plan_api::run::{Action, Stage, State, Task};
 
 use super::{Round, step_of};
@@ -109,6 +109,7 @@ impl Round<'_> {
             !recovery().any(|task| matches!(task.state, State::Failed | State::Skipped));
         match task.action {
             _ if !is_due => Next::Wait,
+            Action::Rollback if self.awaits_other_restore(task) => Next::Wait,
             Action::Verify if !has_moved => {
                 Next::End(State::Unchanged, "No point has started.".into())
             }
@@ -128,6 +129,16 @@ impl Round<'_> {
             Action::Reprotect if self.run.spec.paused => Next::Wait,
             _ => Next::Begin,
         }
+    }
+
+    /// Whether a stopped workload may return depends on how the restores end that have begun.
+    fn awaits_other_restore(&self, rollback: &Task) -> bool {
+        let stop = self.find(&graph::name(Action::Stop, &rollback.step));
+        let is_starting =
+            |task: &Task| task.action == Action::Start && task.state == State::Running;
+        self.scope.mode == Mode::Restore
+            && stop.is_some_and(|stop| stop.state == State::Completed)
+            && self.tasks.iter().any(is_starting)
     }
 
     /// Adds the rollback of a workload whose stop has begun and whose start never will. Those that it depends on return first.

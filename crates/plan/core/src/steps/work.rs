@@ -1,6 +1,7 @@
 //! What the engines report of the long work that an action waits for.
 
 use farshore_common::conditions;
+use farshore_common::hold::HELD;
 use farshore_common::progress::Progress;
 use farshore_plan_api::run::Action;
 use farshore_ramen_api::conditions::SYNCING;
@@ -64,6 +65,10 @@ pub(crate) fn observe(cx: &Context, action: Action) -> Work {
         let Ok(Some(Request { status })) = cx.earlier::<Request>(&key) else {
             continue;
         };
+        // Until its engine has seen the release, the deadline counts from the end of the hold, which may be never.
+        if action == Action::Start && conditions::is_true(&status.conditions, HELD) {
+            continue;
+        }
         // The deadline of a FailoverRequest is not fixed while it waits for a resync.
         if key.kind != FAILOVER || status.progress.as_ref().is_none_or(Progress::is_complete) {
             work.rollback_time = work

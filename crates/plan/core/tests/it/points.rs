@@ -189,7 +189,7 @@ fn a_restore_needs_a_past_time_and_a_failover_takes_none() {
 
 #[test]
 fn the_rest_stays_stopped_unless_the_first_restore_was_rolled_back() {
-    for rolled_back in [false, true] {
+    for (rolled_back, aborts) in [(false, false), (true, false), (false, true), (true, true)] {
         let mut world = with_points([step("db", &[], db()), step("web", &["db"], web())]);
         let annotation = |world: &World, name: &str| {
             world.only("DisasterOperation")["metadata"]["annotations"][name].to_string()
@@ -201,6 +201,9 @@ fn the_rest_stays_stopped_unless_the_first_restore_was_rolled_back() {
         assert!(annotation(&world, HOLD_UNTIL).contains("9999"));
         assert!(annotation(&world, NO_ROLLBACK).contains("true"));
 
+        if aborts {
+            world.abort();
+        }
         let failed = json!({ "status": { "state": "Failed", "rolledBack": rolled_back } });
         world.patch_all("FailoverRequest", "", failed);
         world.pass(1);

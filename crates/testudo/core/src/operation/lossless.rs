@@ -564,17 +564,22 @@ impl<'a> Step<'a> {
     pub(super) fn unmounted_claims(&self) -> Outcome<Vec<String>> {
         let (planner, source) = (self.planner()?, self.source_contents()?);
         let plan = planner.plan(source, false, &self.seen.lossless.recorded);
-        let mut claims = plan.left_behind;
+        let (mut claims, mut in_use) = (plan.left_behind, Vec::new());
         for pod in &plan.pods {
             let found = find(&source.contents.pods, namespace(pod), name(pod));
             if !found.is_some_and(|pod| phase(pod) == "Running" && !is_deleted(pod)) {
                 claims.extend(source_pods::copied_claims(pod));
+                // The application may have mounted it only since the last sync.
+                if !source_pods::is_additional(pod) {
+                    in_use.extend(source_pods::copied_claims(pod));
+                }
             }
         }
         claims.retain(|claim| {
             let (namespace, name) = claim.split_once('/').unwrap_or_default();
-            entry(&self.seen.syncs.data.status.volumes, namespace, name)
-                .is_none_or(|v| v.state != VolumeState::NotMounted || v.backup_time.is_some())
+            in_use.contains(claim)
+                || entry(&self.seen.syncs.data.status.volumes, namespace, name)
+                    .is_none_or(|v| v.state != VolumeState::NotMounted || v.backup_time.is_some())
         });
         Ok(claims)
     }

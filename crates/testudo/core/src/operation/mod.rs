@@ -54,7 +54,7 @@ use farshore_testudo_api::operation::{
 use farshore_testudo_api::points::InstancePoints;
 use jiff::Timestamp;
 pub use progress::{decide, poll_interval, step_at_work};
-pub use restore::{takes_undo_point, wants_undo_point};
+pub use restore::{has_begun_to_restore, takes_undo_point, wants_undo_point};
 use serde_json::Value;
 
 use super::application::{Application, TrafficlessPod, Workload};

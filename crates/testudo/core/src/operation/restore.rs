@@ -7,7 +7,6 @@
 //! After a failover there is no standby. A forced restore then resumes that failover, with the primary as its target.
 //! Nothing could roll that back, so the user stops the application.
 
-use farshore_common::points::Point;
 use farshore_common::{ObjectRef, conditions, meta, words};
 use farshore_testudo_api::app_restore::VolumeState;
 use farshore_testudo_api::instance::StandbyLock;
@@ -51,6 +50,13 @@ pub fn takes_undo_point(operation: &DisasterOperation) -> bool {
             .status
             .as_ref()
             .is_some_and(scaling::source_was_stopped)
+}
+
+/// Whether it is a restore that has passed its checks, and may have changed the standby.
+pub fn has_begun_to_restore(operation: &DisasterOperation) -> bool {
+    let mut steps = operation.status.iter().flat_map(|status| &status.steps);
+    is_restore(operation)
+        && steps.any(|step| step.name == StepName::RestoreResource && step.start_time.is_some())
 }
 
 /// What an operation wants its point for.
@@ -116,13 +122,13 @@ impl<'a> Step<'a> {
     }
 
     /// The point that the instance makes of this step's runs.
-    fn new_point(&self) -> Outcome<&'a Point> {
+    fn new_point(&self) -> Outcome<&'a KeptPoint> {
         let (seen, trigger) = (self.seen, self.trigger());
         let run = seen.syncs.resources.status.answer_to(&trigger);
         let backup = run.and_then(|run| run.backup_name.as_ref());
         let mut points = seen.points.status.recovery_points.iter();
         if let Some(point) = points.find(|it| Some(&it.resource_backup) == backup) {
-            return Ok(&point.summary);
+            return Ok(point);
         }
         let instance = meta::name(&seen.points.metadata);
         let instance = ObjectRef::new("DisasterInstance", self.namespace(), instance);
@@ -159,13 +165,20 @@ impl<'a> Step<'a> {
             return skip("The instance has no spec.recoveryPoints.");
         }
         self.await_last_runs()?;
-        let point = &self.new_point()?.name;
+        let kept = self.new_point()?;
+        let point = &kept.summary.name;
         let lacking = self.unmounted_claims()?;
         if !lacking.is_empty() {
             let claims = words::list(&lacking);
             return skip(format!("Point {point} may lack PVC {claims}."));
         }
-        let mut skipped = left_behind(&self.seen.syncs.data.extension.undo_volumes);
+        let volumes = &self.seen.syncs.data.extension.undo_volumes;
+        if kept.data_backup.is_some() && volumes.is_empty() {
+            return skip(format!(
+                "Cannot tell which PVCs point {point} has. Check that Testudo's CRDs are up to date."
+            ));
+        }
+        let mut skipped = left_behind(volumes);
         skipped.retain(|volume| volume.state != VolumeState::NotMounted);
         if !skipped.is_empty() {
             let claims = words::list_by(&skipped, |volume| claim_name(volume));
