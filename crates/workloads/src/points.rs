@@ -154,7 +154,10 @@ impl Workload {
             ),
             Selection::Before(time) => (
                 newest_before(&points, time),
-                format!("of production from before {}", words::moment(time)),
+                format!(
+                    "of production that was completed before {}",
+                    words::moment(time)
+                ),
             ),
         };
         let why = message.filter(|_| points.is_empty());

@@ -228,7 +228,7 @@ fn roles_allow_what_the_page_says(terminal: &Terminal) {
 }
 
 /// RamenDR's operators are played by Deployments that do nothing.
-#[needs(kubectl, helm)]
+#[needs(linux, kubectl, helm)]
 #[test]
 fn ramen_is_taken_over_and_handed_back_as_documented() {
     let terminal = Terminal::open_with(&["--ramen", "--bare"]);
