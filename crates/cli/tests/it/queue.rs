@@ -8,11 +8,12 @@ use std::sync::{Condvar, Mutex};
 const EMBEDDED_LABS_PER_CORE: usize = 4;
 
 /// How the names of the tests of about a minute or more begin, the longest first. The order affects only the duration of a run.
-const LONGEST: [&str; 15] = [
+const LONGEST: [&str; 16] = [
     "night::",
     "tools::pgctl::",
     "runbook::",
     "plans::",
+    "setup::the_",
     "dr::",
     "points::",
     "link::",

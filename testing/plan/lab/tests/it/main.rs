@@ -2,12 +2,12 @@
 
 mod admission;
 mod combined;
+mod demos;
 mod monitoring;
 mod one_hub;
 mod prediction;
 mod probe;
 mod production;
-mod ransomware;
 mod readiness;
 mod rebuild;
 mod runs;
@@ -15,7 +15,6 @@ mod setbacks;
 mod upgrade {
     mod plans;
 }
-mod worst_night;
 
 use anyhow::Result;
 use farshore_lab::lab::LabOptions;

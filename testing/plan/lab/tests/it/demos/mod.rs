@@ -1,0 +1,4 @@
+//! The demos, in virtual time. They take longest, and tests start in the order of their names, so this one comes early.
+
+mod ransomware;
+mod worst_night;
