@@ -10,6 +10,7 @@ pub const PAGES: [&str; 2] = ["docs/a-site-is-lost.md", "docs/a-site-returns.md"
 pub const SEE_WHAT_IS_DOWN: &str = "docs/a-site-is-lost.md#1. See what is down";
 /// A plan's failback makes this step needless, so the test of Testudo alone follows it.
 pub const PROTECT_AGAIN: &str = "docs/a-site-returns.md#5. Protect Testudo's applications again";
+pub const NO_SCHEDULED_SYNCS: &str = r#"kubectl -n disaster-system patch disasterpolicy shop-data shop-resources --type merge -p '{"spec":{"schedule":"@every 8760h"}}'"#;
 const COLUMNS: usize = 80;
 
 /// Repeats a check for at most five minutes.
@@ -91,7 +92,7 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
     let mut setup = Reader::of(t, &[crate::quickstart::PLAN]);
     setup.follow("workloads-hub.yaml", &[]);
     // A sync that the loss interrupts has a warning of its own, so the count would depend on the time of day.
-    t.does(r#"kubectl -n disaster-system patch disasterpolicy shop-data shop-resources --type merge -p '{"spec":{"schedule":"@every 8760h"}}'"#);
+    t.does(NO_SCHEDULED_SYNCS);
     setup.follow("plans/shop.yaml", &[]);
     t.does("kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=2m");
     until(t, crate::lost_hub::BOTH_SYNCS_ARE_COPIED);

@@ -46,6 +46,7 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     let t = Terminal::open_with(&["--all"]);
     let mut setup = Reader::of(&t, &[crate::quickstart::PLAN]);
     setup.follow("workloads-hub.yaml", &[]);
+    t.does(crate::night::NO_SCHEDULED_SYNCS);
     setup.follow("plans/shop.yaml", &[]);
     says(
         &t.does("kubectl dr points database"),
@@ -53,7 +54,12 @@ fn the_commands_of_the_recovery_points_page_work_as_they_stand() {
     );
 
     let mut page = Reader::of(&t, &["docs/recovery-points.md"]);
-    page.follow("zone-points-access.yaml", &[]);
+    // A scheduled run at the full hour would change which point is the newest.
+    t.does(
+        &page
+            .take("zone-points-access.yaml")
+            .replace("@every 1h", "@every 8760h"),
+    );
     page.follow("patch di/shop", &[]);
     page.follow("kind: DisasterOperation", &[]);
     page.follow("RecoveryPointsCurrent", &[]);

@@ -163,7 +163,7 @@ fn a_bundle_holds_logs_and_drbd_state_and_no_secret_and_is_written_whatever_is_d
         for user in nobody expired; do kubectl --kubeconfig other config set-context $user --cluster=hub --user=$user; done");
     for (code, command, says) in [
         (2, "gather --dest-dir bundle", "already exists"),
-        (2, "gather --since 5", "with the unit"),
+        (2, "gather --since 5", "an age in s, m, h"),
         (
             2,
             "gather --dest-dir a --zone metor",
