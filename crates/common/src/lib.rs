@@ -25,6 +25,7 @@ pub mod problem;
 pub mod progress;
 pub mod projection;
 pub mod quantity;
+pub mod retention;
 pub mod schedule;
 pub mod scheduling;
 pub mod seen;

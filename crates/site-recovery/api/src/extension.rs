@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::policy_settings::PolicyAdditionsSpec;
-use crate::recovery_points::GroupAdditionsSpec;
+use crate::recovery_points::{GroupAdditionsSpec, GroupStatusExtension};
 use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
 
 impl Extensible for crate::ProtectionZone {
@@ -35,7 +35,7 @@ impl Extensible for crate::DRBDReplicationPolicy {
 
 impl Extensible for crate::ProtectionGroup {
     type SpecExtension = GroupAdditionsSpec;
-    type StatusExtension = NoFields;
+    type StatusExtension = GroupStatusExtension;
 }
 
 impl Extensible for crate::ProtectionRequest {

@@ -11,7 +11,7 @@ use crate::app_restore::Volume;
 use crate::cluster_settings::ClusterSettingsSpec;
 use crate::hold_settings::HoldEntry;
 use crate::points::{
-    InstancePoints, KeptPoint, PointClaims, PointSettings, PointsSpec, PointsStatus,
+    InstancePoints, KeptPoint, PointClaims, PointSettings, PointsSpec, PointsStatus, Thinning,
 };
 use crate::upstream_fields::{BackupTemplateFields, RestoreTemplateFields};
 
@@ -57,6 +57,10 @@ pub struct InstanceSpecExtension {
     /// them. Removing this field discards the points.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_points: Option<PointSettings>,
+    /// Changes how recovery points thin out with age. Beyond these ages, the first point of each week stays until the retention
+    /// ends. Without this field, `all` is `0s`. A change also applies to the points that exist.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_point_thinning: Option<Thinning>,
 }
 
 /// The later fields of a DisasterInstance's status.

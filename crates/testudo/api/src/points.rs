@@ -4,7 +4,9 @@
 //! `spec.point` refuses it. [`OperationType`] is released and gains no variant: it reads that value as `Failover`.
 
 use farshore_common::points::Point;
-use farshore_common::{meta, spelling, words};
+use farshore_common::retention::Retention;
+pub use farshore_common::retention::Thinning;
+use farshore_common::{meta, spelling, time, words};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Resource;
 use kube::core::ObjectMeta;
@@ -66,9 +68,23 @@ pub struct PointSettings {
     pub retention: Option<String>,
 }
 
+/// The retention that `spec.recoveryPoints` and `spec.recoveryPointThinning` make, with their defaults.
+pub fn retention(
+    settings: &PointSettings,
+    thinning: Option<&Thinning>,
+) -> Result<Retention, String> {
+    let text = settings.retention.as_deref().unwrap_or("48h");
+    let length = time::signed_duration(text)
+        .map_err(|why| why.in_field("spec.recoveryPoints.retention", text))?;
+    let mut default = Thinning::default();
+    default.all = Some("0s".into());
+    Retention::new(length, thinning.or(Some(&default)))
+        .map_err(|why| format!("spec.recoveryPointThinning.{why}"))
+}
+
 /// A shorter retention deletes points at once, so `1m`, a month in other tools, must not pass. The maximum bounds the status.
 fn retention_rule() -> kube::core::Rule {
-    farshore_common::time::rule(
+    time::rule(
         "IS_DURATION && [SECONDS].all(s, s >= 3600 && s <= 9999 * 3600)",
         "must be a duration from 1h to 416d in m (minutes), h, d or w, such as 48h, 30d or 2w",
     )

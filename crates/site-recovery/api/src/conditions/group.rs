@@ -41,5 +41,5 @@ pub const POINT_NOT_SUPPORTED: &str = "PointNotSupported";
 pub const POINT_SETTINGS_INVALID: &str = "PointSettingsInvalid";
 /// A site's API server refuses a request, as it does without `charts/zone-points-access.yaml`.
 pub const POINTS_NOT_PERMITTED: &str = "PointsNotPermitted";
-/// A site takes no more points until one expires.
+/// A site is at its limit of points, and none of them may be displaced.
 pub const TOO_MANY_POINTS: &str = "TooManyPoints";
