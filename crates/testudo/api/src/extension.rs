@@ -74,6 +74,9 @@ pub struct InstanceStatusExtension {
     /// The recovery points, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery_points: Vec<KeptPoint>,
+    /// The points whose backups are missing from the bucket, oldest first. One whose files return is listed again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_recovery_points: Vec<KeptPoint>,
     /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_points_since: Option<Time>,

@@ -35,6 +35,7 @@ pub mod reason {
     pub const NO_POINT_YET: &str = "NoPointYet";
     pub const POINT_FAILED: &str = "PointFailed";
     pub const POINT_LATE: &str = "PointLate";
+    pub const POINT_LOST: &str = "PointLost";
 }
 
 /// A DisasterInstance, read for its points.
