@@ -1,5 +1,5 @@
 //! The snapshot controller and the driver's side of it: VolumeSnapshots of the class `lab-block`, made of a claim or
-//! bound to a content that somebody made, and claims that begin as a snapshot.
+//! bound to a content that somebody made, and claims that begin as a snapshot or as another claim.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,13 +11,17 @@ use serde_json::{Value, json};
 use super::crds::{definition, open, remove_status};
 use super::placement::bound_volume;
 use super::{CLASS, PROVISIONER, Requeue, Sim, SimError, drive, present_is_fine};
-use crate::objects::{annotation, is_deleting, name_of, namespace_of, or_null, text, uid_of};
+use crate::objects::{
+    annotation, is_deleting, items, name_of, namespace_of, or_null, text, uid_of,
+};
 use crate::storage::{BLOCK_BYTES, Volume};
 use crate::wait::eventually;
 
 const SNAPSHOT: &str = "VolumeSnapshot";
 const CONTENT: &str = "VolumeSnapshotContent";
 const MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
+/// The controller sets it on the content of a deleted snapshot. The sidecar lets no bound content go without it.
+const BEING_DELETED: &str = "snapshot.storage.kubernetes.io/volumesnapshot-being-deleted";
 const RETRY: Duration = Duration::from_millis(500);
 /// After the driver has refused a snapshot.
 const BACKOFF: Duration = Duration::from_secs(30);
@@ -25,6 +29,7 @@ const BACKOFF: Duration = Duration::from_secs(30);
 /// of all other snapshots, so of many that are created together, even the first is ready late.
 const REQUESTS_TO_CUT: u32 = 5;
 const REQUESTS_TO_REPORT: u32 = 4;
+const REQUESTS_TO_DELETE: u32 = 3;
 /// The snapshot controller does not react to claims: it sees that one is gone only at its next resync.
 const RESYNC: Duration = Duration::from_secs(900);
 /// The snapshot controller's own finalizer: what is behind a snapshot goes before it.
@@ -72,7 +77,7 @@ fn finalizers(names: Value) -> Value {
 }
 
 /// Waits until the controller's rate limit has let so many more requests pass.
-async fn throttle(sim: &Sim, requests: u32) {
+pub(super) async fn throttle(sim: &Sim, requests: u32) {
     let each = sim.profile.figures().snapshot_time / (REQUESTS_TO_CUT + REQUESTS_TO_REPORT);
     if !each.is_zero() {
         let _turn = sim.snapshot_queue.lock().await;
@@ -104,15 +109,26 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
         if claims.list("").await?.iter().any(is_restoring) {
             return Ok(Some(RESYNC));
         }
-        if let Some(bound) = status["boundVolumeSnapshotContentName"].as_str()
-            && contents.get(bound).await?["spec"]["deletionPolicy"] == "Delete"
-        {
-            contents.delete(bound).await?;
+        throttle(&sim, REQUESTS_TO_DELETE).await;
+        let own = format!("snapcontent-{uid}");
+        let bound = status["boundVolumeSnapshotContentName"].as_str();
+        let bound = bound
+            .or(spec["source"]["volumeSnapshotContentName"].as_str())
+            .unwrap_or(&own);
+        let content = contents.get(bound).await?;
+        if content["spec"]["volumeSnapshotRef"]["uid"] == uid {
+            let mark = json!({ "metadata": { "annotations": { BEING_DELETED: "yes" } } });
+            or_null(contents.patch(bound, mark).await)?;
+            if content["spec"]["deletionPolicy"] == "Delete" {
+                contents.delete(bound).await?;
+            }
         }
         or_null(snapshots.patch(&name, finalizers(Value::Null)).await)?;
         return Ok(None);
     }
-    if status["readyToUse"] == true {
+    let is_member =
+        items(&live["metadata"]["ownerReferences"]).any(|it| it["kind"] == "VolumeGroupSnapshot");
+    if status["readyToUse"] == true || is_member {
         return Ok(None);
     }
     if snapshot.finalizers().is_empty() {
@@ -154,8 +170,11 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
                 apps.copy(volume, &handle);
             }
         }
+        let class = spec["volumeSnapshotClassName"].as_str().unwrap_or(CLASS);
+        let class = sim.objects("VolumeSnapshotClass", "").get(class).await?;
+        let policy = class["deletionPolicy"].as_str().unwrap_or("Delete");
         let manifest = json!({ "metadata": { "name": content }, "spec": {
-            "deletionPolicy": "Delete", "driver": PROVISIONER, "source": { "volumeHandle": volume }, "sourceVolumeMode": mode,
+            "deletionPolicy": policy, "driver": PROVISIONER, "source": { "volumeHandle": volume }, "sourceVolumeMode": mode,
             "volumeSnapshotClassName": spec["volumeSnapshotClassName"],
             "volumeSnapshotRef": { "namespace": namespace, "name": name, "uid": uid },
         } });
@@ -170,6 +189,24 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
         let Some(bytes) = sim.storage.volume(&sim.cluster, handle) else {
             return Ok(Some(RETRY));
         };
+        let reserved = &content["spec"]["volumeSnapshotRef"];
+        if reserved["namespace"] != namespace
+            || reserved["name"] != name
+            || reserved["uid"].as_str().is_some_and(|it| it != uid)
+        {
+            let error = json!({ "error": { "message": format!("VolumeSnapshotContent [{bound}] is bound to a different snapshot") } });
+            snapshots.merge_status(&name, error).await?;
+            return Ok(Some(BACKOFF));
+        }
+        contents
+            .patch(
+                bound,
+                json!({ "spec": { "volumeSnapshotRef": { "uid": uid } } }),
+            )
+            .await?;
+        let status =
+            json!({ "snapshotHandle": handle, "readyToUse": true, "restoreSize": size(&bytes) });
+        contents.merge_status(bound, status).await?;
         (bound.to_owned(), size(&bytes))
     };
     let now = sim.clock.time();
@@ -182,21 +219,24 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
     Ok(None)
 }
 
-fn size(volume: &Volume) -> u64 {
+pub(super) fn size(volume: &Volume) -> u64 {
     volume.blocks() * BLOCK_BYTES as u64
 }
 
-/// The bytes of a snapshot go with its content, unless that retains them.
+/// The bytes of a snapshot go with its content, unless that retains them. Those of a group's member go with the group.
 async fn content(sim: Arc<Sim>, content: Arc<DynamicObject>) -> Requeue {
     let handle = text(&content.data["status"]["snapshotHandle"]);
-    let ours = content.data["spec"]["deletionPolicy"] == "Delete" && !handle.is_empty();
+    let frees = content.data["spec"]["deletionPolicy"] == "Delete"
+        && content.data["status"]["volumeGroupSnapshotHandle"].is_null();
     let names = match (
         content.metadata.deletion_timestamp.is_some(),
         content.finalizers(),
     ) {
-        (false, []) if ours => json!(["lab.farshore.io/snapshot"]),
-        (true, [_, ..]) => {
-            sim.destroy(handle);
+        (false, []) if !handle.is_empty() => json!(["lab.farshore.io/snapshot"]),
+        (true, [_, ..]) if content.annotations().contains_key(BEING_DELETED) => {
+            if frees {
+                sim.destroy(handle);
+            }
             Value::Null
         }
         _ => return Ok(None),
@@ -218,6 +258,9 @@ pub(super) async fn restored(
     affinity: &Value,
 ) -> Result<Result<Volume, String>, SimError> {
     let source = &claim["spec"]["dataSource"];
+    if source["kind"] == "PersistentVolumeClaim" {
+        return Box::pin(cloned(sim, claim, request, affinity)).await;
+    }
     if source["kind"] != SNAPSHOT {
         return Ok(Ok(Volume::new(request)));
     }
@@ -267,6 +310,36 @@ pub(super) async fn restored(
     )
 }
 
+/// The same for a claim whose `dataSource` is another claim.
+async fn cloned(
+    sim: &Sim,
+    claim: &Value,
+    request: u64,
+    affinity: &Value,
+) -> Result<Result<Volume, String>, SimError> {
+    let source = text(&claim["spec"]["dataSource"]["name"]);
+    let volume = bound_volume(sim, namespace_of(claim), source)
+        .await?
+        .unwrap_or_default();
+    let Some(bytes) = sim.storage.volume(&sim.cluster, name_of(&volume)) else {
+        return Ok(Err(format!("the source PVC {source} is not bound")));
+    };
+    let spec = &volume["spec"];
+    let capacity = farshore_common::quantity::bytes(text(&spec["capacity"]["storage"]));
+    Ok(if request < capacity.map_or(0, i64::unsigned_abs) {
+        Err("the claim is smaller than its source PVC".into())
+    } else if spec["volumeMode"] != claim["spec"]["volumeMode"] {
+        Err("the claim and its source PVC have different volume modes".into())
+    } else if spec["nodeAffinity"].is_object() && spec["nodeAffinity"] != *affinity {
+        Err("the source volume is on another node".into())
+    } else {
+        if let Some(apps) = sim.apps_of_claim(claim) {
+            apps.copy(name_of(&volume), &format!("pvc-{}", uid_of(claim)));
+        }
+        Ok(bytes.copy())
+    })
+}
+
 /// The node affinity of a snapshot's bytes: that of its volume.
 #[derive(Default)]
-struct Node(Value);
+pub(super) struct Node(pub(super) Value);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use farshore_common::quantity;
 use kube::api::DynamicObject;
-use kube::runtime::reflector::ObjectRef;
+use kube::runtime::reflector::{ObjectRef, Store};
 use serde_json::{Value, json};
 
 use super::apps::claims::{self, Source};
@@ -67,11 +67,44 @@ pub(super) fn start(sim: &Arc<Sim>) {
     let binder = sim
         .controller(PVC)
         .watches_with(sim.all(PV), resource(PV).0, watch(), its_claim);
-    drive(sim, binder, bind);
-    drive(sim, sim.controller(PV), reclaim);
+    let mut reclaimer = sim.controller(PV);
+    let volumes = reclaimer.store();
+    drive(sim, binder, move |sim, claim| {
+        bind(sim, claim, volumes.clone())
+    });
+    // A restore of a VM deletes claims whose volumes must stay. A delay would hide a wrong order of its writes.
+    if sim.runs_vms() {
+        let its_volume = |claim: DynamicObject| {
+            claim.metadata.deletion_timestamp.as_ref()?;
+            Some(ObjectRef::new_with(
+                claim.data["spec"]["volumeName"].as_str()?,
+                resource(PV).0,
+            ))
+        };
+        reclaimer = reclaimer.watches_with(sim.all(PVC), resource(PVC).0, watch(), its_volume);
+    }
+    drive(sim, reclaimer, reclaim);
 }
 
-async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
+/// The volume that is reserved for a claim's name. Kubernetes binds it whatever the class, and without a consumer.
+fn reserved_for(claim: &Value, volumes: &Store<DynamicObject>) -> Option<String> {
+    let fits = |volume: &Arc<DynamicObject>| {
+        let (has, asked) = (&volume.data["spec"], &claim["spec"]);
+        has["claimRef"]["name"] == name_of(claim)
+            && claims::is_free_for(&volume.data, claim)
+            && has["volumeMode"] == asked["volumeMode"]
+            && bytes(&has["capacity"]["storage"])
+                >= bytes(&asked["resources"]["requests"]["storage"])
+    };
+    volumes
+        .state()
+        .into_iter()
+        .filter(fits)
+        .filter_map(|it| it.metadata.name.clone())
+        .min()
+}
+
+async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>, known: Store<DynamicObject>) -> Requeue {
     let claim = &json!(*claim);
     if is_left_to_driver(&sim, claim).await? {
         return Ok(None);
@@ -84,7 +117,9 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
     }
     let (namespace, spec, volumes) = (namespace_of(claim), &claim["spec"], sim.objects(PV, ""));
     let class = spec["storageClassName"].as_str().unwrap_or(CLASS);
-    let source = match spec["volumeName"].as_str() {
+    let named = spec["volumeName"].as_str().map(String::from);
+    let named = named.or_else(|| reserved_for(claim, &known));
+    let source = match named.as_deref() {
         _ if sim.apps_of_claim(claim).is_some() => Box::pin(claims::source(&sim, claim)).await?,
         Some(name) => match volumes.get(name).await? {
             volume if volume.is_object() && claims::is_free_for(&volume, claim) => {
@@ -100,15 +135,7 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
                 return Ok(None); // the scheduler's annotation triggers this again
             }
             Some(class) => Source::New(text(&class["reclaimPolicy"]).into()),
-            None => {
-                let is_for_it = |volume: &&Value| {
-                    volume["spec"]["claimRef"].is_object() && claims::is_free_for(volume, claim)
-                };
-                match volumes.list("").await?.iter().find(is_for_it) {
-                    Some(volume) => Source::Existing(name_of(volume).into()),
-                    None => Source::None,
-                }
-            }
+            None => Source::None,
         },
     };
     let name = match source {
@@ -119,7 +146,13 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
         },
         Source::None => return Ok(Some(Duration::from_secs(1))),
     };
-    let mut patch = json!({ "metadata": { "annotations": { "pv.kubernetes.io/bind-completed": "yes" } }, "spec": { "volumeName": name } });
+    // The cached claim may be one that has given its volume away since.
+    let volume = volumes.get(&name).await?;
+    if !claims::is_free_for(&volume, claim) {
+        return Ok(Some(Duration::from_secs(1)));
+    }
+    let version = &volume["metadata"]["resourceVersion"];
+    let mut patch = json!({ "metadata": { "uid": uid_of(claim), "annotations": { "pv.kubernetes.io/bind-completed": "yes" } }, "spec": { "volumeName": name } });
     if let Some(apps) = sim.apps_of_claim(claim) {
         apps.bind(namespace, name_of(claim), &name);
         if !sim.profile.is_quick() {
@@ -131,7 +164,7 @@ async fn bind(sim: Arc<Sim>, claim: Arc<DynamicObject>) -> Requeue {
         patch["spec"]["storageClassName"] = json!(class);
     }
     let volume = volumes
-        .patch(&name, json!({ "spec": { "claimRef": reference(claim) } }))
+        .patch(&name, json!({ "metadata": { "resourceVersion": version }, "spec": { "claimRef": reference(claim) } }))
         .await?;
     volumes
         .merge_status(&name, json!({ "phase": "Bound" }))
@@ -345,7 +378,7 @@ async fn warn(sim: &Sim, claim: &Value, reason: &str, message: &str) -> Result<(
     Ok(())
 }
 
-/// Deletes a volume of the lab's class, and its bytes, once its claim is gone.
+/// Deletes a volume of the lab's class, and its bytes, once its claim is gone. One that is retained becomes Released.
 async fn reclaim(sim: Arc<Sim>, volume: Arc<DynamicObject>) -> Requeue {
     let (name, spec) = (
         volume.metadata.name.as_deref().unwrap_or_default(),
@@ -355,14 +388,26 @@ async fn reclaim(sim: Arc<Sim>, volume: Arc<DynamicObject>) -> Requeue {
         &spec["claimRef"],
         spec["persistentVolumeReclaimPolicy"] == "Retain",
     );
-    if spec["csi"]["driver"] != PROVISIONER || retained || claim["uid"].is_null() {
+    if spec["csi"]["driver"] != PROVISIONER || claim["uid"].is_null() {
         return Ok(None);
     }
     let claims = sim.objects(PVC, text(&claim["namespace"]));
     if claims.get(text(&claim["name"])).await?["metadata"]["uid"] == claim["uid"] {
-        return Ok(Some(Duration::from_secs(30)));
+        return Ok((!retained).then_some(Duration::from_secs(30)));
     }
-    sim.objects(PV, "").delete(name).await?;
-    sim.destroy(name);
+    // The cache may lack a new policy or a new claim, whose event follows.
+    let volumes = sim.objects(PV, "");
+    let live = volumes.get(name).await?;
+    if live["spec"] != *spec {
+        return Ok(None);
+    }
+    if !retained {
+        volumes.delete(name).await?;
+        sim.destroy(name);
+    } else if live["status"]["phase"] != "Released" {
+        volumes
+            .patch_status(&live, json!({ "phase": "Released" }))
+            .await?;
+    }
     Ok(None)
 }
