@@ -3,6 +3,7 @@
 pub mod admission;
 pub mod cause;
 pub mod conditions;
+pub mod converge;
 pub mod crds;
 pub mod credential;
 pub mod extension;

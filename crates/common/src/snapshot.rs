@@ -7,11 +7,18 @@ use crate::object::{annotation, name};
 
 crate::kinds! {
     SNAPSHOT = "snapshot.storage.k8s.io/v1" "VolumeSnapshot" "volumesnapshots";
+    SNAPSHOT_CONTENT = "snapshot.storage.k8s.io/v1" "VolumeSnapshotContent" "volumesnapshotcontents";
     SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
 }
 
 /// The annotation of a driver's default VolumeSnapshotClass.
 pub const DEFAULT_CLASS: &str = "snapshot.storage.kubernetes.io/is-default-class";
+
+/// Whether a PersistentVolume's name shows that it was provisioned for a claim. No other volume holds the claim's
+/// `dataSource`, yet Kubernetes prefers any available one. CSI's provisioner uses the claim's UID, which some drivers shorten.
+pub fn is_named_after(volume: &str, claim_uid: &str) -> bool {
+    !claim_uid.is_empty() && volume.contains(claim_uid.get(..8).unwrap_or(claim_uid))
+}
 
 /// Whether a VolumeSnapshotClass keeps the data of deleted snapshots, as those for backups often do.
 pub fn retains(class: &Value) -> bool {

@@ -8,6 +8,7 @@ mod certificate;
 mod clock;
 mod connect;
 mod connection;
+pub mod converge;
 pub mod dry_run;
 mod endpoint;
 mod error;

@@ -5,6 +5,7 @@
 //! volume reserves that storage on every cluster that it is applied to.
 
 use farshore_common::meta;
+pub use farshore_common::snapshot::is_named_after;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Annotation of a static PersistentVolume: with `true`, it may become a replica or hold DRBD's metadata.
@@ -14,11 +15,6 @@ const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 /// It offers the disks that were given to it, and wipes each after use. OpenShift's Local Storage Operator has this name too.
 const LOCAL_PROVISIONER: &str = "local-volume-provisioner";
-
-/// Whether a volume's name shows that it was provisioned for a claim. It usually does, and then it need not be read.
-pub fn is_named_after(volume: &str, claim_uid: &str) -> bool {
-    !claim_uid.is_empty() && volume.contains(claim_uid)
-}
 
 /// Whether a volume of another name was provisioned for its claim. No other holds the data of a snapshot.
 pub fn is_provisioned_for(volume: &ObjectMeta, claim: &ObjectMeta) -> bool {

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::object::{deletion_time, is_deleted, name, namespace, path, text, uid};
-use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::snapshot::{SNAPSHOT, is_named_after};
 use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
 use farshore_testudo_api::snapshots::{SNAPSHOTS_LEFT, SNAPSHOTS_ON};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::objects::{is_provisioned_for, prefix};
+use super::objects::prefix;
 use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::readiness::Report;
 use crate::sync::AnySync;
@@ -66,7 +66,7 @@ pub fn is_own(kind: Kind, object: &Value, instance: &str) -> bool {
 /// The PV of a clone, if it was not provisioned for it. Deleting the clone would release or delete that PV.
 fn foreign_volume(clone: &Value) -> Option<&str> {
     let volume = text(&clone["spec"]["volumeName"]);
-    (!volume.is_empty() && !is_provisioned_for(volume, uid(clone))).then_some(volume)
+    (!volume.is_empty() && !is_named_after(volume, uid(clone))).then_some(volume)
 }
 
 /// What to delete now. A snapshot that is deleted before its pending clone stays until its controller's next resync.
@@ -99,5 +99,5 @@ pub fn is_retained_clone(volume: &Value, instance: &str) -> bool {
     let (spec, claim) = (&volume["spec"], &volume["spec"]["claimRef"]);
     spec["persistentVolumeReclaimPolicy"] == "Retain"
         && text(&claim["name"]).starts_with(&prefix(instance))
-        && is_provisioned_for(name(volume), text(&claim["uid"]))
+        && is_named_after(name(volume), text(&claim["uid"]))
 }

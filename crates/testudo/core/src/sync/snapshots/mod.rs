@@ -22,7 +22,7 @@ use jiff::Timestamp;
 pub use objects::Snapshot;
 pub use selection::Source;
 
-use self::objects::{Manifests, is_provisioned_for, prefix};
+use self::objects::{Manifests, prefix};
 use super::{Pass, source_pod};
 use crate::app_restore::clones;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
@@ -208,7 +208,7 @@ fn is_stuck(pod: &Pod, claims: &[Claim]) -> bool {
 /// A PV can become available between the selection and the binding.
 fn check_binding(clone: &Claim) -> Result<(), Fault> {
     let volume = &clone.spec.volume_name;
-    if volume.is_empty() || is_provisioned_for(volume, uid(clone)) {
+    if volume.is_empty() || farshore_common::snapshot::is_named_after(volume, uid(clone)) {
         return Ok(());
     }
     let why = format!(

@@ -81,11 +81,6 @@ pub(super) fn prefix(instance: &str) -> String {
     format!("snapshot-{}-", digest(instance))
 }
 
-/// CSI's provisioner names a PV after the UID of its PVC, which some drivers shorten.
-pub(super) fn is_provisioned_for(volume: &str, claim_uid: &str) -> bool {
-    claim_uid.get(..8).is_some_and(|head| volume.contains(head))
-}
-
 pub(super) struct Manifests<'a> {
     pub sync: &'a AnySync,
     pub run: &'a Run,
