@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 42] = [
+const KINDS: [(&str, &str, bool, &str); 44] = [
     ("", "v1", true, "Pod ReplicationController PersistentVolumeClaim ConfigMap Secret Service Endpoints ServiceAccount Event ResourceQuota LimitRange"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet ControllerRevision"),
@@ -20,6 +20,8 @@ const KINDS: [(&str, &str, bool, &str); 42] = [
     ("coordination.k8s.io", "v1", true, "Lease"),
     ("snapshot.storage.k8s.io", "v1", true, "VolumeSnapshot"),
     ("snapshot.storage.k8s.io", "v1", false, "VolumeSnapshotContent VolumeSnapshotClass"),
+    ("groupsnapshot.storage.k8s.io", "v1", true, "VolumeGroupSnapshot"),
+    ("groupsnapshot.storage.k8s.io", "v1", false, "VolumeGroupSnapshotContent VolumeGroupSnapshotClass"),
     ("kubevirt.io", "v1", true, "VirtualMachine VirtualMachineInstance VirtualMachineInstanceMigration"),
     ("instancetype.kubevirt.io", "v1beta1", true, "VirtualMachineInstancetype VirtualMachinePreference"),
     ("instancetype.kubevirt.io", "v1beta1", false, "VirtualMachineClusterInstancetype VirtualMachineClusterPreference"),
