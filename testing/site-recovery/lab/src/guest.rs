@@ -17,7 +17,7 @@ use crate::drbd::Device;
 
 /// The writer uses at most this many blocks of a disk, as a ring: number n lies in block
 /// n modulo the ring's size.
-const RING_BLOCKS: u64 = 1024;
+pub const RING_BLOCKS: u64 = 1024;
 /// Pauses between acknowledgements below this are no downtime.
 const LEAST_GAP: Duration = Duration::from_secs(1);
 
@@ -101,6 +101,8 @@ struct Account {
     lost: Vec<u64>,
     /// The place of each recent number among all acknowledgements.
     order: BTreeMap<u64, u64>,
+    /// The last number in a recovery point that is being restored.
+    point: Option<u64>,
 }
 
 #[derive(Default)]
@@ -207,6 +209,22 @@ impl Ledger {
         (first.0 < last.0).then_some((first.1, last.1))
     }
 
+    /// Lets a guest boot once on a disk that ends with exactly this number. The later writes then do not count as lost.
+    pub fn allow_restore(&self, vm: &str, disk: &str, number: u64) {
+        self.lock()
+            .accounts
+            .entry((vm.into(), disk.into()))
+            .or_default()
+            .point = Some(number);
+    }
+
+    /// The VMs and disks for which that was allowed and has not happened.
+    pub fn unrestored(&self) -> Vec<(String, String)> {
+        let inner = self.lock();
+        let waiting = inner.accounts.iter().filter(|(_, it)| it.point.is_some());
+        waiting.map(|(disk, _)| disk.clone()).collect()
+    }
+
     /// When the first and the last write of a VM were acknowledged.
     pub fn first_and_last(&self, vm: &str) -> Option<(Instant, Instant)> {
         self.lock().times.get(vm).map(|t| (t.first, t.last))
@@ -261,11 +279,14 @@ impl Ledger {
             .accounts
             .entry((vm.to_string(), disk.to_string()))
             .or_default();
+        let highest = numbers.values().max().copied().unwrap_or(0);
+        if account.point.take_if(|last| *last == highest).is_some() {
+            account.acknowledged = highest;
+        }
         let (_, gone, _) = check(account.acknowledged, ring, |block| {
             numbers.get(&block).copied()
         });
         account.lost.extend(gone);
-        let highest = numbers.values().max().copied().unwrap_or(0);
         account.order.retain(|number, _| *number <= highest);
     }
 }
