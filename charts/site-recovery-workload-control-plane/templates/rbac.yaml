@@ -39,6 +39,13 @@ rules:
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list"]
+  # A restore imports a recovery point's snapshots, and gives their clones to the VM's claims.
+  - apiGroups: [""]
+    resources: ["persistentvolumes"]
+    verbs: ["list", "patch"]
+  - apiGroups: ["snapshot.storage.k8s.io"]
+    resources: ["volumesnapshotcontents"]
+    verbs: ["get", "create", "delete"]
   {{- if .Values.webhook.enabled }}
   {{- if .Values.webhook.mutating }}
   # Snapshots and clones of protected VMs.

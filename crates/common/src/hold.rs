@@ -8,7 +8,7 @@ use crate::{Problem, meta, time};
 /// On a FailoverRequest, DisasterOperation or DRPlacementControl: a time in RFC 3339. Removing it lets the target start.
 /// When the time passes, the failover rolls back, so a holder that dies leaves no workload stopped.
 pub const HOLD_UNTIL: &str = "farshore.io/hold-until";
-/// On the DisasterOperation of a restore: `true` if a failure must not restart the source. A plan sets it once it restores another
+/// On the request of a restore: `true` if a failure must not restart the source. A plan sets it once it restores another
 /// workload, which the damaged data would reach.
 pub const NO_ROLLBACK: &str = "farshore.io/no-rollback";
 /// The reason or type of the condition by which an engine reports that it waits for the release.

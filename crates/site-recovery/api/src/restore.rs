@@ -6,18 +6,23 @@ use farshore_common::points::Point;
 use farshore_common::text::shell;
 use farshore_common::{Problem, conditions, meta};
 
-use crate::{FailoverRequest, ProtectionGroup, TestFailover};
+use crate::{FailoverRequest, ProtectionGroup, TestFailover, VmRef};
 
 /// On a FailoverRequest or a TestFailover: the name of the point to restore or to test. It is immutable.
 pub const POINT: &str = "siterecovery.trilio.io/point";
+/// On a FailoverRequest with a point: the VMs to restore, as `namespace/name` with commas between them. The other members keep
+/// their data. It is immutable.
+pub const RESTORE_VMS: &str = "siterecovery.trilio.io/restore-vms";
+/// `true` on a FailoverRequest with a point: the replaced disks are released, so the restore cannot be undone. It is immutable.
+pub const SKIP_UNDO_POINT: &str = "siterecovery.trilio.io/skip-undo-point";
 
 /// Condition of a FailoverRequest with a point: the disks hold that point.
 pub const POINT_RESTORED: &str = "PointRestored";
-/// Its reason until the point's snapshots are cloned and attached.
+/// Its reason until the point's snapshots are cloned and read.
 pub const CLONING: &str = "Cloning";
 /// Its reason while the VMs stop and the disks are promoted.
 pub const CLONED: &str = "Cloned";
-/// Its reason while the present state is kept as a point.
+/// Its reason while release 0.2.0 took snapshots of the present state.
 pub const TAKING_UNDO_POINT: &str = "TakingUndoPoint";
 /// Its reason once the disks may have been changed.
 pub const WRITING: &str = "Writing";
@@ -28,7 +33,7 @@ pub const POINT_NOT_FOUND: &str = "PointNotFound";
 pub const POINT_INCOMPLETE: &str = "PointIncomplete";
 /// A restore has failed: the present state could not be kept.
 pub const UNDO_POINT_FAILED: &str = "UndoPointFailed";
-/// A restore has begun to write to a VM's disks, and has not finished.
+/// A restore has begun to replace a VM's disks, and has not finished.
 pub const HALF_RESTORED: &str = "HalfRestored";
 
 impl FailoverRequest {
@@ -41,6 +46,30 @@ impl FailoverRequest {
         // An older CRD prunes `status.point`, but no condition.
         conditions::get(&status.conditions, POINT_RESTORED)?;
         status.point.as_deref().or(named)
+    }
+
+    /// The VMs in [`RESTORE_VMS`]. Without that annotation the list is empty, and all members are restored.
+    ///
+    /// # Errors
+    /// An entry is not `namespace/name`. An empty value is an error too, because it must not select every VM.
+    pub fn restored_vms(&self) -> Result<Vec<VmRef>, String> {
+        let Some(list) = meta::entry(&self.metadata.annotations, RESTORE_VMS) else {
+            return Ok(Vec::new());
+        };
+        let parse = |entry: &str| match entry.trim().split_once('/') {
+            Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() => {
+                Ok(VmRef::new(namespace, name))
+            }
+            _ => Err(format!(
+                "the annotation {RESTORE_VMS} has the entry {entry:?}, which is not namespace/name"
+            )),
+        };
+        list.split(',').map(parse).collect()
+    }
+
+    /// Whether it has [`SKIP_UNDO_POINT`].
+    pub fn skips_undo_point(&self) -> bool {
+        meta::annotation(&self.metadata, SKIP_UNDO_POINT) == "true"
     }
 }
 
