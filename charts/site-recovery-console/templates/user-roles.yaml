@@ -1,7 +1,7 @@
 {{- /* Roles for people; the chart binds none. Testudo's Clusters are left out: one can hold a credential. */}}
 {{- define "console.viewer" -}}
 - apiGroups: ["siterecovery.trilio.io"]
-  resources: ["protectionzones", "protectionrequests", "protectiongroups", "failoverrequests", "testfailovers", "replicationgroupstatuses", "rpoevents"]
+  resources: ["protectionzones", "protectionrequests", "protectiongroups", "failoverrequests", "testfailovers", "restorerequests", "replicationgroupstatuses", "rpoevents"]
   verbs: ["get", "list", "watch"]
 - apiGroups: ["testudo.softcdata.com"]
   resources: ["disasterconfigs", "disasterinstances", "disastergroups", "disasterpolicies", "datasyncs", "disasteroperations", "disasterdrills"]
@@ -39,7 +39,7 @@ metadata:
 rules:
   {{- include "console.viewer" . | nindent 2 }}
   - apiGroups: ["siterecovery.trilio.io"]
-    resources: ["failoverrequests", "testfailovers"]
+    resources: ["failoverrequests", "testfailovers", "restorerequests"]
     verbs: ["create", "patch"]
   - apiGroups: ["testudo.softcdata.com"]
     resources: ["disasteroperations", "disasterdrills"]

@@ -34,6 +34,18 @@ rules:
       - testfailovers/status
       - replicationgroupstatuses/status
     verbs: ["patch"]
+  {{- if not .Values.withoutRestoreRequests }}
+  # A restore protects the VMs that it has recreated. The zone's status lists the points of deleted groups.
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["restorerequests"]
+    verbs: ["get", "list", "watch", "patch"]
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["restorerequests/status", "protectionzones/status"]
+    verbs: ["patch"]
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["protectionrequests"]
+    verbs: ["create"]
+  {{- end }}
   # To own what they make: Kubernetes asks for this verb of whoever blocks an owner's deletion.
   - apiGroups: ["siterecovery.trilio.io"]
     resources:

@@ -101,6 +101,23 @@ webhooks:
         resources: ["failoverrequests"]
         operations: ["CREATE", "UPDATE"]
         scope: Namespaced
+  # It answers a dry run with the plan.
+  - name: restorerequests.siterecovery.trilio.io
+    failurePolicy: Ignore
+    {{- include "site-recovery.webhook" . | nindent 4 }}
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: manager-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /restorerequests
+    rules:
+      - apiGroups: ["siterecovery.trilio.io"]
+        apiVersions: ["v1alpha1"]
+        resources: ["restorerequests"]
+        operations: ["CREATE"]
+        scope: Namespaced
   # A test can wait.
   - name: made.testfailovers.siterecovery.trilio.io
     failurePolicy: Fail

@@ -54,13 +54,15 @@ rules:
       - protectiongroups
       - failoverrequests
       - testfailovers
+      - restorerequests
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["replicationgroupstatuses", "rpoevents"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
-  # What else it does in a zone's namespace: the default policy. The manager creates the groups that it adopts.
+  # What else it does in a zone's namespace: the default policy. The manager creates the groups that it adopts,
+  # and the requests of restored VMs.
   - apiGroups: ["siterecovery.trilio.io"]
-    resources: ["drbdreplicationpolicies", "protectiongroups"]
+    resources: ["drbdreplicationpolicies", "protectiongroups", "protectionrequests"]
     verbs: ["create"]
   - apiGroups: ["siterecovery.trilio.io"]
     resources:
@@ -69,6 +71,7 @@ rules:
       - protectiongroups/status
       - failoverrequests/status
       - testfailovers/status
+      - restorerequests/status
       - replicationgroupstatuses/status
     verbs: ["patch"]
   # To own what they make: Kubernetes asks for this verb of whoever blocks an owner's deletion.

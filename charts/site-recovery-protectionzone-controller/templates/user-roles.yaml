@@ -8,6 +8,7 @@
     - protectiongroups
     - failoverrequests
     - testfailovers
+    - restorerequests
     - replicationgroupstatuses
     - rpoevents
   verbs: ["get", "list", "watch"]
@@ -28,7 +29,7 @@
   resources: ["failoverrequests"]
   verbs: ["create", "patch"]
 - apiGroups: ["siterecovery.trilio.io"]
-  resources: ["testfailovers"]
+  resources: ["testfailovers", "restorerequests"]
   verbs: ["create", "patch", "delete"]
 - apiGroups: [""]
   resources: ["events"]

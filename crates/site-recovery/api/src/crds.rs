@@ -18,6 +18,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         crate::RPOEvent::crd(),
         crate::DRBDResource::crd(),
         crate::DRBDVolume::crd(),
+        crate::RestoreRequest::crd(),
     ])
 }
 
@@ -218,6 +219,7 @@ mod tests {
             decode::<crate::RPOEvent>,
             decode::<crate::DRBDResource>,
             decode::<crate::DRBDVolume>,
+            decode::<crate::RestoreRequest>,
         ];
         let crds = super::all();
         assert_eq!(crds.len(), decoders.len());

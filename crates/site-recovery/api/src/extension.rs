@@ -12,7 +12,17 @@ use crate::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec};
 
 impl Extensible for crate::ProtectionZone {
     type SpecExtension = ZoneSpecExtension;
-    type StatusExtension = NoFields;
+    type StatusExtension = ZoneStatusExtension;
+}
+
+/// The later fields of a ProtectionZone's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ZoneStatusExtension {
+    /// The recovery points that no ProtectionGroup lists. A RestoreRequest restores them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub orphaned_points: Vec<crate::restore_request::OrphanedPoints>,
 }
 
 /// The later fields of a ProtectionZone's spec.

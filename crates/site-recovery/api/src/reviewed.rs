@@ -4,7 +4,7 @@ use farshore_common::admission::Reviewed;
 
 use crate::{
     DRBDReplicationPolicy, DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
-    ProtectionZone, RPOEvent, TestFailover,
+    ProtectionZone, RPOEvent, RestoreRequest, TestFailover,
 };
 
 macro_rules! reviewed {
@@ -27,5 +27,6 @@ reviewed!(
     ProtectionRequest,
     ProtectionZone,
     RPOEvent,
+    RestoreRequest,
     TestFailover
 );

@@ -5,7 +5,7 @@ use farshore_common::object::name;
 use farshore_runtime::frame::Own;
 use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDVolume, FailoverRequest, ProtectionGroup, ProtectionRequest,
-    ProtectionZone, RPOEvent, ReplicationGroupStatus, TestFailover,
+    ProtectionZone, RPOEvent, ReplicationGroupStatus, RestoreRequest, TestFailover,
 };
 use farshore_site_recovery_core::admission::{Asked, Verdict, deletion};
 use kube::CustomResourceExt;
@@ -38,6 +38,7 @@ pub(super) async fn definition(look: &Look, asked: Asked<Value>) -> Verdict {
         ProtectionZone,
         RPOEvent,
         ReplicationGroupStatus,
+        RestoreRequest,
         TestFailover
     );
     Verdict::default()
