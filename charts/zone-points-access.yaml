@@ -34,7 +34,11 @@ rules:
   - apiGroups: ["groupsnapshot.storage.k8s.io"]
     resources: ["volumegroupsnapshotcontents"]
     verbs: ["get", "list", "patch", "delete"]
-  # It also has the labels of that namespace, and the objects that the VM depends on.
+  # A restore recreates the claim of a DataVolume, which CDI must not fill again.
+  - apiGroups: ["cdi.kubevirt.io"]
+    resources: ["datavolumes"]
+    verbs: ["get", "patch"]
+  # A point also has the labels of the VM's namespace, and the objects that the VM depends on.
   - apiGroups: [""]
     resources: ["namespaces", "secrets", "configmaps"]
     verbs: ["get"]
