@@ -76,6 +76,10 @@ pub struct GroupStatusExtension {
     /// What sets some of the recoveryPoints apart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub point_details: Vec<PointDetails>,
+    /// The clusters whose recovery points would be deleted with their VMs' namespaces, because they have an old
+    /// `charts/zone-points-access.yaml`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub points_not_retained_on: Vec<String>,
 }
 
 impl GroupStatusExtension {
