@@ -10,9 +10,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 /// Annotation of a static PersistentVolume: with `true`, it may become a replica or hold DRBD's metadata.
 pub const OVERWRITE: &str = "siterecovery.trilio.io/overwrite";
+/// Annotation of a PersistentVolume: the UID of the claim that a restore has given it to.
+pub(crate) const REBOUND_FOR: &str = "siterecovery.trilio.io/rebound-for";
 const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 /// Kubernetes has chosen the volume for its claim.
-const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
+pub(crate) const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 /// It offers the disks that were given to it, and wipes each after use. OpenShift's Local Storage Operator has this name too.
 const LOCAL_PROVISIONER: &str = "local-volume-provisioner";
 
@@ -27,6 +29,7 @@ pub fn is_provisioned_for(volume: &ObjectMeta, claim: &ObjectMeta) -> bool {
 pub fn may_overwrite(volume: &ObjectMeta, claim: &ObjectMeta) -> bool {
     is_provisioned_for(volume, claim)
         || meta::annotation(volume, PROVISIONED_BY).starts_with(LOCAL_PROVISIONER)
+        || meta::entry(&volume.annotations, REBOUND_FOR) == Some(meta::uid(claim))
         || meta::annotation(volume, OVERWRITE) == "true"
 }
 

@@ -1,18 +1,31 @@
 //! Reads a recovery point on the site that holds it.
 
-use farshore_common::kind::{CONFIG_MAP, PERSISTENT_VOLUME_CLAIM};
-use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
-use farshore_common::{Cause, CauseKind, Seen, object};
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::converge::{Decided, Outcome, Reads};
+use farshore_common::kind::{CONFIG_MAP, Kind, NODE, PERSISTENT_VOLUME_CLAIM, SECRET};
+use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS, SNAPSHOT_CONTENT};
+use farshore_common::{Cause, CauseKind, Seen, meta, object};
+use farshore_runtime::converge;
 use farshore_runtime::frame::{ClusterClient, Objects};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::protection_group::PointFailure;
 use farshore_site_recovery_api::restore::UNDO_POINT_FAILED;
 use farshore_site_recovery_core::failover::Side;
 use farshore_site_recovery_core::points::contents::{Contents, Match, undo_probes};
 use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
+use farshore_site_recovery_core::points::restorable::{self, Site};
+use farshore_site_recovery_core::points::storage::Content;
+use farshore_site_recovery_core::points::{clone, dependencies, vm_record};
 use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::ObjectMeta;
 use serde_json::Value;
+
+/// VMs whose disks are looked up at a time.
+const AT_ONCE: usize = 16;
 
 /// The ConfigMaps of a site's points.
 pub fn records(cluster: &ClusterClient) -> Objects<Value> {
@@ -76,16 +89,36 @@ pub async fn to_restore(
         Seen::Present(point) => point,
         other => return other,
     };
+    let resources = Vec::from_iter(
+        side.resources
+            .present()
+            .into_iter()
+            .flatten()
+            .map(|(_, it)| &**it),
+    );
+    let read = identify_disks(own, peer, &resources, name, &mut point).await;
+    seen(read.map(|()| Some(point)))
+}
+
+/// Reads those claims into a point.
+pub async fn identify_disks(
+    own: &ClusterClient,
+    peer: Option<&ClusterClient>,
+    resources: &[&DRBDResource],
+    name: &str,
+    point: &mut Contents,
+) -> Result<(), Cause> {
     for cluster in [Some(own), peer] {
         let mut reads = Vec::new();
-        for (vm, resource) in side.resources.present().into_iter().flatten() {
+        for resource in resources {
+            let vm = &resource.vm();
             for volume in resource.spec.all_volumes() {
                 if matches!(
                     point.find(name, vm, volume),
                     Match::Replaced | Match::Unknown
                 ) {
                     for wanted in point.identifying_claims(vm, volume) {
-                        reads.push(claim(cluster, &vm.namespace, wanted));
+                        reads.push(claim(cluster, meta::namespace(&resource.metadata), wanted));
                     }
                 }
             }
@@ -93,12 +126,12 @@ pub async fn to_restore(
         for (path, found) in join_all(reads).await {
             // A site that is reachable is asked again.
             if let (Some(_), Some(cause)) = (cluster, found.unknown()) {
-                return Seen::Unknown(cause.clone());
+                return Err(cause.clone());
             }
             point.claims.entry(path).or_default().push(found);
         }
     }
-    Seen::Present(point)
+    Ok(())
 }
 
 async fn claim(
@@ -129,18 +162,156 @@ async fn read(
 ) -> Result<Option<Contents>, Cause> {
     let (records, selector) = (records(cluster), record::selector(group, point));
     let found = records.look(&record::id(group, point)).await.known()?;
-    let Some(config_map) = found.filter(|it| state_in(it) == Some(State::Ready)) else {
+    let Some(config_map) = found.filter(|it| ready(it).is_some()) else {
         return Ok(None);
     };
-    let by_vm = |it: Value| record::read::<VmRecord>(&it).map(|it| (it.vm.clone(), it));
-    let vms = records.look_some(&selector, by_vm).await.known()?;
-    let by_path = |it: Value| Some((object::path(&it), it));
-    let snapshots = cluster.json(SNAPSHOT, "");
-    let snapshots = snapshots.look_some(&selector, by_path).await.known()?;
+    let with_time = |it: Value| Some((record::read::<VmRecord>(&it)?, object::creation_time(&it)));
+    let stored = records
+        .look_some(&selector, with_time)
+        .await
+        .known()?
+        .unwrap_or_default();
+    // Two lists serve most disks. The snapshots matter only until the site has adopted the point.
+    let by_name = |it: Content| it.is_usable().then(|| (object::name(&it).to_owned(), it));
+    let kept = cluster
+        .view(SNAPSHOT_CONTENT, "")
+        .filter_map_if_served(&selector, by_name)
+        .await?;
+    let (kept, mut snapshots) = (BTreeMap::from_iter(kept), BTreeMap::new());
+    if stored
+        .iter()
+        .any(|(vm, _)| vm.disks.iter().any(|it| it.data.is_none()))
+    {
+        let by_path = |it: Value| Some((object::path(&it), it));
+        snapshots.extend(
+            cluster
+                .json(SNAPSHOT, "")
+                .filter_map_if_served(&selector, by_path)
+                .await?,
+        );
+    }
+    let (kept, snapshots) = (&kept, &snapshots);
+    let lookups = Vec::from_iter(stored.iter().map(|(of, recorded_at)| {
+        look_up(cluster, move |reads| {
+            let (mut vm, mut is_intact) = (of.clone(), true);
+            let snapshot = |name: &str| {
+                Ok(snapshots
+                    .get(&format!("{}/{name}", of.vm.namespace))
+                    .cloned())
+            };
+            vm_record::identify(reads, &mut vm, *recorded_at, snapshot)?;
+            for disk in &mut vm.disks {
+                let is_kept = disk
+                    .identity()
+                    .is_some_and(|id| kept.get(&id.content).is_some_and(|it| it.holds(id)));
+                match &mut disk.data {
+                    Some(data) => {
+                        is_intact &= is_kept || restorable::exists(reads, data)?;
+                        data.bytes = clone::bytes(reads, data)?;
+                    }
+                    None => is_intact = false,
+                }
+            }
+            Ok((vm, is_intact))
+        })
+    }));
+    let found: Vec<(VmRecord, bool)> = futures::stream::iter(lookups)
+        .buffered(AT_ONCE)
+        .try_collect()
+        .await?;
+    let site = site(cluster).await?;
+    let damaged = found.iter().filter(|(_, is_intact)| !is_intact);
     Ok(Some(Contents {
         config_map,
-        claims: Default::default(),
-        vms: vms.into_iter().flatten().collect(),
-        snapshots: snapshots.into_iter().flatten().collect(),
+        damaged: BTreeSet::from_iter(damaged.map(|(it, _)| it.vm.clone())),
+        vms: found
+            .into_iter()
+            .map(|(it, _)| (it.vm.clone(), it))
+            .collect(),
+        site,
+        claims: BTreeMap::new(),
     }))
+}
+
+/// The result of a sequence that only reads.
+async fn look_up<T>(
+    cluster: &ClusterClient,
+    decide: impl Fn(&Reads) -> Decided<T>,
+) -> Result<T, Cause> {
+    match converge::run(
+        &|kind, namespace| cluster.live().json(kind, namespace),
+        decide,
+    )
+    .await?
+    {
+        Outcome::Done(found) => Ok(found),
+        Outcome::Waiting(why) | Outcome::Failed(why) => Err(why.into()),
+    }
+}
+
+fn ready(config_map: &Value) -> Option<Record> {
+    record::read::<Record>(config_map).filter(|it| it.state == State::Ready && !it.waived)
+}
+
+async fn site(cluster: &ClusterClient) -> Result<Site, Cause> {
+    let nodes = cluster.view(NODE, "").unwatched().shared().list("").await?;
+    let classes = cluster
+        .objects::<StorageClass>("")
+        .filter_map("", |it| it.metadata.name)
+        .await?;
+    Ok(Site {
+        nodes,
+        classes: classes.into_iter().collect(),
+    })
+}
+
+/// The ready points of a site, oldest first, each with the name of its group.
+pub async fn all(cluster: &ClusterClient) -> Seen<Vec<(String, Record)>> {
+    let with_group = |it: Value| {
+        let mut found = ready(&it)?;
+        found.point.verified_at = object::annotation(&it, record::VERIFIED)
+            .parse()
+            .ok()
+            .map(meta::time);
+        Some((
+            object::label(&it, labels::PROTECTION_GROUP).to_owned(),
+            found,
+        ))
+    };
+    let found = records(cluster)
+        .look_some(labels::PROTECTION_GROUP, with_group)
+        .await;
+    found.map_into(|mut all| {
+        all.sort_by_key(|(_, it)| it.point.time.0);
+        all
+    })
+}
+
+/// The manifests of a VM's dependencies. Some are Secrets. Absent if the point has lost them.
+pub async fn dependencies(cluster: &ClusterClient, of: &VmRecord) -> Seen<Vec<(Kind, Value)>> {
+    let Some(name) = of.dependencies.as_ref().and_then(|it| it.secret.as_ref()) else {
+        return Seen::Present(Vec::new());
+    };
+    let found = cluster
+        .live()
+        .json(SECRET, record::NAMESPACE)
+        .look(name)
+        .await;
+    seen(found.known().map(|it| dependencies::read(of, &it?)))
+}
+
+/// For each node, how many points could no longer be restored in place if this replica moved there.
+pub async fn stranded(
+    cluster: &ClusterClient,
+    replica: &DRBDResource,
+) -> Result<BTreeMap<String, usize>, Cause> {
+    let points = all(cluster).await.known()?.unwrap_or_default();
+    let site = site(cluster).await?;
+    let points = points.iter().filter_map(|(_, it)| it.inventory.as_ref());
+    Ok(restorable::stranded_by_move(
+        &site,
+        points,
+        &replica.vm(),
+        replica.spec.node_name.as_deref(),
+    ))
 }

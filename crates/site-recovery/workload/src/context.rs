@@ -76,6 +76,13 @@ fn watch(read: &Collection) -> Option<Watch> {
             "/spec/volumeSnapshotClassName",
             "/status/boundVolumeSnapshotContentName",
         ])),
+        "VolumeSnapshotContent" => Some(all.labels(record::POINT).text_only().without(&[
+            "/metadata/finalizers",
+            "/spec/source",
+            "/spec/volumeSnapshotClassName",
+            "/spec/volumeSnapshotRef",
+            "/status/snapshotHandle",
+        ])),
         // Any pod may use a backing PVC.
         "Pod" => Some(all.without(&[
             "/spec/containers",

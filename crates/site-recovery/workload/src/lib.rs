@@ -34,6 +34,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             () = frame::run(&cx, controllers) => {}
             () = placement::monitor(&cx) => {}
             () = points::follow(&cx) => {}
+            () = points::keeper::follow(&cx) => {}
         }
         Ok(())
     }));

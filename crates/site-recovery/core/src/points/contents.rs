@@ -1,18 +1,20 @@
 //! A point as a test or a restore reads it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::{Seen, meta, object, quantity};
+use farshore_common::{Seen, meta, object};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
-use super::moment;
 use super::record::{Disk, VmRecord};
+use super::restorable::{self, Obstacle, Site};
+use super::{moment, rebind};
 use crate::drbd::options::Origin;
+use crate::placement::HOSTNAME;
 
 /// Annotation of a PVC: the name of a point that may overwrite it with the disk whose place it has taken.
 pub const RESTORE_FROM: &str = "siterecovery.trilio.io/restore-from";
@@ -36,8 +38,10 @@ pub struct Contents {
     pub config_map: Value,
     /// Its VMs.
     pub vms: BTreeMap<VmRef, VmRecord>,
-    /// Its VolumeSnapshots, by `namespace/name`.
-    pub snapshots: BTreeMap<String, Value>,
+    /// Those of them that have lost the data of a disk.
+    pub damaged: BTreeSet<VmRef>,
+    /// The nodes and classes of its site.
+    pub site: Site,
     /// For a restore: the [`Self::identifying_claims`] of the sites that were asked, by `namespace/name`.
     pub claims: BTreeMap<String, Vec<Seen<ObjectMeta>>>,
 }
@@ -91,11 +95,10 @@ impl Contents {
             return Match::Replaced;
         }
         // A restore reports the lost snapshot instead.
-        let Ok(snapshot) = self.snapshot(vm, disk) else {
+        let Some(data) = &disk.data else {
             return Match::Same(disk);
         };
-        let taken = object::creation_time(snapshot);
-        if present().any(|it| it.creation_timestamp.as_ref().map(|at| at.0) <= taken) {
+        if present().any(|it| rebind::disk_since(it) <= Some(data.taken_at)) {
             Match::Same(disk)
         } else if read.is_empty() || read.iter().any(|it| it.unknown().is_some()) {
             Match::Unknown
@@ -121,14 +124,45 @@ impl Contents {
         removed.map(|old| old.name.as_str()).collect()
     }
 
-    /// Its snapshot, or why there is none.
-    pub(crate) fn snapshot(&self, vm: &VmRef, disk: &Disk) -> Result<&Value, String> {
-        let path = format!("{}/{}", vm.namespace, disk.snapshot);
-        let found = self
-            .snapshots
-            .get(&path)
-            .filter(|it| !object::is_deleted(*it));
-        found.ok_or_else(|| format!("VolumeSnapshot {path} is gone"))
+    /// Whether a restore without force would replace all present disks of a VM with those of this point.
+    pub(crate) fn fits(&self, point: &str, resource: &DRBDResource) -> bool {
+        let vm = resource.vm();
+        let has = |now: &DRBDVolumeSpec| matches!(self.find(point, &vm, now), Match::Same(then) if then.volume.size_bytes <= now.size_bytes);
+        self.restorable(&vm, resource.spec.node_name.as_deref())
+            .is_ok()
+            && self.removed(resource).is_empty()
+            && resource.spec.all_volumes().all(has)
+    }
+
+    /// The node on which a VM can be restored now: that of its `replica`, or else the best one.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn restorable(&self, vm: &VmRef, replica: Option<&str>) -> Result<String, Obstacle> {
+        let of = self
+            .vms
+            .get(vm)
+            .ok_or_else(|| Obstacle::NotInPoint(vm.clone()))?;
+        let disks = Vec::from_iter(of.disks.iter().map(Disk::location));
+        let nodes = restorable::check(
+            &self.site,
+            vm,
+            !self.damaged.contains(vm),
+            &Vec::from_iter(&disks),
+            replica,
+        )?;
+        let ranked = nodes.into_iter().map(|it| {
+            (
+                it.spec.unschedulable,
+                object::label(it, HOSTNAME) != of.hostname(),
+                it.spec.taints.len(),
+                object::name(it),
+            )
+        });
+        Ok(replica
+            .or(ranked.min().map(|(.., name)| name))
+            .unwrap_or_default()
+            .into())
     }
 }
 
@@ -153,10 +187,4 @@ pub fn undo_probes(
         }
     }
     Ok(all)
-}
-
-/// The size of a claim from a snapshot. A class may have rounded the replica up, and restores nothing smaller.
-pub(crate) fn clone_bytes(snapshot: &Value, disk_bytes: i64, claim_bytes: Option<i64>) -> i64 {
-    let least = quantity::bytes(object::text(&snapshot["status"]["restoreSize"]));
-    least.max(claim_bytes).unwrap_or(0).max(disk_bytes)
 }

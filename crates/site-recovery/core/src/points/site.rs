@@ -207,6 +207,16 @@ fn failure_of(record: &Record) -> Option<PointFailure> {
 
 fn loss_of(stored: &Stored) -> Option<PointFailure> {
     let (point, total) = (&stored.record.point, stored.record.snapshots);
+    if let Some(obstacle) = stored.obstacles.values().next() {
+        let message = format!(
+            "Point {} on {} cannot be restored completely: {obstacle}.",
+            point.name, point.site
+        );
+        return Some(PointFailure {
+            reason: POINT_FAILED.into(),
+            message,
+        });
+    }
     stored.has_lost_snapshots().then(|| PointFailure {
         reason: POINT_FAILED.into(),
         message: format!(
@@ -284,16 +294,16 @@ fn begin(
         };
         let mut object =
             work::config_map(&record::id(group, &point), labels::PROTECTION_GROUP, group);
+        let retention = settings
+            .as_ref()
+            .map_or(DEFAULT_RETENTION, |it| it.retention);
         object["data"] = record::data(&Record {
-            point: Point::new(&point, now, reason, &seen.cluster),
-            state: State::Taking,
-            expires_at: now
-                + settings
-                    .as_ref()
-                    .map_or(DEFAULT_RETENTION, |it| it.retention),
-            snapshots: 0,
-            lacks: None,
-            held: false,
+            group_copy: crate::hub_copy::read(&seen.mirror.metadata).unwrap_or_default(),
+            ..Record::new(
+                Point::new(&point, now, reason, &seen.cluster),
+                State::Taking,
+                now + retention,
+            )
         });
         decision.write(Step::Create(CONFIG_MAP, object));
     }

@@ -240,21 +240,15 @@ impl<'a> Taking<'a> {
                     .volumes
                     .iter()
                     .zip(all)
-                    .map(|(volume, snapshot)| Disk {
-                        volume: volume.clone(),
-                        options: options
-                            .volumes
-                            .get(&volume.pvc_name)
-                            .cloned()
-                            .unwrap_or_default(),
-                        snapshot: name(snapshot).into(),
+                    .map(|(volume, snapshot)| {
+                        let options = options.volumes.get(&volume.pvc_name).cloned();
+                        Disk::new(
+                            volume.clone(),
+                            options.unwrap_or_default(),
+                            name(snapshot).into(),
+                        )
                     });
-                let record = VmRecord {
-                    vm,
-                    manifest: Value::Null,
-                    disks: disks.collect(),
-                    held,
-                };
+                let record = VmRecord::new(resource, disks.collect(), held);
                 self.steps
                     .push(Step::RecordVm(work::config_map(&own, POINT, id), record));
                 "its record was not written".into()

@@ -23,13 +23,10 @@ fn point(name: &str, second: i64, state: State) -> Stored {
     Stored {
         object: json!({"metadata": {"name": record::id("shop", name)}}),
         record: Record {
-            point,
-            state,
-            expires_at: at(second + 100),
             snapshots: 2,
-            lacks: None,
-            held: false,
+            ..Record::new(point, state, at(second + 100))
         },
+        obstacles: BTreeMap::new(),
         vms: BTreeMap::new(),
         snapshots: Vec::new(),
         usable: 2,

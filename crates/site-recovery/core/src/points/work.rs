@@ -12,6 +12,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::{Value, json};
 
 use super::record::{self, Record, State, VmRecord};
+use super::restorable::Obstacle;
 use crate::drbd::hold::HELD;
 use crate::kinds::DRBD_RESOURCE;
 
@@ -43,8 +44,10 @@ pub struct Stored {
     pub vms: BTreeMap<String, VmRecord>,
     /// Its VolumeSnapshots.
     pub snapshots: Vec<Value>,
-    /// Once it is ready: how many of them are [usable](is_usable).
+    /// Once it is ready: how many of its disks can be cloned.
     pub usable: usize,
+    /// And the VMs that cannot be restored in place now.
+    pub obstacles: BTreeMap<VmRef, Obstacle>,
 }
 
 /// Whether a VolumeSnapshot can be cloned. It stops being ready when its content is gone.
@@ -57,7 +60,7 @@ pub fn is_usable(snapshot: &Value) -> bool {
 pub enum Step {
     /// Creates an object.
     Create(Kind, Value),
-    /// Creates this ConfigMap, with the record and the VM's present manifest.
+    /// Creates this ConfigMap, with the record and all that the VM needs, and retains its snapshots.
     RecordVm(Value, VmRecord),
     /// Sends a merge patch, whose metadata names the object.
     Patch(Kind, Value),
@@ -77,15 +80,16 @@ pub struct Work {
 impl Stored {
     /// Whether it is ready, and has any snapshot left.
     pub(super) fn is_listed(&self) -> bool {
-        self.record.state == State::Ready && self.usable > 0
+        self.record.state == State::Ready && self.usable > 0 && !self.record.waived
     }
 
-    /// This is never recorded, because a snapshot may become ready again.
+    /// Whether a part of it cannot be restored. This is never recorded, because a snapshot or a node may become ready again.
     pub(super) fn has_lost_snapshots(&self) -> bool {
-        self.record.state == State::Ready && self.usable < self.record.snapshots
+        self.record.state == State::Ready
+            && (self.usable < self.record.snapshots || !self.obstacles.is_empty())
     }
 
-    /// The next writes of its deletion.
+    /// The next writes of its deletion. Its retained storage is freed once its record has gone.
     pub(super) fn delete(&self) -> Work {
         if self.record.state == State::Deleting {
             return Work {

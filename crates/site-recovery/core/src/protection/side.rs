@@ -241,6 +241,9 @@ pub struct Site {
     /// The PersistentVolumes with the reclaim policy Delete, by the name of their claim.
     #[serde(default)]
     pub deleted_with_claim: BTreeMap<String, String>,
+    /// For each node, how many recovery points of the VM it cannot reach.
+    #[serde(default)]
+    pub stranded_points: BTreeMap<String, usize>,
 }
 
 /// An object that the VM refers to, as a cluster has it. Its content is never observed.

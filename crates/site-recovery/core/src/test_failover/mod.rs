@@ -128,6 +128,8 @@ pub struct Target {
     pub mirror: Seen<ProtectionGroup>,
     /// The recovery point that is tested: see [`Self::rewind_to`].
     pub point: Seen<Contents>,
+    /// Whether a restore of that point would be refused. The test then runs, but does not mark it as verified.
+    pub refused_by_restore: bool,
 }
 
 impl Target {
@@ -146,6 +148,7 @@ impl Target {
             namespace_labels: Seen::Unknown(why.into()),
             mirror: Seen::Unknown(why.into()),
             point: Seen::Unknown(why.into()),
+            refused_by_restore: false,
         }
     }
 

@@ -9,23 +9,12 @@ use serde_json::Value;
 /// Stands in for the account of a VM's `serviceAccount` volume. It goes with the namespace, and is never listed.
 pub use farshore_common::kind::SERVICE_ACCOUNT as ACCOUNT;
 pub use farshore_common::kind::{JOB, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM};
+pub use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT as CONTENT};
 
 pub use crate::kinds::{INSTANCE, VM};
 
 /// Isolation.
 pub const POLICY: Kind = kind("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies");
-/// A snapshot of a standby disk, and its like in the test's namespace.
-pub const SNAPSHOT: Kind = kind(
-    "snapshot.storage.k8s.io/v1",
-    "VolumeSnapshot",
-    "volumesnapshots",
-);
-/// Carries a snapshot into the test's namespace.
-pub const CONTENT: Kind = kind(
-    "snapshot.storage.k8s.io/v1",
-    "VolumeSnapshotContent",
-    "volumesnapshotcontents",
-);
 
 /// All that a test makes, in the order in which they are read. Its namespace holds all but the snapshots. KubeVirt makes the
 /// instances, with the labels of the test VMs' templates.

@@ -9,7 +9,6 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::restore::{POINT_INCOMPLETE, POINT_NOT_FOUND};
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -21,16 +20,24 @@ use crate::points::record;
 
 impl Target {
     /// Shows the members as a point has them.
-    pub fn rewind_to(&mut self, point: Seen<Contents>) {
+    pub fn rewind_to(&mut self, name: &str, point: Seen<Contents>) {
         self.point = point;
-        let (Seen::Present(resources), Seen::Present(vms)) = (&mut self.resources, &mut self.vms)
+        let (Seen::Present(resources), Seen::Present(vms), Seen::Present(point)) =
+            (&mut self.resources, &mut self.vms, &self.point)
         else {
             return;
         };
-        for (vm, then) in self.point.present().into_iter().flat_map(|it| &it.vms) {
+        let is_partial =
+            record::read::<record::Record>(&point.config_map).is_some_and(|it| it.point.partial);
+        self.refused_by_restore =
+            is_partial && resources.keys().any(|vm| !point.vms.contains_key(vm));
+        for (vm, then) in &point.vms {
             let Some(resource) = resources.get_mut(vm) else {
                 continue;
             };
+            if !point.fits(name, resource) {
+                self.refused_by_restore = true;
+            }
             vms.insert(vm.clone(), then.manifest.clone());
             resource.spec.volumes = then.disks.iter().map(|it| it.volume.clone()).collect();
             let options = Options {
@@ -41,21 +48,22 @@ impl Target {
                     .collect(),
                 ..Options::default()
             };
+            let replica = resource.spec.node_name.clone();
             let notes = resource.annotations_mut();
             notes.insert(annotations::OPTIONS.into(), json!(options).to_string());
             // Node-local snapshots stay where they were taken when the replica moves.
-            let host =
-                object::text(&then.manifest["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME]);
-            let is_usable = |node: &Node| {
-                node.labels().get(HOSTNAME).is_some_and(|it| it == host)
-                    && node.spec.as_ref().and_then(|it| it.unschedulable) != Some(true)
-            };
-            if self
-                .nodes
-                .present()
-                .is_some_and(|all| all.iter().any(is_usable))
+            if point.restorable(vm, replica.as_deref()).is_err()
+                && let Ok(node) = point.restorable(vm, None)
+                && let Some(node) = point
+                    .site
+                    .nodes
+                    .iter()
+                    .find(|it| object::name(it.as_ref()) == node)
             {
-                notes.insert(annotations::NODE_HOSTNAME.into(), host.into());
+                notes.insert(
+                    annotations::NODE_HOSTNAME.into(),
+                    object::label(node.as_ref(), HOSTNAME).into(),
+                );
             }
         }
     }
@@ -86,11 +94,9 @@ pub(super) fn vms(
         return Err(fail(POINT_INCOMPLETE, format!("it lacks VM {vm}")));
     }
     for vm in &all {
-        for disk in &point.vms[vm].disks {
-            point
-                .snapshot(vm, disk)
-                .map_err(|cause| fail(POINT_INCOMPLETE, cause))?;
-        }
+        point
+            .restorable(vm, None)
+            .map_err(|it| fail(POINT_INCOMPLETE, it.to_string()))?;
     }
     Ok(all)
 }
@@ -110,7 +116,9 @@ pub(super) fn annotate(ctx: &TestContext, status: &TestFailoverStatus) -> Option
                 ctx.seen.test.spec.start_vms && ctx.seen.test.spec.vm_names.is_empty();
             let verdict = match Verdict::of(&ctx.seen.test.metadata) {
                 _ if hooks.is_some_and(|it| it.status == "False") => Verdict::Failed,
-                Verdict::Passed if !has_started_all => Verdict::Pending,
+                Verdict::Passed if !has_started_all || ctx.seen.target.refused_by_restore => {
+                    Verdict::Pending
+                }
                 verdict => verdict,
             };
             verdict.verified(before, started.last_transition_time.0)

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::{meta, object, words};
+use farshore_common::{meta, object, quantity, words};
 use farshore_site_recovery_api::conditions::test as condition;
-use farshore_site_recovery_api::drbd_resource::VolumeMode;
+use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::test_failover::TestFailoverStatus;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::objects::{
@@ -22,7 +23,9 @@ use crate::group::local::complaint;
 use crate::needs::{self, Need};
 use crate::new_condition::NewCondition;
 use crate::placement::{self, HOSTNAME, SELECTED_NODE};
-use crate::points::contents::clone_bytes;
+use crate::points::record::{self, Data, Snapshot, Source};
+use crate::points::storage::Content;
+use crate::points::{clone, moment};
 use crate::protection::STATE_LABEL;
 use crate::protection::manifest::blueprint::pin_node;
 use crate::protection::manifest::disks;
@@ -30,8 +33,6 @@ use crate::{binding, vm};
 
 /// Pods of a namespace with this label start only on a user-defined network.
 const PRIMARY_NETWORK: &str = "k8s.ovn.org/primary-user-defined-network";
-/// On a VolumeSnapshotContent: a claim of the other volume mode may be restored from it.
-const ALLOW_MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
 /// With these labels, Argo CD or Helm would take a test VM for a part of production's release.
 const RELEASE_LABELS: [&str; 2] = ["app.kubernetes.io/instance", "app.kubernetes.io/managed-by"];
 /// Annotations of a template that would give the test VM's pod production's networks, addresses or names, by a part of their key.
@@ -106,6 +107,7 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
         if made.get(VM, &ctx.namespace, &ctx.copy(of)).is_some() {
             continue;
         }
+        missing.extend(steps(made, snapshots_of_volumes(ctx, of, resource)));
         let objects = match disks_of(ctx, &decision.status, made, of, resource) {
             Ok(objects) => objects,
             Err(why) => return Next::Wait(why, missing),
@@ -195,8 +197,63 @@ fn steps(made: &TestObjects, wanted: Vec<Value>) -> Vec<Step> {
         .collect()
 }
 
-/// Disks of a copy. A claim is only made from a snapshot of its own namespace, so each snapshot is carried over: a
-/// content that names the same data, and a snapshot that is bound to it. Removing them leaves the data alone.
+/// The disks of an undo point are claims in another namespace, so the test takes snapshots of them.
+fn snapshots_of_volumes(ctx: &TestContext, of: &VmRef, resource: &DRBDResource) -> Vec<Value> {
+    let wanted = |volume: &DRBDVolumeSpec| {
+        let Source::Volume { claim } = &data(ctx, of, volume)?.source else {
+            return None;
+        };
+        let metadata = json!({"namespace": record::NAMESPACE, "name": snapshots::name(ctx, resource, volume), "labels": ctx.labels()});
+        let kept = DRBDVolumeSpec {
+            pvc_name: claim.clone(),
+            ..volume.clone()
+        };
+        Some(moment::manifest(
+            metadata,
+            snapshots::class(ctx, &volume.storage_class),
+            &kept,
+        ))
+    };
+    resource.spec.volumes.iter().filter_map(wanted).collect()
+}
+
+/// What the tested point has of a disk.
+fn data<'a>(ctx: &'a TestContext, of: &VmRef, volume: &DRBDVolumeSpec) -> Option<&'a Data> {
+    ctx.seen
+        .target
+        .point
+        .present()?
+        .disk(of, &volume.name)?
+        .data
+        .as_ref()
+}
+
+/// A snapshot that the test has taken, and the least size of its clone. A class may have rounded the replica up.
+fn own_snapshot(
+    ctx: &TestContext,
+    made: &TestObjects,
+    namespace: &str,
+    name: &str,
+) -> Result<(Snapshot, i64), String> {
+    let taken = made
+        .get(SNAPSHOT, namespace, name)
+        .ok_or_else(|| format!("VolumeSnapshot {namespace}/{name} does not exist"))?;
+    let content = ctx
+        .seen
+        .target
+        .contents
+        .get(text(taken, "/status/boundVolumeSnapshotContentName"));
+    let content = content
+        .and_then(|it| Content::deserialize(it).ok())
+        .unwrap_or_default();
+    if taken["status"]["readyToUse"] != true || content.status.snapshot_handle.is_empty() {
+        return Err(format!("{} is not ready to use yet", title(taken)));
+    }
+    let bytes = quantity::bytes(text(taken, "/status/restoreSize")).unwrap_or(0);
+    Ok((content.identity(), bytes.max(content.status.restore_size)))
+}
+
+/// The disks of a copy, each with its snapshot imported into the test's namespace.
 fn disks_of(
     ctx: &TestContext,
     status: &TestFailoverStatus,
@@ -212,40 +269,21 @@ fn disks_of(
             continue;
         }
         let name = snapshots::name(ctx, resource, volume);
-        let taken = if let Some(point) = ctx.seen.target.point.present()
-            && let Some(disk) = point.disk(of, &volume.name)
-        {
-            point.snapshot(of, disk)?
-        } else {
-            let source = snapshots::taken(status, of, &name).unwrap_or_default();
-            made.get(SNAPSHOT, &of.namespace, &source)
-                .ok_or_else(|| format!("VolumeSnapshot {}/{source} is gone", of.namespace))?
-        };
-        let content = ctx
-            .seen
-            .target
-            .contents
-            .get(text(taken, "/status/boundVolumeSnapshotContentName"));
-        let handle = content.map_or("", |c| text(c, "/status/snapshotHandle"));
-        let Some(content) =
-            content.filter(|_| taken["status"]["readyToUse"] == true && !handle.is_empty())
-        else {
-            return Err(format!("{} is not ready to use yet", title(taken)));
-        };
-        let metadata = |namespaced: bool| {
-            let mut metadata = json!({ "name": name, "labels": ctx.labels() });
-            if namespaced {
-                metadata["namespace"] = json!(ctx.namespace);
+        let (snapshot, least) = match data(ctx, of, volume).map(|it| (&it.source, it.bytes)) {
+            Some((Source::Snapshot(snapshot), bytes)) => (snapshot.clone(), bytes),
+            Some((Source::Volume { .. }, _)) => own_snapshot(ctx, made, record::NAMESPACE, &name)?,
+            None => {
+                let source = snapshots::taken(status, of, &name).unwrap_or_default();
+                own_snapshot(ctx, made, &of.namespace, &source)?
             }
-            metadata
         };
-        let (mut of_content, mut of_claim) = (metadata(false), metadata(true));
+        let metadata = json!({ "name": name, "labels": ctx.labels(), "namespace": ctx.namespace });
+        let mut of_claim = metadata.clone();
         if let Some(node) = node_name(ctx, resource) {
             of_claim["annotations"][SELECTED_NODE] = json!(node);
         }
         let mut mode = volume.volume_mode;
         if is_state {
-            of_content["annotations"][ALLOW_MODE_CHANGE] = json!("true");
             of_claim["labels"][STATE_LABEL] = json!(of.name);
             mode = VolumeMode::Filesystem;
         }
@@ -253,24 +291,15 @@ fn disks_of(
             .volumes
             .get(&volume.pvc_name)
             .and_then(|v| v.claim_bytes);
-        let least = claimed.max(content["status"]["restoreSize"].as_i64());
-        let size = clone_bytes(taken, volume.size_bytes, least);
-        all.push(json!({
-            "apiVersion": CONTENT.api_version, "kind": CONTENT.kind, "metadata": of_content,
-            "spec": {
-                "deletionPolicy": "Retain",
-                "driver": content["spec"]["driver"],
-                "source": { "snapshotHandle": handle },
-                "sourceVolumeMode": volume.volume_mode,
-                // The class names the Secret with which a driver looks the snapshot up.
-                "volumeSnapshotClassName": taken["spec"]["volumeSnapshotClassName"],
-                "volumeSnapshotRef": { "namespace": ctx.namespace, "name": name },
-            },
-        }));
-        all.push(json!({
-            "apiVersion": SNAPSHOT.api_version, "kind": SNAPSHOT.kind, "metadata": metadata(true),
-            "spec": { "source": { "volumeSnapshotContentName": name } },
-        }));
+        let size = least.max(claimed.unwrap_or(0)).max(volume.size_bytes);
+        let classes = ctx.seen.target.snapshot_classes.present();
+        all.extend(clone::import(
+            &snapshot,
+            &metadata,
+            classes.map_or(&[], Vec::as_slice),
+            volume.volume_mode,
+            mode,
+        ));
         all.push(json!({
             "apiVersion": CLAIM.api_version, "kind": CLAIM.kind, "metadata": of_claim,
             "spec": {

@@ -89,6 +89,7 @@ impl World {
                 nodes: Seen::Present(nodes.into_iter().map(from).collect()),
                 namespace_labels: Seen::Absent,
                 point: Seen::Absent,
+                refused_by_restore: false,
                 mirror: Seen::Absent,
             },
             progress: None,

@@ -5,6 +5,7 @@ use farshore_common::kind::{
     Kind, NAMESPACE, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, SECRET,
 };
 use farshore_common::object::{name, text};
+use farshore_runtime::converge;
 use farshore_runtime::frame::Objects;
 use farshore_runtime::reconcile::{During, ReconcileError};
 use farshore_runtime::secret;
@@ -13,6 +14,7 @@ use farshore_site_recovery_api::{DRBDResource, DRBDVolume, names};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
 use farshore_site_recovery_core::placement::handover_pod;
+use farshore_site_recovery_core::points::reclaim;
 use farshore_site_recovery_core::protection::{Observed, Side, Step};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -222,17 +224,14 @@ impl Actor<'_> {
                 volume,
                 policy,
             } => {
-                let all = named(self.clusters, cluster)?.json(PERSISTENT_VOLUME, "");
-                match all.get(volume).await? {
-                    Some(live) if live["spec"]["persistentVolumeReclaimPolicy"] != *policy => {
-                        all.merge(
-                            volume,
-                            &json!({"spec": {"persistentVolumeReclaimPolicy": policy}}),
-                        )
-                        .await
-                    }
-                    _ => Ok(()),
-                }
+                let cluster = named(self.clusters, cluster)?;
+                let live = cluster.view(PERSISTENT_VOLUME, "").get(volume).await?;
+                let due = live.and_then(|it| reclaim::set_own_policy(&it, policy));
+                converge::write(
+                    &|kind, namespace| cluster.json(kind, namespace),
+                    due.as_slice(),
+                )
+                .await
             }
             Step::DeleteSecret { cluster } => {
                 self.json(cluster, SECRET)?

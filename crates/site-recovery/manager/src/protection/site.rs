@@ -11,6 +11,7 @@ use farshore_site_recovery_api::{VmRef, names};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use farshore_site_recovery_core::placement::{Binding, Node, Topology};
+use farshore_site_recovery_core::points::reclaim;
 use farshore_site_recovery_core::protection::{Side, Site};
 use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -19,7 +20,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
 
 use crate::hub::Hub;
-use crate::reads;
+use crate::{point_reads, reads};
 
 /// How long a list of the storage classes serves. All VMs of a batch ask for it.
 pub(super) const CLASSES_VALID: Duration = Duration::from_secs(10);
@@ -67,6 +68,7 @@ pub async fn observe(
         );
     }
     let (mut claims, mut deleted_with_claim) = (BTreeMap::new(), BTreeMap::new());
+    let mut has_points = false;
     for claim in side.pvcs.values().filter_map(Seen::present) {
         let name = claim.spec.as_ref().and_then(|s| s.volume_name.as_deref());
         let volume: Option<core::PersistentVolume> = match name.filter(|name| !name.is_empty()) {
@@ -75,13 +77,25 @@ pub async fn observe(
         };
         if let Some(volume) = &volume
             && let Some(spec) = &volume.spec
-            && spec.persistent_volume_reclaim_policy.as_deref() == Some("Delete")
+            && let Some(policy) = &spec.persistent_volume_reclaim_policy
+            && reclaim::own_policy(&volume.metadata, policy) == "Delete"
         {
             deleted_with_claim.insert(claim.name_any(), volume.name_any());
         }
+        has_points |= volume
+            .iter()
+            .any(|it| it.labels().contains_key(reclaim::FOR_POINTS));
         claims.extend(Topology::of_claim(claim, volume.as_ref()).map(|t| (claim.name_any(), t)));
     }
+    let stranded_points = match side.resource.present() {
+        // This is only for a warning, which must not keep a replica on a failing node.
+        Some(replica) if has_points => point_reads::stranded(cluster, replica)
+            .await
+            .unwrap_or_default(),
+        _ => BTreeMap::new(),
+    };
     Ok(Site {
+        stranded_points,
         deleted_with_claim,
         nodes,
         placed: placed.known()?.unwrap_or_default(),

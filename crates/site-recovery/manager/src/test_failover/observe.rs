@@ -65,12 +65,29 @@ pub(super) async fn observe(
         .filter(|_| seen.target.made.present().is_some())
     {
         let group = &seen.test.spec.protection_group_ref.name;
-        let point = point_reads::contents(&cluster, group, name).await;
-        let snapshots = point
-            .present()
-            .map(|it| Vec::from_iter(it.snapshots.values()));
-        seen.target.contents = contents(&cluster, snapshots.unwrap_or_default()).await;
-        seen.target.rewind_to(point);
+        let peer = match zone
+            .cluster_names()
+            .into_iter()
+            .find(|it| *it != target(&seen))
+            .and_then(|it| zone.cluster(it))
+        {
+            Some(other) => Some(hub.cluster(zone, other).await),
+            None => None,
+        };
+        let mut point = point_reads::contents(&cluster, group, name).await;
+        if let (Seen::Present(point), Some(all)) = (&mut point, seen.target.resources.present()) {
+            // A claim that cannot be read only keeps the point from being marked as verified.
+            point_reads::identify_disks(
+                &cluster,
+                peer.as_ref(),
+                &Vec::from_iter(all.values()),
+                name,
+                point,
+            )
+            .await
+            .unwrap_or_default();
+        }
+        seen.target.rewind_to(name, point);
     }
     let phase = seen.test.status.as_ref().and_then(|s| s.phase);
     if let Some(made) = seen.target.made.present() {
@@ -133,6 +150,7 @@ async fn read_target(
         namespace_labels: Seen::Absent,
         mirror: Seen::Absent,
         point: Seen::Absent,
+        refused_by_restore: false,
     }
 }
 

@@ -1,14 +1,16 @@
 //! Carries out the writes for recovery points.
 
-use farshore_common::kind::CONFIG_MAP;
+use farshore_common::converge::{Decided, Outcome, Reads, Write};
 use farshore_common::object::{name, namespace};
+use farshore_runtime::converge;
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_core::kinds::VM;
-use farshore_site_recovery_core::points::record::{self, VmRecord};
+use farshore_site_recovery_core::points::vm_record;
 use farshore_site_recovery_core::points::work::{Step, Work};
 use futures::StreamExt;
 use serde_json::Value;
+
+use super::access;
 
 /// Steps at a time.
 const WRITES: usize = 16;
@@ -54,24 +56,39 @@ async fn run(frame: &Frame, step: &Step) -> Result<(), ReconcileError> {
             frame.local::<Value>(*kind, namespace).delete(name).await
         }
         Step::RecordVm(object, of) => {
-            // The cache has no templates.
-            let mut manifest = frame
-                .local::<Value>(VM, &of.vm.namespace)
-                .require(&of.vm.name)
-                .await?;
-            if let Some(fields) = manifest.as_object_mut() {
-                fields.remove("status");
-            }
-            let mut object = object.clone();
-            object["data"] = record::data(&VmRecord {
-                manifest,
-                ..of.clone()
-            });
-            frame
-                .local::<Value>(CONFIG_MAP, record::NAMESPACE)
-                .create(&object)
-                .await
-                .map(drop)
+            let may_keep = access::may_keep(&frame).await?;
+            let writes = finish(&frame, |reads| {
+                vm_record::create(reads, object, of, may_keep)
+            })
+            .await?;
+            write(&frame, &writes).await
         }
     }
+}
+
+/// Carries out a sequence on this cluster, as far as it goes now.
+pub(crate) async fn converge<T>(
+    frame: &Frame,
+    decide: impl Fn(&Reads) -> Decided<T>,
+) -> Result<Outcome<T>, ReconcileError> {
+    converge::run(
+        &|kind, namespace| frame.live().local(kind, namespace),
+        decide,
+    )
+    .await
+}
+
+/// The same for one that waits for nothing.
+pub(super) async fn finish<T>(
+    frame: &Frame,
+    decide: impl Fn(&Reads) -> Decided<T>,
+) -> Result<T, ReconcileError> {
+    match converge(frame, decide).await? {
+        Outcome::Done(result) => Ok(result),
+        Outcome::Waiting(cause) | Outcome::Failed(cause) => Err(ReconcileError::new(cause)),
+    }
+}
+
+pub(super) async fn write(frame: &Frame, all: &[Write]) -> Result<(), ReconcileError> {
+    converge::write(&|kind, namespace| frame.live().local(kind, namespace), all).await
 }

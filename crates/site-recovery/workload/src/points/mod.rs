@@ -2,7 +2,10 @@
 //!
 //! It is a task of its own, so that no start of a VM waits for a snapshot. Between points it reads only caches.
 
-mod act;
+mod access;
+pub(crate) mod act;
+mod intact;
+pub(crate) mod keeper;
 mod observe;
 mod orphans;
 
@@ -51,7 +54,7 @@ pub(crate) async fn follow(cx: &Context) {
     // An earlier process may have left marks.
     let mut has_marks = true;
     // Unknown is not absent. Without the permission, that costs only a refused watch.
-    let mut is_permitted = orphans::is_permitted(cx).await.unwrap_or(true);
+    let mut is_permitted = access::may_record(cx).await.unwrap_or(true);
     loop {
         sleep(PAUSE).await;
         let (frame, changed) = cx.following("recovery points");

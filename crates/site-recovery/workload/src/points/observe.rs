@@ -12,7 +12,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef, names};
 use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
-use farshore_site_recovery_core::points::work::{Observed, Stored, is_usable};
+use farshore_site_recovery_core::points::work::{Observed, Stored};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::ResourceExt;
@@ -114,13 +114,9 @@ async fn stored(
     object: Value,
     record: Record,
 ) -> Result<Stored, ReconcileError> {
-    let (mut vms, mut snapshots, mut usable) = (BTreeMap::new(), Vec::new(), 0);
+    let (mut vms, mut snapshots) = (BTreeMap::new(), Vec::new());
     let selector = record::selector(group, &record.point.name);
-    if record.state == State::Ready {
-        let cached = frame.cached().local::<Value>(SNAPSHOT, "");
-        let count = |found: Value| is_usable(&found).then_some(());
-        usable = cached.filter_map_if_served(&selector, count).await?.len();
-    } else if matches!(record.state, State::Taking | State::Deleting) {
+    if matches!(record.state, State::Taking | State::Deleting) {
         let live = frame.live().unwatched();
         let brief = |found: Value| {
             let vm = VmRecord {
@@ -136,11 +132,14 @@ async fn stored(
             .list_if_served(&selector)
             .await?;
     }
-    Ok(Stored {
+    let mut stored = Stored {
         object,
         record,
         vms,
         snapshots,
-        usable,
-    })
+        usable: 0,
+        obstacles: BTreeMap::new(),
+    };
+    super::intact::judge(frame, &mut stored).await?;
+    Ok(stored)
 }

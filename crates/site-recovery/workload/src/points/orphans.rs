@@ -3,24 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::kind::{CONFIG_MAP, SELF_ACCESS_REVIEW};
+use farshore_common::kind::CONFIG_MAP;
 use farshore_common::{object, schedule};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels::PROTECTION_GROUP;
 use farshore_site_recovery_core::points::{record, site};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{AFTER_ERROR, IDLE, act, observe};
-
-/// Whether this site keeps points. Any other would refuse each read of the records.
-pub(super) async fn is_permitted(frame: &Frame) -> Result<bool, ReconcileError> {
-    let asked = json!({"namespace": record::NAMESPACE, "resource": "configmaps", "verb": "watch"});
-    let review = SELF_ACCESS_REVIEW.manifest(json!({"spec": {"resourceAttributes": asked}}));
-    let reviews = frame.local::<Value>(SELF_ACCESS_REVIEW, "");
-    let answer = reviews.dry_run_admitted(&review).await?;
-    Ok(answer.is_some_and(|it| it["status"]["allowed"] == true))
-}
 
 /// Handles all groups but the `mirrored` ones, and returns when that is next due.
 pub(super) async fn expire(

@@ -22,7 +22,7 @@ use crate::failover::journal::{Failure, Journal};
 use crate::failover::observed::{Observed, Side};
 use crate::failover::step::{Annotated, Step};
 use crate::failover::unplanned;
-use crate::points::contents::{Contents, Match, RESTORE_FROM, clone_bytes};
+use crate::points::contents::{Contents, Match, RESTORE_FROM};
 use crate::points::record::{self, State};
 use crate::zone::access;
 
@@ -111,6 +111,11 @@ fn disks(
             "VM {vm} no longer has the disk {removed}. Add a disk of that name. With force: true, the other disks are restored"
         ));
     }
+    if point.vms.contains_key(&vm) {
+        point
+            .restorable(&vm, resource.spec.node_name.as_deref())
+            .map_err(|it| it.to_string())?;
+    }
     let may_keep_data = force && !is_half_restored(resource);
     for volume in resource.spec.all_volumes() {
         let (name, claim) = (&volume.name, &volume.pvc_name);
@@ -147,11 +152,7 @@ fn disks(
                 target: Some(Target::behind(resource, volume)),
                 volume: disk.volume.clone(),
                 snapshot: disk.snapshot.clone(),
-                claim_bytes: clone_bytes(
-                    point.snapshot(&vm, disk)?,
-                    disk.volume.size_bytes,
-                    disk.options.claim_bytes,
-                ),
+                claim_bytes: disk.data.as_ref().map_or(0, |it| it.bytes),
                 offset: 0,
             }),
         }

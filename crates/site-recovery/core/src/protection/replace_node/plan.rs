@@ -493,7 +493,7 @@ impl Plan {
                 ctx.vm, record.from.node, record.to.node
             )
         };
-        match record.stage {
+        let mut lines = match record.stage {
             Stage::Discarding => vec![
                 moves("standby"),
                 full_resync(ctx),
@@ -507,7 +507,16 @@ impl Plan {
                 moves("standby"),
                 "Its claims move. The VM keeps running, with one copy for about a minute; only the writes of that time are resynced.".into(),
             ],
+        };
+        let site = ctx.side(&record.cluster).site.as_ref();
+        if let Some(count) = site.and_then(|it| it.present()?.stranded_points.get(&record.to.node))
+        {
+            lines.push(format!(
+                "Its recovery points on node {} ({count}) stay there, with the old volumes. They can then be restored only as a copy, and are lost with that node.",
+                record.from.node
+            ));
         }
+        lines
     }
 }
 

@@ -13,7 +13,8 @@ use farshore_site_recovery_core::drbd::restore::{ANNOTATION, MARK, Restore};
 use farshore_site_recovery_core::failover::Step;
 use farshore_site_recovery_core::failover::plan::plan;
 use farshore_site_recovery_core::points::contents::{Contents, RESTORE_FROM};
-use farshore_site_recovery_core::points::record::{Disk, State};
+use farshore_site_recovery_core::points::record::{Snapshot, State};
+use farshore_site_recovery_core::points::restorable::Site;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
@@ -39,22 +40,20 @@ fn restoring(change: impl FnOnce(&mut Contents)) -> World {
     let records = World::resources(&mut seen.target)
         .iter()
         .map(|(vm, resource)| {
-            let disk = Disk {
-                volume: resource.spec.volumes[0].clone(),
-                options: Default::default(),
-                snapshot: "root".into(),
-            };
+let data = json!({"source": {"snapshot": Snapshot::default()}, "volume": "pv", "bytes": 1, "location": {"storageClass": "fast"}, "takenAt": "2026-01-01T12:00:00Z"});
+let disk = json!({"volume": resource.spec.volumes[0], "options": {}, "snapshot": "root", "data": data});
             let record = json!({"vm": vm, "manifest": {}, "disks": [disk]});
             (vm.clone(), serde_json::from_value(record).unwrap())
         });
+    let node = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
     let mut point = Contents {
         config_map: json!({}),
         vms: records.collect(),
-        snapshots: [(
-            "shop/root".into(),
-            json!({"metadata": {"creationTimestamp": "2026-01-01T12:00:00Z"}}),
-        )]
-        .into(),
+        damaged: Default::default(),
+        site: Site {
+            nodes: vec![Arc::new(serde_json::from_value(node).unwrap())],
+            classes: ["fast".into()].into(),
+        },
         claims: Default::default(),
     };
     for record in point.vms.values() {
@@ -94,7 +93,7 @@ fn the_plan_names_the_loss_and_the_standby_is_marked_first() {
 #[test]
 fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one() {
     let partial: fn(&mut Contents) = |point| drop(point.vms.pop_last());
-    let without_snapshots: fn(&mut Contents) = |point| point.snapshots.clear();
+    let without_snapshots: fn(&mut Contents) = |point| point.damaged.extend(vms());
     let larger: fn(&mut Contents) = |point| {
         point.vms.get_mut(&vms()[0]).unwrap().disks[0]
             .volume

@@ -35,6 +35,7 @@ mod nodes;
 mod one_moment;
 mod pairs;
 mod placement;
+mod point_storage;
 mod points;
 mod ports;
 mod protection;

@@ -222,19 +222,6 @@ async fn points_that_are_invalid_refused_or_late_are_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_point_whose_snapshots_were_deleted_is_reported_and_replaced() {
-    let (lab, _, first) = with_point("@every 24h", "48h").await;
-    let objects = lab.objects("west", "VolumeSnapshot", "shop");
-    for snapshot in snapshots(&lab, "west", &first).await {
-        objects.delete(name_of(&snapshot)).await.unwrap();
-    }
-    reports(&lab, "PointFailed").await;
-    pass(15 * 60).await;
-    reports(&lab, "ReplicationHeld").await;
-    assert_ne!(point(&lab, "west", "Scheduled").await, first);
-}
-
-#[tokio::test(start_paused = true)]
 async fn the_points_of_a_deleted_group_expire_but_for_the_last_also_after_a_restart() {
     let (lab, _, first) = with_point("@every 1m", "4m").await;
     pass(70).await;
