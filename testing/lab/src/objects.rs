@@ -37,7 +37,7 @@ const KINDS: [(&str, &str, bool, &str); 44] = [
     ("apiextensions.k8s.io", "v1", false, "CustomResourceDefinition"),
     ("lab.farshore.io", "v1", true, "Database"),
     ("siterecovery.trilio.io", "v1alpha1", true, "ProtectionZone ProtectionRequest ProtectionGroup FailoverRequest \
-        ReplicationGroupStatus TestFailover DRBDResource DRBDReplicationPolicy"),
+        ReplicationGroupStatus TestFailover RestoreRequest DRBDResource DRBDReplicationPolicy"),
     ("drbd.io", "v1alpha1", true, "DRBDVolume"),
     ("velero.io", "v1", true, "Backup Restore Schedule BackupStorageLocation PodVolumeBackup PodVolumeRestore \
         DeleteBackupRequest ServerStatusRequest BackupRepository"),
