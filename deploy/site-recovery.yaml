@@ -136,6 +136,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   verbs:
   - get
   - list
@@ -158,6 +159,7 @@ rules:
   resources:
   - drbdreplicationpolicies
   - protectiongroups
+  - protectionrequests
   verbs:
   - create
 - apiGroups:
@@ -168,6 +170,7 @@ rules:
   - protectiongroups/status
   - failoverrequests/status
   - testfailovers/status
+  - restorerequests/status
   - replicationgroupstatuses/status
   verbs:
   - patch
@@ -256,6 +259,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:
@@ -307,6 +311,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:
@@ -348,6 +353,7 @@ rules:
   - siterecovery.trilio.io
   resources:
   - testfailovers
+  - restorerequests
   verbs:
   - create
   - patch
@@ -379,6 +385,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:
@@ -420,6 +427,7 @@ rules:
   - siterecovery.trilio.io
   resources:
   - testfailovers
+  - restorerequests
   verbs:
   - create
   - patch
@@ -469,6 +477,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:
@@ -510,6 +519,7 @@ rules:
   - siterecovery.trilio.io
   resources:
   - testfailovers
+  - restorerequests
   verbs:
   - create
   - patch

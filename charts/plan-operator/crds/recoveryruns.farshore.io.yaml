@@ -148,6 +148,9 @@ spec:
                     description: The name.
                     type: string
                 type: object
+              skipUndoPoint:
+                description: "In a restore: no workload keeps its present data as an undo point."
+                type: boolean
               targetCluster:
                 description: >-
                   One of the plan's sites. The default is the primary for a failback, the standby

@@ -230,6 +230,70 @@ spec:
                       A cron expression in UTC, such as `0 * * * *`, or `@every 4h`. The first point
                       is taken at once.
                     type: string
+                  thinning:
+                    description: >-
+                      Keeps fewer points as they age. Beyond these ages, the first point of each week
+                      stays until the retention ends. Without this field, every point stays for the
+                      whole retention.
+                    nullable: true
+                    properties:
+                      all:
+                        description: How long every point stays. Default `6h`.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be 0s, or a duration of at least 1h in m (minutes), h, d or w, such as
+                            48h, 30d or 2w
+                          rule: >-
+                            self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                            \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                            \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                            ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                            int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                            self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                            \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                            \xa0]?s').find('[0-9]+')) * 1)].all(s, s == 0 || s >= 3600)
+                      daily:
+                        description: >-
+                          How long the first point of each day in UTC stays. By default, for the whole
+                          retention.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be 0s, or a duration of at least 1h in m (minutes), h, d or w, such as
+                            48h, 30d or 2w
+                          rule: >-
+                            self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                            \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                            \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                            ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                            int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                            self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                            \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                            \xa0]?s').find('[0-9]+')) * 1)].all(s, s == 0 || s >= 3600)
+                      hourly:
+                        description: How long the first point of each hour stays. Default `2d`.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be 0s, or a duration of at least 1h in m (minutes), h, d or w, such as
+                            48h, 30d or 2w
+                          rule: >-
+                            self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                            \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                            \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                            ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                            int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                            self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                            \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                            \xa0]?s').find('[0-9]+')) * 1)].all(s, s == 0 || s >= 3600)
+                    type: object
                 required:
                 - retention
                 - schedule
@@ -370,6 +434,113 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              pointCosts:
+                description: What one recovery point costs the standby's site.
+                nullable: true
+                properties:
+                  heldDisks:
+                    description: The most disks of a VM whose replication is held. 0 if none is held.
+                    format: int64
+                    type: integer
+                  limit:
+                    description: >-
+                      The most points that the site can keep of this group. Absent if the site has
+                      not reported.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  limitCause:
+                    description: What sets that limit.
+                    type: string
+                  otherLoadPercent:
+                    description: >-
+                      The share of the snapshot controller's time that their schedules need, rounded
+                      down.
+                    format: int64
+                    type: integer
+                  otherSnapshots:
+                    description: The snapshots for one point of each other group of the site, rounded down.
+                    format: int64
+                    type: integer
+                  snapshots:
+                    description: "The number of snapshots: one for each disk."
+                    format: int64
+                    type: integer
+                  vms:
+                    description: The number of VMs.
+                    format: int64
+                    type: integer
+                required:
+                - heldDisks
+                - otherLoadPercent
+                - otherSnapshots
+                - snapshots
+                - vms
+                type: object
+              pointDetails:
+                description: What sets some of the recoveryPoints apart.
+                items:
+                  description: What some recovery points have in common.
+                  properties:
+                    formerMembers:
+                      description: Their VMs that are no longer members. A long list is cut short.
+                      items:
+                        description: A virtual machine by namespace and name.
+                        properties:
+                          name:
+                            description: Name of the VirtualMachine.
+                            minLength: 1
+                            type: string
+                          namespace:
+                            description: Namespace of the VirtualMachine.
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        - namespace
+                        type: object
+                      type: array
+                    lacks:
+                      description: The members of the group that they lack. A long list is cut short.
+                      items:
+                        description: A virtual machine by namespace and name.
+                        properties:
+                          name:
+                            description: Name of the VirtualMachine.
+                            minLength: 1
+                            type: string
+                          namespace:
+                            description: Namespace of the VirtualMachine.
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        - namespace
+                        type: object
+                      type: array
+                    onDemand:
+                      description: Whether they were taken on demand. Their reason is Scheduled.
+                      type: boolean
+                    points:
+                      description: The names of the points.
+                      items:
+                        type: string
+                      type: array
+                    problem:
+                      description: Why some of their VMs cannot be restored.
+                      nullable: true
+                      type: string
+                  required:
+                  - points
+                  type: object
+                type: array
+              pointsNotRetainedOn:
+                description: >-
+                  The clusters whose recovery points would be deleted with their VMs' namespaces,
+                  because they have an old `charts/zone-points-access.yaml`.
+                items:
+                  type: string
+                type: array
               pointsOnSite:
                 description: How this cluster takes them (mirror only).
                 nullable: true
@@ -453,6 +624,33 @@ spec:
                 description: Name of the ReplicationGroupStatus (hub only).
                 nullable: true
                 type: string
+              requestedPoint:
+                description: The answer to the annotation siterecovery.trilio.io/request-point.
+                nullable: true
+                properties:
+                  message:
+                    description: Why it has failed.
+                    type: string
+                  name:
+                    description: Its name.
+                    type: string
+                  phase:
+                    description: Ready and Failed are final. A point that lacks a VM is Failed, but is kept.
+                    enum:
+                    - Pending
+                    - Taking
+                    - Ready
+                    - Failed
+                    type: string
+                  since:
+                    description: When the request was first seen.
+                    format: date-time
+                    type: string
+                required:
+                - name
+                - phase
+                - since
+                type: object
               rpoStatus:
                 description: Replication health (hub only).
                 enum:

@@ -566,6 +566,93 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              orphanedPoints:
+                description: >-
+                  The recovery points that no ProtectionGroup lists. A RestoreRequest restores
+                  them.
+                items:
+                  description: >-
+                    The points that a site keeps of a group that was deleted, or has no protected
+                    member.
+                  properties:
+                    group:
+                      description: The name of the group.
+                      type: string
+                    points:
+                      default: []
+                      description: The points, oldest first.
+                      items:
+                        description: An earlier state of a workload that can be tested and restored.
+                        properties:
+                          completedAt:
+                            description: It holds no write from after this time. By default, `time`.
+                            format: date-time
+                            nullable: true
+                            type: string
+                          name:
+                            description: Its name, unique within the workload.
+                            type: string
+                          oneMoment:
+                            default: false
+                            description: Whether all members of the workload are from one moment.
+                            type: boolean
+                          partial:
+                            description: Whether it lacks some members of the workload.
+                            type: boolean
+                          reason:
+                            description: Why it was taken.
+                            enum:
+                            - Scheduled
+                            - BeforeResync
+                            - BeforeDiscard
+                            - BeforeRestore
+                            type: string
+                          site:
+                            description: The cluster on which it can be tested and restored.
+                            type: string
+                          time:
+                            description: When it was begun.
+                            format: date-time
+                            type: string
+                          verifiedAt:
+                            description: When a test last verified it.
+                            format: date-time
+                            nullable: true
+                            type: string
+                        required:
+                        - name
+                        - reason
+                        - site
+                        - time
+                        type: object
+                      type: array
+                    site:
+                      description: The cluster that has the points.
+                      type: string
+                    vms:
+                      default: []
+                      description: The VMs that are in any of them.
+                      items:
+                        description: A virtual machine by namespace and name.
+                        properties:
+                          name:
+                            description: Name of the VirtualMachine.
+                            minLength: 1
+                            type: string
+                          namespace:
+                            description: Namespace of the VirtualMachine.
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        - namespace
+                        type: object
+                      type: array
+                  required:
+                  - group
+                  - site
+                  type: object
+                type: array
               phase:
                 description: Overall state of the zone.
                 enum:

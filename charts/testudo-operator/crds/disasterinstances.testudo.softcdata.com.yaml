@@ -182,6 +182,70 @@ spec:
                   Deletes an object on the standby when it is deleted on the primary. Only
                   objects that a sync has created are deleted, and never a PVC or a namespace.
                 type: boolean
+              recoveryPointThinning:
+                description: >-
+                  Changes how recovery points thin out with age. Beyond these ages, the first
+                  point of each week stays until the retention ends. Without this field, `all` is
+                  `0s`. A change also applies to the points that exist.
+                nullable: true
+                properties:
+                  all:
+                    description: How long every point stays. Default `6h`.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be 0s, or a duration of at least 1h in m (minutes), h, d or w, such as
+                        48h, 30d or 2w
+                      rule: >-
+                        self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                        \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                        \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                        ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                        int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                        self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                        \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                        \xa0]?s').find('[0-9]+')) * 1)].all(s, s == 0 || s >= 3600)
+                  daily:
+                    description: >-
+                      How long the first point of each day in UTC stays. By default, for the whole
+                      retention.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be 0s, or a duration of at least 1h in m (minutes), h, d or w, such as
+                        48h, 30d or 2w
+                      rule: >-
+                        self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                        \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                        \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                        ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                        int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                        self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                        \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                        \xa0]?s').find('[0-9]+')) * 1)].all(s, s == 0 || s >= 3600)
+                  hourly:
+                    description: How long the first point of each hour stays. Default `2d`.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be 0s, or a duration of at least 1h in m (minutes), h, d or w, such as
+                        48h, 30d or 2w
+                      rule: >-
+                        self != '' && self.matches('^(([0-9]{1,4}[ \xa0]?(w|weeks?) ?)?([0-9]{1,5}[
+                        \xa0]?(d|days?) ?)?([0-9]{1,6}[ \xa0]?(h|hrs?|hours?) ?)?([0-9]{1,6}[
+                        \xa0]?(m|mins?|minutes?) ?)?([0-9]{1,9}[ \xa0]?(s|secs?|seconds?)
+                        ?)?|[0-9]{1,6}[.][0-9]{1,9}[hms])$') && [(int('0' + self.find('[0-9.]+[ \xa0]?w').find('[0-9]+')) * 604800 +
+                        int('0' + self.find('[0-9.]+[ \xa0]?d').find('[0-9]+')) * 86400 + int('0' +
+                        self.find('[0-9.]+[ \xa0]?h').find('[0-9]+')) * 3600 + int('0' + self.find('[0-9.]+[
+                        \xa0]?m').find('[0-9]+')) * 60 + int('0' + self.find('[0-9.]+[
+                        \xa0]?s').find('[0-9]+')) * 1)].all(s, s == 0 || s >= 3600)
+                type: object
               recoveryPoints:
                 description: >-
                   Keeps the backups of successful syncs as recovery points, which you can drill
@@ -1081,6 +1145,80 @@ spec:
                 - null
                 nullable: true
                 type: string
+              lostRecoveryPoints:
+                description: >-
+                  The points whose backups are missing from the bucket, oldest first. One whose
+                  files return is listed again.
+                items:
+                  description: A recovery point and its backups.
+                  properties:
+                    completedAt:
+                      description: It holds no write from after this time. By default, `time`.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    dataBackup:
+                      description: The Velero Backup of the volumes. Absent if there were none.
+                      nullable: true
+                      type: string
+                    name:
+                      description: Its name, unique within the workload.
+                      type: string
+                    oneMoment:
+                      default: false
+                      description: Whether all members of the workload are from one moment.
+                      type: boolean
+                    partial:
+                      description: Whether it lacks some members of the workload.
+                      type: boolean
+                    reason:
+                      description: Why it was taken.
+                      enum:
+                      - Scheduled
+                      - BeforeResync
+                      - BeforeDiscard
+                      - BeforeRestore
+                      type: string
+                    resourceBackup:
+                      description: The Velero Backup of the other objects.
+                      type: string
+                    resourceTime:
+                      description: When that backup was requested.
+                      format: date-time
+                      type: string
+                    scopeHash:
+                      description: The instance's status.scopeHash at the time.
+                      nullable: true
+                      type: string
+                    site:
+                      description: The cluster on which it can be tested and restored.
+                      type: string
+                    sourceCluster:
+                      description: The Cluster that was backed up.
+                      type: string
+                    storageRepository:
+                      description: The StorageRepository that holds both backups.
+                      type: string
+                    time:
+                      description: When it was begun.
+                      format: date-time
+                      type: string
+                    verifiedAt:
+                      description: When a test last verified it.
+                      format: date-time
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  - reason
+                  - resourceBackup
+                  - resourceTime
+                  - site
+                  - sourceCluster
+                  - storageRepository
+                  - time
+                  type: object
+                type: array
               message:
                 description: The current state or problem, and what to do next.
                 nullable: true

@@ -18,6 +18,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:
@@ -82,6 +83,7 @@ rules:
   resources:
   - failoverrequests
   - testfailovers
+  - restorerequests
   verbs:
   - create
   - patch

@@ -18,6 +18,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:

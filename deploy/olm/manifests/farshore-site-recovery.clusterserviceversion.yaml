@@ -166,6 +166,14 @@ spec:
       kind: DRBDVolume
       name: drbdvolumes.drbd.io
       version: v1alpha1
+    - description: >-
+        Recreates deleted VMs from a recovery point and protects them again, or creates
+        a copy of a VM beside production. It overwrites nothing. Deleting the request
+        cancels it, and deletes no VM.
+      displayName: RestoreRequest
+      kind: RestoreRequest
+      name: restorerequests.siterecovery.trilio.io
+      version: v1alpha1
   description: >-
     Replicates the disks of KubeVirt virtual machines between two clusters with
     DRBD, and fails them over on request. Install it on a third cluster, the hub. For
@@ -284,6 +292,7 @@ spec:
           - protectiongroups
           - failoverrequests
           - testfailovers
+          - restorerequests
           verbs:
           - get
           - list
@@ -306,6 +315,7 @@ spec:
           resources:
           - drbdreplicationpolicies
           - protectiongroups
+          - protectionrequests
           verbs:
           - create
         - apiGroups:
@@ -316,6 +326,7 @@ spec:
           - protectiongroups/status
           - failoverrequests/status
           - testfailovers/status
+          - restorerequests/status
           - replicationgroupstatuses/status
           verbs:
           - patch

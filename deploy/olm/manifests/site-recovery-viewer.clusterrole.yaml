@@ -19,6 +19,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:

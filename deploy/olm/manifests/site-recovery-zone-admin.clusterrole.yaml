@@ -19,6 +19,7 @@ rules:
   - protectiongroups
   - failoverrequests
   - testfailovers
+  - restorerequests
   - replicationgroupstatuses
   - rpoevents
   verbs:
@@ -60,6 +61,7 @@ rules:
   - siterecovery.trilio.io
   resources:
   - testfailovers
+  - restorerequests
   verbs:
   - create
   - patch
