@@ -13,6 +13,8 @@ fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
     Reader::of(&terminal, &[quickstart::PAGE]).follow("1-zone.yaml", &[]);
     terminal.does("kubectl apply --context east -f examples/site-recovery/2-vms.yaml");
     terminal.does("kubectl -n dr-metro wait --for=condition=LinkHealthy pz/metro --timeout=120s");
+    // The preview has a downtime only for a VM that runs.
+    terminal.does("kubectl --context east -n shop wait --for=condition=Ready vm/db01 --timeout=2m");
     let check = "kubectl dr check --site east --site west --link";
     for (command, words) in [
         ("kubectl dr check --link", "both clusters"),

@@ -3,7 +3,7 @@
 use farshore_needs::needs;
 use serde_json::{Value, json};
 
-use crate::night::{SEE_WHAT_IS_DOWN, until};
+use crate::night::{NO_SCHEDULED_SYNCS, SEE_WHAT_IS_DOWN, until};
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
 
@@ -35,6 +35,7 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
         ],
     );
     page.follow("workloads-hub.yaml", &[]);
+    terminal.does(NO_SCHEDULED_SYNCS);
     page.follow("plans/shop.yaml", &[]);
     let example = crate::terminal::page("examples/plans/shop.yaml");
     let (_comment, manifest) = example.split_once('\n').unwrap();
@@ -66,6 +67,8 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     terminal.exits(4, "pgctl run approve shop");
     page.follow("status plan/shop", &["Steps: db,", "(Test, Completed)"]);
 
+    // The test has held the group's replication.
+    terminal.does("kubectl dr wait");
     page.follow("--dry-run", &[]);
     page.confirm("--mode planned", &["created"]);
     page.follow("run pause", &["paused", "resumed"]);

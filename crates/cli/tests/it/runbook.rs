@@ -68,6 +68,11 @@ fn planned_failovers(terminal: &Terminal, pages: &mut Reader) {
 fn lost_site(terminal: &Terminal, pages: &mut Reader) {
     terminal.fault("east down");
     terminal.does("kubectl -n dr-metro wait --for=jsonpath='{.status.phase}'=Degraded pr --all --timeout=120s");
+    // West can report the lost peer before the hub misses east. Until then, `explain` does not blame the cluster.
+    until(
+        terminal,
+        "kubectl dr status | grep -q 'Cluster east is unreachable'",
+    );
     pages.follow("dr explain", &["east"]);
     pages.confirm(
         "--type unplanned",

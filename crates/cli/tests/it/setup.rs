@@ -3,6 +3,7 @@
 use farshore_needs::needs;
 use serde_json::Value;
 
+use crate::night::until;
 use crate::reader::Reader;
 use crate::terminal::{Running, Terminal, says};
 
@@ -71,9 +72,6 @@ fn a_credential_is_renewed_only_from_its_own_cluster(terminal: &Terminal) {
 fn the_tutorial_leads_to_a_tested_plan(terminal: &Terminal, quick_install: &str) -> String {
     let mut page = Reader::of(terminal, &["docs/tutorial.md"]);
     page.take("cargo install");
-    let node =
-        terminal.does("kubectl --context west get nodes -o jsonpath='{.items[-1].metadata.name}'");
-    terminal.fault(&format!("module west/{node} missing"));
     let installed = String::from_iter(quick_install.lines().map(|line| page.follow(line, &[])));
     the_loader_is_added_to_the_zone(terminal);
     page.follow(
@@ -95,9 +93,18 @@ fn the_tutorial_leads_to_a_tested_plan(terminal: &Terminal, quick_install: &str)
     installed
 }
 
+/// The node loses its module only now. An installation fails if that node's agent is the only one that has reported.
 fn the_loader_is_added_to_the_zone(terminal: &Terminal) {
+    let node =
+        terminal.does("kubectl --context west get nodes -o jsonpath='{.items[-1].metadata.name}'");
+    terminal.fault(&format!("module west/{node} missing"));
+    let check = "kubectl dr check --pre site-recovery --site east --site west -o json";
+    until(
+        terminal,
+        &format!("{check} | grep -q 'no DRBD module is loaded'"),
+    );
     says(
-        &terminal.does("kubectl dr check --pre site-recovery --site east --site west -o json"),
+        &terminal.does(check),
         &["no DRBD module is loaded on 1 node", "add --module-loader"],
     );
     says(

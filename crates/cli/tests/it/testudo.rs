@@ -2,6 +2,7 @@
 
 use farshore_needs::needs;
 
+use crate::night::NO_SCHEDULED_SYNCS;
 use crate::reader::Reader;
 use crate::terminal::{Terminal, says};
 
@@ -43,6 +44,11 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
 
     pages.follow("kind: PersistentVolume", &[]);
     pages.follow("kind: DisasterConfig", &["east-west unchanged"]);
+    // The guides show no sync that a step interrupts, and the time of day would decide which step that is.
+    terminal.does(&NO_SCHEDULED_SYNCS.replace(
+        "shop-data shop-resources",
+        "data-every-minute resources-every-minute",
+    ));
     pages.confirm("protect namespace/shop", &[]);
     let spec = || terminal.does("kubectl -n disaster-system get di shop -o jsonpath='{.spec}'");
     let created = spec();
@@ -74,6 +80,8 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
 
     pages.confirm("di/shop --to west", &["Cluster west is the primary"]);
     pages.confirm("protect di/shop", &[]);
+    // The operation can end before the instance reports the recovery point that the next preview shows.
+    terminal.does("kubectl dr wait di/shop");
     terminal.fault("west down");
     pages.confirm("--type unplanned", &["Cluster east is the primary"]);
 

@@ -62,6 +62,8 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
             "docs/operations/monitoring.md",
         ],
     );
+    // The RPO has no sample while it is unknown, as it can be after the failback.
+    t.does("kubectl dr wait pg/shop");
     monitoring.follow("proxy/metrics", &[]);
     t.fault("link cut");
     requests("jsonpath='{.status.phase}'=Degraded pr/db01 pr/web01");
