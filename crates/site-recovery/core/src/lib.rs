@@ -27,6 +27,7 @@ pub mod recovery;
 mod refs;
 pub mod remedy;
 pub mod replication;
+pub mod restore_request;
 pub mod run_state;
 pub mod test_failover;
 pub mod vm;

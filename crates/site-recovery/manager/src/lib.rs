@@ -18,6 +18,7 @@ mod point_reads;
 mod policy;
 mod protection;
 mod reads;
+mod restore_request;
 mod site_groups;
 mod status;
 mod test_failover;
@@ -49,10 +50,14 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             monitor::controller,
             site_groups::controller,
         ];
+        let mut all = Vec::from(all.map(|controller| controller(&hub)));
+        let restores = restore_request::is_enabled(&hub);
+        all.extend(restores.then(|| restore_request::controller(&hub)));
         tokio::select! {
             biased;
-            () = frame::run(&hub, all.map(|controller| controller(&hub)).into()) => {}
+            () = frame::run(&hub, all) => {}
             () = liveness::follow(&hub) => {}
+            () = Box::pin(restore_request::orphans::follow(&hub)), if restores => {}
         }
         Ok(())
     }));

@@ -124,3 +124,14 @@ pub async fn agents(hub: &Hub, cluster: &ClusterClient) -> Seen<Vec<Arc<Pod>>> {
     let pods = cluster.objects("").shared();
     pods.look_some(&crate::hub::agent_selector(), of_zone).await
 }
+
+/// Whether a mirror on this cluster lists the VM.
+pub async fn mirrored(hub: &Hub, cluster: &ClusterClient, vm: &VmRef) -> Seen<bool> {
+    let lists = |g: Arc<ProtectionGroup>| g.lists(vm).then_some(());
+    let mirrors = hub.mirrors(cluster).unwatched().shared();
+    let mirrors = mirrors.by(GROUP_BY_MEMBER, [&vm.name]);
+    mirrors
+        .look_some(&format!("{}=true", labels::MIRROR), lists)
+        .await
+        .map(|all| !all.is_empty())
+}

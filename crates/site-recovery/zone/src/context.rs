@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use farshore_chart::ChartError;
 use farshore_common::Note;
-use farshore_common::kind::NAMESPACE;
+use farshore_common::kind::{NAMESPACE, SELF_ACCESS_REVIEW};
 use farshore_common::object::text;
 use farshore_runtime::frame::{Collection, Engine, Frame, Watch};
 use farshore_runtime::{Process, ProcessError};
@@ -16,7 +16,7 @@ use farshore_site_recovery_api::{GROUP, ProtectionZone};
 use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use farshore_site_recovery_core::zone::{READ_TIMEOUT, Site};
 use jiff::Timestamp;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::agents::Renewals;
 use crate::certificate::Trusted;
@@ -47,6 +47,8 @@ pub struct State {
     pub trusted: Mutex<BTreeMap<(String, Site), Trusted>>,
     /// For what reason and since when a zone fails, by its UID.
     pub failing: Mutex<BTreeMap<String, (String, Timestamp)>>,
+    /// Set once [`Zones::has_restore_requests`] was true.
+    has_restore_requests: OnceLock<()>,
 }
 
 /// Caches serve only counts and the versions of the CRDs. Secrets on the workload clusters are not watched, since
@@ -103,6 +105,7 @@ impl Zones {
             stacks: Mutex::default(),
             trusted: Mutex::default(),
             failing: Mutex::default(),
+            has_restore_requests: OnceLock::new(),
         };
         Ok(Self {
             frame: Frame::new(process, engine),
@@ -126,6 +129,24 @@ impl Zones {
             .await?;
         zone.status = Some(status.clone());
         Ok(())
+    }
+
+    /// Whether this controller's role has RestoreRequests. That of release 0.2.0 cannot grant them to a manager.
+    pub async fn has_restore_requests(&self) -> Result<bool> {
+        let known = &self.state.has_restore_requests;
+        if known.get().is_none() {
+            let asked = json!({"group": GROUP, "resource": "restorerequests", "verb": "watch"});
+            let review =
+                SELF_ACCESS_REVIEW.manifest(json!({"spec": {"resourceAttributes": asked}}));
+            let answer = self
+                .local::<Value>(SELF_ACCESS_REVIEW, "")
+                .dry_run_admitted(&review)
+                .await?;
+            if answer.is_some_and(|it| it["status"]["allowed"] == true) {
+                known.get_or_init(|| ());
+            }
+        }
+        Ok(known.get().is_some())
     }
 
     pub async fn namespace_uid(&self, name: &str) -> Result<String> {

@@ -239,7 +239,7 @@ impl Zones {
                 return (crds, None);
             }
             let (certificate, bundle) = self.certify(&client, seen, site).await;
-            let wanted = self.wanted(&seen.observed, site, bundle);
+            let wanted = self.wanted(&seen.observed, site, bundle).await;
             let zone = seen.observed.zone.name_any();
             let now = self.now();
             let cluster = cluster_of(&seen.observed, site);
@@ -280,7 +280,7 @@ impl Zones {
         }
     }
 
-    fn wanted(
+    async fn wanted(
         &self,
         observed: &Observed,
         site: &Site,
@@ -289,9 +289,11 @@ impl Zones {
         let zone = observed.zone.name_any();
         let namespace = observed.zone.namespace().unwrap_or_default();
         let cluster = cluster_of(observed, site);
-        let asked = cluster
-            .map(|cluster| settings::values(observed, cluster))
-            .unwrap_or_default();
+        let asked = match cluster {
+            Some(cluster) => settings::values(observed, cluster),
+            None if self.has_restore_requests().await? => serde_json::json!({}),
+            None => serde_json::json!({"withoutRestoreRequests": true}),
+        };
         let facts = cluster.and_then(|c| c.probe.as_ref().ok());
         let openshift = facts.is_some_and(|facts| facts.openshift);
         let key = (zone, namespace, site.clone(), openshift);

@@ -6,7 +6,8 @@ use farshore_runtime::frame::{ClusterClient, Own};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::{
-    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, TestFailover,
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, RestoreRequest,
+    TestFailover, restore_request,
 };
 use farshore_site_recovery_core::zone::removal::{self, Cluster, DeletedZone, Step};
 use farshore_site_recovery_core::zone::{Claim, Site};
@@ -18,11 +19,12 @@ use crate::context::Zones;
 use crate::wanted::Inputs;
 use crate::{Result, certificate, manifests, probe, release, wanted};
 
-const MANAGER_FINALIZERS: [&str; 4] = [
+const MANAGER_FINALIZERS: [&str; 5] = [
     finalizers::UNPROTECT,
     finalizers::GROUP_CLEANUP,
     finalizers::FAILOVER_LOCK,
     finalizers::TEST_CLEANUP,
+    restore_request::FINALIZER,
 ];
 
 impl Zones {
@@ -75,6 +77,9 @@ impl Zones {
                     self.release::<ProtectionGroup>(&namespace).await?;
                     self.release::<FailoverRequest>(&namespace).await?;
                     self.release::<TestFailover>(&namespace).await?;
+                    if self.has_restore_requests().await? {
+                        self.release::<RestoreRequest>(&namespace).await?;
+                    }
                 }
                 Step::DropFinalizer => {
                     self.remove_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
@@ -102,6 +107,9 @@ impl Zones {
         let mut unfinished = Vec::new();
         unfinished.extend(self.unfinished::<FailoverRequest>(namespace).await?);
         unfinished.extend(self.unfinished::<TestFailover>(namespace).await?);
+        if self.has_restore_requests().await? {
+            unfinished.extend(self.unfinished::<RestoreRequest>(namespace).await?);
+        }
         unfinished.extend(self.unfinished::<ProtectionGroup>(namespace).await?);
         let mut clusters = Vec::new();
         let mut clients = BTreeMap::new();

@@ -31,7 +31,7 @@ pub struct Inputs {
     /// zone's manager is there, where that is known.
     pub trusts: Option<String>,
     pub openshift: bool,
-    /// The values of a workload cluster that follow from the zone's spec.
+    /// The values that follow from the zone's spec, and from this controller's permissions.
     pub asked: Value,
 }
 
@@ -78,7 +78,11 @@ pub fn render(
         Site::Hub => {
             own["webhook"]["controllerNamespace"] = json!(inputs.trusts);
             let release = Release::new(namespace, MANAGER_RELEASE);
-            (MANAGER_CONTROL_PLANE, release, given.of_manager(&own))
+            (
+                MANAGER_CONTROL_PLANE,
+                release,
+                given.of_manager(&merged(&inputs.asked, &own)),
+            )
         }
         Site::Cluster(cluster) => {
             own["cluster"] = json!({ "name": cluster });

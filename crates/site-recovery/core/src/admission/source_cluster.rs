@@ -4,7 +4,8 @@
 //! **The manager** may while a FailoverRequest may move the request's group. When it is known that none
 //! may, its write is that of a process that has lost the lock without knowing, and is refused. When the
 //! lock could not be read here, the write passes: the manager looked at the Lease right before it, and a
-//! failover must not stand still between its two sites for a webhook that cannot read.
+//! failover must not stand still between its two sites for a webhook that cannot read. A RestoreRequest
+//! needs no lock: its VM has no roles left to change.
 //!
 //! **Anybody else** may not while a failover is active, and not when that cannot be read. While none is,
 //! the field of a request that does well is still no switch: to turn it moves a running VM past hooks,
@@ -33,6 +34,7 @@ use super::{
 };
 use crate::activity::Activity;
 use crate::group;
+use crate::protection::restored;
 
 const REFUSAL: &str = "spec.sourceCluster can only be changed by a FailoverRequest";
 
@@ -45,7 +47,7 @@ pub(super) fn judge(
 ) -> Result<(), Denial> {
     if facts.ours.manager.has(by) {
         // A failover takes its target from the zone; nothing else is to be checked while it writes.
-        return if facts.failover.is_absent() {
+        return if facts.failover.is_absent() && !restored::is_requested(new) {
             Err(refuse().help("No FailoverRequest holds the lock of this request's group."))
         } else {
             Ok(())

@@ -31,6 +31,9 @@ pub struct Options {
     /// The VM has stopped for unprotection: its persistent state is copied to the plain claim.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub export_state: bool,
+    /// The backing claim of the persistent state is from a recovery point, so the plain claim is not copied over it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub state_restored: bool,
     /// The storage class of new metadata and state claims, in place of the disk's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_class: Option<String>,

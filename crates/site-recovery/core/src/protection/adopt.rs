@@ -22,7 +22,7 @@ use super::{Decision, Side, Step, is_half_adopted};
 use crate::drbd::node::was_up_to_date;
 
 /// Choices that discard data. Each was made for a situation that the backup has outlived.
-const ONE_TIME: [&str; 6] = [
+pub(crate) const ONE_TIME: [&str; 6] = [
     annotations::ABANDON_STANDBY,
     annotations::RESYNC_FROM,
     annotations::RESOLVE_SPLIT_BRAIN,

@@ -21,6 +21,7 @@ pub mod pair;
 pub mod policy;
 pub mod protect;
 pub mod replace_node;
+pub mod restored;
 pub mod roles;
 pub mod settled;
 mod side;
@@ -32,6 +33,7 @@ pub mod unprotect;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub(crate) use adopt::ONE_TIME;
 use context::RequestContext;
 pub use disk_edit::leave::removed_originals;
 use farshore_common::conditions::{self, Truth};
@@ -117,6 +119,9 @@ pub struct Observed {
     /// The bytes that each disk of other VMs has to sync in the same direction; read only when a replica begins to move.
     #[serde(default)]
     pub other_syncs: Vec<i64>,
+    /// The name of its group; read only when the source has no VM.
+    #[serde(default)]
+    pub group: Option<String>,
 }
 
 /// One write. VMs and DRBDResources are those of the request's VM.
@@ -366,7 +371,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             }
             Ok(ctx) => {
                 policy::report(&seen.request, ctx.policy, &mut decision.status, now);
-                in_phase(&ctx, phase, &mut decision);
+                if !restored::decide(&ctx, &mut decision) {
+                    in_phase(&ctx, phase, &mut decision);
+                }
             }
             Err(wait) => wait.report(&mut decision, phase, seen, now),
         }
@@ -424,6 +431,7 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
         | ProtectionPhase::Unprotecting => {
             adopt::complete(ctx, decision);
             settled::decide(ctx, decision);
+            restored::report_gone(ctx, decision);
             unprotect::source_first::order(ctx, &mut decision.steps);
         }
     }

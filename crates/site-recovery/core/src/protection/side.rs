@@ -46,7 +46,7 @@ pub struct Side {
     /// Whether its API server responds much later than the other side's.
     #[serde(default)]
     pub slow: bool,
-    /// Whether a mirror of a group still lists the VM; read only while unprotecting, and where the VM runs on the other
+    /// Whether a mirror of a group still lists the VM; read only while unprotecting or restoring, and where the VM runs on the other
     /// side than its source.
     pub mirrored: Seen<bool>,
     /// What the VM refers to beside its disks, by kind and name; on the source only what is portable.

@@ -53,6 +53,8 @@ use objects::TestObjects;
 pub use preflight::target;
 use serde::Serialize;
 use serde_json::Value;
+pub(crate) use state::unmountable_state;
+pub(crate) use test_vms::set_apart;
 
 use crate::failover::journal::Failure;
 use crate::failover::restored;

@@ -6,6 +6,7 @@
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
+use k8s_openapi::api::storage::v1::StorageClass;
 
 use super::{Decision, TestContext, set};
 use crate::drbd::options::{Options, Origin};
@@ -21,15 +22,24 @@ pub(super) fn volume(resource: &DRBDResource) -> Option<&DRBDVolumeSpec> {
 
 /// Why the test VM cannot have the state in this volume.
 pub(super) fn obstacle(ctx: &TestContext, vm: &VmRef, volume: &DRBDVolumeSpec) -> Option<String> {
-    if volume.volume_mode == VolumeMode::Filesystem {
-        return Some("its replica is in a Filesystem claim".into());
-    }
     if ctx.copy(vm) != vm.name {
         return Some(
             "the test VM has another name, and the EFI variables are stored by name".into(),
         );
     }
-    let mut classes = ctx.seen.target.storage_classes.present()?.iter();
+    let classes = ctx.seen.target.storage_classes.present();
+    unmountable_state(volume, classes.map_or(&[], Vec::as_slice))
+}
+
+/// Why a clone of this volume cannot serve as KubeVirt's plain claim.
+pub(crate) fn unmountable_state(
+    volume: &DRBDVolumeSpec,
+    classes: &[StorageClass],
+) -> Option<String> {
+    if volume.volume_mode == VolumeMode::Filesystem {
+        return Some("its replica is in a Filesystem claim".into());
+    }
+    let mut classes = classes.iter();
     let class = classes.find(|c| c.metadata.name.as_ref() == Some(&volume.storage_class))?;
     let mut parameters = class.parameters.iter().flatten();
     let (_, other) = parameters

@@ -332,7 +332,7 @@ fn references(ctx: &TestContext, standby: &Value) -> Vec<Step> {
 }
 
 /// Removes what would collide with production, displace other pods, or refer to the VM's own namespace.
-fn set_apart(copy: &mut Value) {
+pub(crate) fn set_apart(copy: &mut Value) {
     for key in RELEASE_LABELS {
         vm::label(copy, key, None);
     }

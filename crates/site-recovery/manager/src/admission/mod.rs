@@ -7,6 +7,7 @@ mod moving;
 mod policy;
 mod protection_group;
 mod protection_request;
+mod restore_request;
 mod strict;
 mod test_failover;
 mod zone;
@@ -59,6 +60,7 @@ pub fn webhooks(hub: &Hub) -> Webhooks {
         .on("/protectionrequests", with!(protection_request::answer))
         .on("/protectiongroups", with!(protection_group::answer))
         .on("/failoverrequests", with!(failover_request::answer))
+        .on("/restorerequests", with!(restore_request::answer))
         .on("/testfailovers", with!(test_failover::answer))
         .on("/drbdreplicationpolicies", with!(policy::answer))
         .on("/protectionzones", with!(zone::answer))

@@ -18,8 +18,7 @@ use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
-    DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VmRef,
-    names,
+    DRBDResource, DRBDVolume, FailoverRequest, GROUP, ProtectionRequest, VmRef, names,
 };
 use farshore_site_recovery_core::activity::Lock;
 use farshore_site_recovery_core::drbd::sync;
@@ -38,7 +37,7 @@ use super::evidence::{OTHER_SIDE, RESOURCES, SOURCE_VM};
 use super::site::CLASSES_VALID;
 use super::{claims, dry_runs, is_forced, references};
 use crate::hub::{Clusters, Hub};
-use crate::indexes::{FAILOVER_BY_GROUP, GROUP_BY_MEMBER};
+use crate::indexes::FAILOVER_BY_GROUP;
 use crate::reads;
 
 /// How long it is believed that a Secret exists. No watch reports those, and DRBD needs one only when a node configures it.
@@ -224,6 +223,7 @@ pub async fn observe(
         starting: Vec::new(),
         progress: None,
         other_syncs: Vec::new(),
+        group: None,
         drbd_volumes,
         lock: Seen::Unknown("not read yet".into()),
         sides: BTreeMap::new(),
@@ -266,7 +266,7 @@ pub async fn observe(
     }
     if (needs.settled || needs.changing_roles) && protection::replace_node::is_due(&seen) {
         if let Some((side, client)) = seen.sides.get_mut(&source).zip(reachable.get(&source)) {
-            side.mirrored = mirrored(hub, client, &seen.request.vm()).await;
+            side.mirrored = reads::mirrored(hub, client, &seen.request.vm()).await;
         }
         claims::on_nodes(&mut seen, &reachable).await;
         sites(hub, &mut seen, &reachable).await;
@@ -276,6 +276,10 @@ pub async fn observe(
         .filter(|_| needs.validating || needs.added)
     {
         claims::users(cluster, &mut seen).await;
+    }
+    if seen.sides.get(&source).is_some_and(|it| it.vm.is_absent()) {
+        let groups = reads::groups_of(&hub.with(Frame::cached), &seen.request).await?;
+        seen.group = groups.first().map(|it| it.name_any());
     }
     // Last, so that a failover which has begun during the other reads counts.
     seen.lock = Box::pin(group_lock(hub, &seen)).await?;
@@ -459,8 +463,8 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
     }
     // A VM that runs where its role is not has to be stopped, by its group or without one.
     let strays = side.vmi.present().is_some() && cluster.name != seen.request.spec.source_cluster;
-    if needs.deleting || strays {
-        side.mirrored = mirrored(hub, cluster, &vm).await;
+    if needs.deleting || strays || protection::restored::is_requested(&seen.request) {
+        side.mirrored = reads::mirrored(hub, cluster, &vm).await;
     }
     let namespaces = cluster.objects::<core::Namespace>("").shared();
     let namespaces = namespaces.wake_on(&["/metadata/labels", "/metadata/deletionTimestamp"]);
@@ -511,15 +515,4 @@ pub async fn ports(cluster: &ClusterClient) -> Seen<Vec<Arc<Held>>> {
     let all = cluster.cached().view(DRBD_RESOURCE, "").unwatched();
     let all: Seen<Vec<Arc<Binding>>> = all.shared().look_all("").await;
     all.map(|all| all.iter().flat_map(|it| &it.ports).cloned().collect())
-}
-
-/// Whether a mirror on this cluster lists the VM.
-async fn mirrored(hub: &Hub, cluster: &ClusterClient, vm: &VmRef) -> Seen<bool> {
-    let lists = |g: Arc<ProtectionGroup>| g.lists(vm).then_some(());
-    let mirrors = hub.mirrors(cluster).unwatched().shared();
-    let mirrors = mirrors.by(GROUP_BY_MEMBER, [&vm.name]);
-    mirrors
-        .look_some(&format!("{}=true", labels::MIRROR), lists)
-        .await
-        .map(|all| !all.is_empty())
 }

@@ -138,7 +138,8 @@ fn state_copied(seen: &Observed) -> Option<StateCopy> {
         condition::EXPORTED => StateCopy::Exported,
         _ => StateCopy::Imported,
     });
-    let copied = seen.state_copied.or(stored)?;
+    let restored = seen.options().state_restored.then_some(StateCopy::Imported);
+    let copied = seen.state_copied.or(stored).or(restored)?;
     Some(match seen.options().export_state {
         true => copied,
         false => StateCopy::Imported,

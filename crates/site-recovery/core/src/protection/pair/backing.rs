@@ -4,6 +4,7 @@ use farshore_common::quantity;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
 use crate::drbd::options::{Origin, VolumeOptions};
@@ -31,6 +32,13 @@ pub(crate) fn label<'a>(claim: &'a PersistentVolumeClaim, key: &str) -> Option<&
 pub(crate) fn made(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool {
     let uid = label(claim, labels::PROTECTION_REQUEST_UID);
     uid.is_some() && uid == ctx.seen.request.metadata.uid.as_deref()
+}
+
+/// The source's backing claim of the TPM and EFI state, if a restore has filled it for this protection.
+pub(crate) fn restored_state(ctx: &RequestContext) -> Option<String> {
+    let name = volumes::state_backing(&ctx.resource);
+    let restore = farshore_common::meta::annotation(&ctx.seen.request.metadata, RESTORED_BY);
+    (label(ctx.s.claim(&name)?, RESTORED_BY)? == restore).then_some(name)
 }
 
 /// Whether a new replica of this name would overwrite a claim that this request has not [`made`].

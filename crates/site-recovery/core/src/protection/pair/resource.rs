@@ -74,6 +74,7 @@ pub(crate) fn new(
     );
     let mut options = Options {
         staged,
+        state_restored: is_source && backing::restored_state(ctx).is_some(),
         metadata_class: backing::metadata_class(ctx, side),
         ..Options::default()
     };

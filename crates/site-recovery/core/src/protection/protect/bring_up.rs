@@ -132,6 +132,7 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         .zip(state::use_replicated(ctx, ctx.source, &volumes))
         .filter(|_| ready);
     let may_switch = ctx.seen.request.spec.sync_mode == SyncMode::Online
+        || crate::protection::restored::is_requested(&ctx.seen.request)
         || drbd_volumes::all_reported(ctx, &volumes)
         || is_stalled(ctx, decision)
         || is_overdue(ctx, decision);

@@ -115,6 +115,7 @@ pub fn observed() -> Observed {
         starting: Vec::new(),
         progress: None,
         other_syncs: Vec::new(),
+        group: None,
         drbd_volumes: Vec::new(),
         lock: Seen::Absent,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),

@@ -183,6 +183,7 @@ fn told(
         starting: vec![],
         progress: None,
         other_syncs: Vec::new(),
+        group: None,
         drbd_volumes: vec![],
         lock: Seen::Absent,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),

@@ -12,6 +12,7 @@ mod check_first;
 mod clones;
 mod conflicts;
 mod contracts;
+mod deleted_vm;
 mod deletions;
 mod dependencies;
 mod disk_changes;

@@ -1,0 +1,492 @@
+//! Whether a restore can be carried out. The request and its dry run both ask [`all`].
+
+use farshore_common::kind::SERVICE_ACCOUNT;
+use farshore_common::object::{is_deleted, name};
+use farshore_common::{Cause, Problem, Seen, meta, words};
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::failover_request::plan::{ENDS, NO_RISK, WAITS, WHOLE};
+use farshore_site_recovery_api::restore::POINT_INCOMPLETE;
+use farshore_site_recovery_api::restore_request::{
+    RestorePhase, RestoredVm, StateRestore, reasons,
+};
+
+use super::manifests::is_state;
+use super::{Manifests, Observed, OnSite, VmSeen, due, hub, phase, target};
+use crate::activity::Activity;
+use crate::admission::protection_group::is_label;
+use crate::points::contents::Contents;
+use crate::{message, needs, test_failover};
+
+/// Prefixes of the namespaces whose Secrets a copy must not be able to mount.
+const RESERVED: [&str; 3] = ["site-recovery-", "kube-", "openshift"];
+
+/// Why a restore does not go on.
+pub(super) enum Stop {
+    /// With a clause.
+    Wait(String),
+    /// With the reason.
+    Refuse(&'static str, Box<Problem>),
+}
+
+/// What a restore will do.
+#[derive(Default)]
+pub(super) struct Plan {
+    pub vms: Vec<RestoredVm>,
+    pub group: Option<String>,
+    pub warnings: Vec<String>,
+}
+
+fn cannot(cause: impl Into<Cause>) -> Problem {
+    Problem::new("Cannot restore", cause)
+}
+
+fn refuse<T>(reason: &'static str, problem: Problem) -> Result<T, Stop> {
+    Err(Stop::Refuse(reason, Box::new(problem)))
+}
+
+/// The warnings with which a dry run is answered.
+pub fn preview(seen: &Observed) -> Vec<String> {
+    let mut lines = match all(seen) {
+        Err(Stop::Wait(cause)) => vec![format!("{WAITS}Pending: {cause}.")],
+        Err(Stop::Refuse(reason, problem)) => vec![format!("{ENDS}Failed ({reason}): {problem}")],
+        Ok(plan) => {
+            let vms = words::list_by(&plan.vms, |it| {
+                target(&seen.request.spec, &it.vm).to_string()
+            });
+            let bytes = words::bytes(plan.vms.iter().map(|it| it.size_bytes).sum());
+            let mut lines = vec![format!(
+                "Create VM {vms} on {}, on clones of the point ({bytes}).",
+                seen.site()
+            )];
+            lines.extend(plan.group.map(|group| {
+                format!(
+                    "Protect it in ProtectionGroup {group}, with a full sync to {}.",
+                    seen.other_site()
+                )
+            }));
+            lines.extend(plan.warnings);
+            lines.push(format!("{NO_RISK}. Nothing is stopped or overwritten."));
+            lines
+        }
+    };
+    lines.push(WHOLE.into());
+    lines
+}
+
+pub(super) fn all(seen: &Observed) -> Result<Plan, Stop> {
+    let (point, mut plan) = (point(seen)?, Plan::default());
+    let selected = select(seen, point, &mut plan.warnings)?;
+    await_others(seen, &selected)?;
+    let mut differences = Vec::new();
+    for vm in &selected {
+        let node = point.restorable(vm, None).or_else(|why| {
+            refuse(
+                POINT_INCOMPLETE,
+                Problem::new(
+                    format!("Cannot restore point {}", seen.request.spec.point),
+                    why.to_string(),
+                ),
+            )
+        })?;
+        let Some((found, manifests)) = seen.vms.get(vm).zip(seen.manifests(vm)) else {
+            return Err(Stop::Wait(format!("VM {vm} was not read")));
+        };
+        is_free(seen, vm, found)?;
+        let mut own = dependencies(seen, &manifests, found)?;
+        let mut entry = RestoredVm::default();
+        (entry.vm, entry.node) = (vm.clone(), node);
+        entry.state = state(seen, &manifests, found, &mut own)?;
+        for (disk, claim) in manifests.claims(entry.state) {
+            entry.size_bytes += disk.volume.size_bytes;
+            entry.volumes.insert(name(&claim).into(), String::new());
+        }
+        if let Some(cause) = &found.refusal {
+            return refuse(
+                reasons::TARGET_REFUSES,
+                cannot(format!(
+                    "cluster {} would refuse VM {} or its disks: {cause}",
+                    seen.site(),
+                    manifests.target()
+                )),
+            );
+        }
+        if !manifests.is_copy() {
+            own.extend(unprotectable(seen, found).map(|why| format!("unprotected while {why}")));
+        }
+        differences.extend(own.into_iter().map(|it| (manifests.target(), it)));
+        plan.vms.push(entry);
+    }
+    if !differences.is_empty() {
+        plan.warnings.push(format!(
+            "Not as before: {}.",
+            message::by_cause(differences)
+        ));
+    }
+    if let (Some(_), [vm]) = (&seen.request.spec.copy, &selected[..]) {
+        let copy = target(&seen.request.spec, vm);
+        plan.warnings.push(format!(
+            "The copy is not protected, has only the pod network, and has none of the original's labels. A NetworkPolicy allows it no outgoing connection but DNS. Deleting it deletes its disks. Run: {}",
+            words::kubectl(seen.site(), &copy.namespace, &format!("delete vm {}", copy.name))
+        ));
+    } else {
+        await_hub(seen, &selected)?;
+        let repair = hub::Repair::new(seen, &selected);
+        plan.warnings.extend(repair.warnings());
+        plan.group = Some(repair.group);
+    }
+    Ok(plan)
+}
+
+/// What must still hold in a later phase. Clones can take hours.
+pub(super) fn again(seen: &Observed) -> Result<(), Stop> {
+    let current = phase(&seen.request);
+    if current < RestorePhase::Starting {
+        point(seen)?;
+    }
+    if current != RestorePhase::Restoring {
+        return Ok(());
+    }
+    for (vm, found) in seen.vms.iter().filter(|(vm, _)| seen.created(vm).is_none()) {
+        match is_free(seen, vm, found) {
+            // A short outage is not worth the clones.
+            Err(Stop::Refuse(reasons::CLUSTER_UNREACHABLE, problem)) => {
+                return Err(Stop::Wait(problem.cause.to_string()));
+            }
+            other => other?,
+        }
+    }
+    await_hub(
+        seen,
+        &Vec::from_iter(due(&seen.request).iter().map(|it| it.vm.clone())),
+    )
+}
+
+fn point(seen: &Observed) -> Result<&Contents, Stop> {
+    let (spec, site) = (&seen.request.spec, seen.site());
+    if seen.peer.is_none() {
+        return refuse(
+            reasons::INVALID,
+            cannot(format!(
+                "spec.targetCluster {site} is not a cluster of the zone"
+            )),
+        );
+    }
+    match &seen.point {
+        Seen::Present(point) => Ok(point),
+        Seen::Unknown(why) => Err(Stop::Wait(words::unavailable(site, why))),
+        Seen::Absent => {
+            let (group, home) = (
+                &spec.protection_group_ref.name,
+                meta::namespace(&seen.request.metadata),
+            );
+            let problem = cannot(format!(
+                "cluster {site} has no point {} of ProtectionGroup {group}",
+                spec.point
+            ));
+            refuse(
+                reasons::POINT_NOT_FOUND,
+                problem.run(format!(
+                    "kubectl dr points pg/{} -n {home}",
+                    farshore_common::text::shell(group)
+                )),
+            )
+        }
+    }
+}
+
+fn has_machine(site: &OnSite) -> bool {
+    !site.is_terminating && site.machine.as_ref().is_some_and(|it| !is_deleted(it))
+}
+
+/// The VMs to restore.
+fn select(
+    seen: &Observed,
+    point: &Contents,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<VmRef>, Stop> {
+    let spec = &seen.request.spec;
+    let mut all = if spec.vms.is_empty() {
+        point.vms.keys().cloned().collect()
+    } else {
+        spec.vms.clone()
+    };
+    all.sort();
+    all.dedup();
+    if let Some(copy) = &spec.copy {
+        let [vm] = &all[..] else {
+            return refuse(
+                reasons::INVALID,
+                cannot("a copy is of one VM").advise(format!(
+                    "Name one of these: {}",
+                    words::list_by(&all, ToString::to_string)
+                )),
+            );
+        };
+        let to = target(spec, vm);
+        let is_reserved = to.namespace == meta::namespace(&seen.request.metadata)
+            || to.namespace == farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE
+            || RESERVED.iter().any(|it| to.namespace.starts_with(it));
+        let cause = if !is_label(&copy.name) || !is_label(&to.namespace) {
+            "the name and the namespace of a copy must be DNS-1123 labels".into()
+        } else if point.vms.contains_key(&to) || seen.protection(&to).is_some() {
+            format!("{to} is the name of a production VM")
+        } else if is_reserved && to.namespace != vm.namespace {
+            format!("namespace {} is reserved for the system", to.namespace)
+        } else {
+            return Ok(all);
+        };
+        return refuse(
+            reasons::INVALID,
+            cannot(cause).advise("Choose another for the copy"),
+        );
+    }
+    let is_replicated = |vm: &&VmRef| seen.vms.get(*vm).is_some_and(VmSeen::is_replicated);
+    let exists = |vm: &VmRef| {
+        seen.vms.get(vm).is_some_and(|it| {
+            it.is_replicated() || [&it.here, &it.there].into_iter().flatten().any(has_machine)
+        })
+    };
+    let (kept, gone): (Vec<_>, Vec<_>) = all.iter().cloned().partition(exists);
+    if let Some(vm) = kept.iter().find(is_replicated) {
+        if gone.is_empty() {
+            return refuse(reasons::STILL_REPLICATED, replicated(vm));
+        }
+        if !spec.vms.is_empty() {
+            return refuse(
+                reasons::INVALID,
+                cannot(format!(
+                    "VM {} was deleted, and VM {vm} still has a replica",
+                    gone[0]
+                ))
+                .advise("Restore them separately"),
+            );
+        }
+    }
+    if all.is_empty() {
+        return refuse(POINT_INCOMPLETE, cannot("the point has no VM"));
+    }
+    if gone.is_empty() || !spec.vms.is_empty() {
+        return Ok(all);
+    }
+    if !kept.is_empty() {
+        warnings.push(format!(
+            "These VMs exist, and keep their present data: {}.",
+            words::list_by(&kept, ToString::to_string)
+        ));
+    }
+    Ok(gone)
+}
+
+fn replicated(vm: &VmRef) -> Problem {
+    cannot(format!("VM {vm} still has a replica")).advise("A FailoverRequest with the annotation siterecovery.trilio.io/point restores it in place, and kubectl dr restore creates one")
+}
+
+/// Whether nothing has the VM's name on either site, nor that of a claim on the point's.
+fn is_free(seen: &Observed, vm: &VmRef, found: &VmSeen) -> Result<(), Stop> {
+    let (spec, peer) = (&seen.request.spec, seen.other_site());
+    let vm = &target(spec, vm);
+    let here = found
+        .here
+        .as_ref()
+        .map_err(|why| Stop::Wait(words::unavailable(seen.site(), why)))?;
+    let mut sites = vec![(seen.site(), here)];
+    match &found.there {
+        _ if spec.copy.is_some() => {}
+        _ if found.is_replicated() => return refuse(reasons::STILL_REPLICATED, replicated(vm)),
+        Ok(there) => sites.push((peer, there)),
+        Err(_) if spec.unplanned => {}
+        Err(why) => {
+            let problem = Problem::new(
+                format!("Cannot confirm that VM {vm} is gone from {peer}"),
+                words::unavailable(peer, why),
+            );
+            let advice = format!(
+                "If {peer} is lost, make sure that the VM does not run there, and repeat this with --type unplanned (spec.unplanned)"
+            );
+            return refuse(reasons::CLUSTER_UNREACHABLE, problem.advise(advice));
+        }
+    }
+    let taken = |cluster: &str, what: String| {
+        let advice = if spec.copy.is_some() {
+            "Choose another name for the copy"
+        } else {
+            "A restore overwrites nothing. Restore the VM as a copy. Or, if you do not need what is there, suspend its GitOps tool, delete the VM and its PVCs, and repeat this"
+        };
+        let problem = cannot(format!("{what} exists on {cluster}")).advise(advice);
+        refuse(
+            reasons::NAME_TAKEN,
+            problem.run(words::kubectl(cluster, &vm.namespace, "get vm,pvc")),
+        )
+    };
+    for (cluster, site) in sites {
+        if site.is_terminating && cluster == seen.site() {
+            return Err(Stop::Wait(format!(
+                "namespace {} is still being deleted on {cluster}",
+                vm.namespace
+            )));
+        }
+        if has_machine(site) {
+            return taken(cluster, format!("VM {vm}"));
+        }
+        if site.machine.is_some() || site.has_instance || site.replica.is_some() {
+            return Err(Stop::Wait(format!(
+                "VM {vm}, its instance or its DRBDResource is still on {cluster}"
+            )));
+        }
+    }
+    match here
+        .claims
+        .iter()
+        .min_by_key(|(_, is_deleted)| **is_deleted)
+    {
+        Some((claim, false)) => taken(seen.site(), format!("PVC {}/{claim}", vm.namespace)),
+        Some((claim, true)) => Err(Stop::Wait(format!(
+            "PVC {}/{claim} is still being deleted",
+            vm.namespace
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn await_others(seen: &Observed, selected: &[VmRef]) -> Result<(), Stop> {
+    let wanted = Vec::from_iter(selected.iter().map(|it| target(&seen.request.spec, it)));
+    // One that has ended keeps its finalizer until its claims are removed.
+    for other in seen.others.iter().filter(|it| {
+        meta::has_finalizer(
+            &it.metadata,
+            farshore_site_recovery_api::restore_request::FINALIZER,
+        )
+    }) {
+        let mut taken = other
+            .status
+            .iter()
+            .flat_map(|it| &it.vms)
+            .map(|it| target(&other.spec, &it.vm));
+        if let Some(vm) = taken.find(|it| wanted.contains(it)) {
+            return Err(Stop::Wait(format!(
+                "RestoreRequest {} is restoring VM {vm}",
+                meta::name(&other.metadata)
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn await_hub(seen: &Observed, selected: &[VmRef]) -> Result<(), Stop> {
+    if seen.request.spec.copy.is_some() {
+        return Ok(());
+    }
+    if let Some(lock) = seen.locks.iter().find(|it| it.blocks(Activity::EditGroup)) {
+        return Err(Stop::Wait(format!(
+            "FailoverRequest {} is in progress",
+            lock.holder
+        )));
+    }
+    let mut requests = selected.iter().filter_map(|it| seen.protection(it));
+    match requests.find(|it| it.metadata.deletion_timestamp.is_some()) {
+        Some(old) => Err(Stop::Wait(format!(
+            "ProtectionRequest {} is still being deleted",
+            meta::name(&old.metadata)
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns how the VM's surroundings will differ from the point's.
+fn dependencies(
+    seen: &Observed,
+    manifests: &Manifests,
+    found: &VmSeen,
+) -> Result<Vec<String>, Stop> {
+    let (mut missing, mut differences) = (Vec::new(), Vec::new());
+    let needed = needs::of(&manifests.machine());
+    for need in &needed {
+        let title = need.title();
+        if found.existing.contains(&title) {
+            if need.is_portable() {
+                differences.push(format!("uses the present {title}"));
+            }
+        } else if need.kind == SERVICE_ACCOUNT {
+            differences.push(format!("{title} is created without its roles"));
+        } else if !need.optional && !found.recorded.contains(&title) {
+            missing.push(title);
+        }
+    }
+    if !missing.is_empty() {
+        let cause = format!(
+            "VM {} needs {}, which neither the point nor cluster {} has",
+            manifests.target(),
+            words::list(&missing),
+            seen.site()
+        );
+        return refuse(
+            reasons::DEPENDENCIES_MISSING,
+            cannot(cause).advise("Create that there, and repeat this"),
+        );
+    }
+    differences.extend(
+        manifests
+            .lost_volumes()
+            .iter()
+            .map(|it| format!("lacks volume {it}, which was not replicated")),
+    );
+    if !manifests.is_copy() {
+        let omitted = manifests
+            .record
+            .dependencies
+            .iter()
+            .flat_map(|it| &it.omitted);
+        differences.extend(
+            omitted
+                .filter(|it| !found.existing.contains(*it))
+                .map(|it| format!("the point lacks {it}")),
+        );
+    }
+    Ok(differences)
+}
+
+/// What is known to hold up the VM's protection, as a clause.
+fn unprotectable(seen: &Observed, found: &VmSeen) -> Option<String> {
+    let peer = seen.other_site();
+    match &found.there {
+        Err(_) => Some(format!("{peer} is unreachable")),
+        Ok(there) if there.is_terminating => None,
+        Ok(there) => there
+            .claims
+            .iter()
+            .find(|(_, is_deleted)| !**is_deleted)
+            .map(|(claim, _)| format!("PVC {claim} exists on {peer}")),
+    }
+}
+
+/// How the VM gets its TPM and EFI state, if it has any.
+fn state(
+    seen: &Observed,
+    manifests: &Manifests,
+    found: &VmSeen,
+    differences: &mut Vec<String>,
+) -> Result<Option<StateRestore>, Stop> {
+    let Some(disk) = manifests.record.disks.iter().find(|it| is_state(it)) else {
+        return Ok(None);
+    };
+    let obstacle = test_failover::unmountable_state(&disk.volume, &seen.classes);
+    // KubeVirt stores the EFI variables by the VM's name.
+    if obstacle.is_none() && manifests.target().name == manifests.record.vm.name {
+        return Ok(Some(StateRestore::Claim));
+    }
+    if let (Some(obstacle), false) = (obstacle, manifests.is_copy()) {
+        let Some(why) = unprotectable(seen, found) else {
+            return Ok(Some(StateRestore::Replica));
+        };
+        if !seen.request.spec.allow_new_state {
+            let cause = format!(
+                "the TPM and EFI state of VM {} needs DRBD ({obstacle}), and {why}",
+                manifests.record.vm
+            );
+            let advice = "With --force (spec.allowNewState), the VM gets a new TPM, and BitLocker asks for its recovery key";
+            return refuse(reasons::STATE_NOT_RESTORABLE, cannot(cause).advise(advice));
+        }
+    }
+    differences.push("has a new TPM and blank EFI variables".into());
+    Ok(Some(StateRestore::New))
+}

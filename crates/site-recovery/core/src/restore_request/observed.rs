@@ -1,0 +1,135 @@
+//! What the decisions about a RestoreRequest need.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use farshore_common::{Cause, Seen, meta, object};
+use farshore_site_recovery_api::extension::Extended;
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
+use farshore_site_recovery_api::{
+    DRBDResource, ProtectionGroup, ProtectionRequest, RestoreRequest, VmRef,
+};
+use k8s_openapi::api::storage::v1::StorageClass;
+use serde_json::Value;
+
+use super::Manifests;
+use crate::activity::Lock;
+use crate::points::contents::Contents;
+
+/// The hub and both sites.
+pub struct Observed {
+    /// The request.
+    pub request: RestoreRequest,
+    /// The zone's identity, which is part of the replicas' names.
+    pub identity: String,
+    /// The zone's other cluster. None if the request's cluster is not in the zone.
+    pub peer: Option<String>,
+    /// The point. It is not read once the VMs exist.
+    pub point: Seen<Contents>,
+    /// The VMs in question, as the point names them.
+    pub vms: BTreeMap<VmRef, VmSeen>,
+    /// The classes of the point's site; read for the checks.
+    pub classes: Vec<StorageClass>,
+    /// The zone's other RestoreRequests; read for the checks.
+    pub others: Vec<RestoreRequest>,
+    /// The zone's ProtectionRequests.
+    pub requests: Vec<Arc<ProtectionRequest>>,
+    /// The zone's groups.
+    pub groups: Vec<Extended<ProtectionGroup>>,
+    /// The locks of the groups that the restore would change.
+    pub locks: Vec<Lock>,
+}
+
+/// One VM, under the name that it is to have.
+#[derive(Clone, Debug)]
+pub struct VmSeen {
+    /// On the point's site.
+    pub here: Result<OnSite, Cause>,
+    /// On the other site.
+    pub there: Result<OnSite, Cause>,
+    /// The titles of the objects that it needs, and that the site has; read for the checks.
+    pub existing: BTreeSet<String>,
+    /// The same for the point.
+    pub recorded: BTreeSet<String>,
+    /// Why a dry run of the VM or of a claim was refused.
+    pub refusal: Option<Cause>,
+}
+
+impl VmSeen {
+    /// One whose dependencies were not read.
+    pub fn new(here: Result<OnSite, Cause>, there: Result<OnSite, Cause>) -> Self {
+        Self {
+            here,
+            there,
+            existing: BTreeSet::new(),
+            recorded: BTreeSet::new(),
+            refusal: None,
+        }
+    }
+
+    /// Whether a site is known to keep a replica of it.
+    pub fn is_replicated(&self) -> bool {
+        [&self.here, &self.there].into_iter().flatten().any(|site| {
+            !site.is_terminating
+                && site
+                    .replica
+                    .as_ref()
+                    .is_some_and(|it| it.metadata.deletion_timestamp.is_none())
+        })
+    }
+}
+
+/// What one site has of a VM.
+#[derive(Clone, Debug, Default)]
+pub struct OnSite {
+    /// Whether its namespace exists.
+    pub has_namespace: bool,
+    /// Whether that is being deleted.
+    pub is_terminating: bool,
+    /// The VirtualMachine.
+    pub machine: Option<Value>,
+    /// Whether it has an instance.
+    pub has_instance: bool,
+    /// Its DRBDResource.
+    pub replica: Option<DRBDResource>,
+    /// The claims that it would use, each with whether it is being deleted; read for the checks.
+    pub claims: BTreeMap<String, bool>,
+    /// Whether a group's mirror lists it, and so would stop it.
+    pub is_mirrored: bool,
+}
+
+impl Observed {
+    /// The point's site.
+    pub fn site(&self) -> &str {
+        &self.request.spec.target_cluster
+    }
+
+    pub(super) fn other_site(&self) -> &str {
+        self.peer.as_deref().unwrap_or_default()
+    }
+
+    /// The objects that restore a VM of the point.
+    pub fn manifests(&self, vm: &VmRef) -> Option<Manifests<'_>> {
+        Some(Manifests {
+            request: &self.request,
+            identity: &self.identity,
+            record: self.point.present()?.vms.get(vm)?,
+        })
+    }
+
+    /// The VirtualMachine, if this request has created it.
+    pub(super) fn created(&self, vm: &VmRef) -> Option<&Value> {
+        let machine = self.vms.get(vm)?.here.as_ref().ok()?.machine.as_ref();
+        machine.filter(|it| object::label(*it, RESTORED_BY) == meta::uid(&self.request.metadata))
+    }
+
+    /// The request that protects a VM. A second one for it was refused, and has no volumes.
+    pub(super) fn protection(&self, vm: &VmRef) -> Option<&ProtectionRequest> {
+        let all = self
+            .requests
+            .iter()
+            .map(Arc::as_ref)
+            .filter(|it| it.spec.vm_name == vm.name && it.spec.vm_namespace == vm.namespace);
+        all.min_by_key(|it| (it.volumes().is_empty(), crate::age(&it.metadata)))
+    }
+}

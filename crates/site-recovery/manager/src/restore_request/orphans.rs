@@ -1,0 +1,113 @@
+//! Lists the points of deleted groups in the zone's status, because the CLIs and the console read only the hub.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::Cause;
+use farshore_common::kind::NAMESPACE;
+use farshore_runtime::frame::ClusterClient;
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::extension::Extended;
+use farshore_site_recovery_api::restore_request::{MANAGER, OrphanedPoints};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
+use farshore_site_recovery_core::group::mirror_selector;
+use farshore_site_recovery_core::points::record;
+use farshore_site_recovery_core::restore_request::orphans;
+use kube::ResourceExt;
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::hub::Hub;
+use crate::point_reads;
+
+/// Shortest and longest time between two looks at the caches.
+const REST: Duration = Duration::from_secs(2);
+const LONGEST_REST: Duration = Duration::from_secs(60);
+/// The records are not watched. They are listed when a mirror comes or goes, and after this time for those that expire.
+const REFRESH: Duration = Duration::from_mins(10);
+
+/// The last list of a site.
+struct Listed {
+    mirrored: BTreeSet<String>,
+    at: Instant,
+    found: Vec<OrphanedPoints>,
+}
+
+/// Never ends. It is no controller, because a process has only one for each kind.
+pub async fn follow(hub: &Hub) {
+    let mut sites = BTreeMap::new();
+    loop {
+        sleep(REST).await;
+        let (frame, changed) = hub.following("orphaned points");
+        if let Err(error) = round(
+            &hub.with(|_| frame.with_manager(MANAGER).cached()),
+            &mut sites,
+        )
+        .await
+        {
+            tracing::warn!(%error, "cannot report the points of deleted groups; retrying");
+        }
+        timeout(LONGEST_REST, changed).await.unwrap_or_default();
+    }
+}
+
+async fn round(hub: &Hub, sites: &mut BTreeMap<String, Listed>) -> Result<(), ReconcileError> {
+    let zones = hub
+        .objects::<Extended<ProtectionZone>>()
+        .wake_on(&["/spec"]);
+    let Some(zone) = zones.get(&hub.zone).await? else {
+        return Ok(());
+    };
+    let (old, mut new) = (&zone.extension.status.orphaned_points, Vec::new());
+    for cluster in hub.clusters(Some(&zone)).await.values() {
+        match of_site(hub, cluster, sites).await {
+            Ok(found) => new.extend(found),
+            // The points of an unreachable site stay listed.
+            Err(_) => new.extend(old.iter().filter(|it| it.site == cluster.name).cloned()),
+        }
+    }
+    if json!(new) == json!(old) {
+        return Ok(());
+    }
+    zones
+        .merge_status(&hub.zone, &json!({"status": {"orphanedPoints": new}}))
+        .await
+}
+
+async fn of_site(
+    hub: &Hub,
+    cluster: &ClusterClient,
+    sites: &mut BTreeMap<String, Listed>,
+) -> Result<Vec<OrphanedPoints>, Cause> {
+    // A site without that namespace would refuse the list.
+    let namespaces = cluster.json(NAMESPACE, "").wake_on(&["/metadata/uid"]);
+    if namespaces.look(record::NAMESPACE).await.known()?.is_none() {
+        return Ok(Vec::new());
+    }
+    let mirrors = hub.mirrors(cluster).wake_on(&["/metadata/uid"]).shared();
+    let names = mirrors
+        .look_some(&mirror_selector(), |it: Arc<ProtectionGroup>| {
+            Some(it.name_any())
+        })
+        .await
+        .known()?;
+    let mirrored = BTreeSet::from_iter(names.unwrap_or_default());
+    if let Some(last) = sites.get(&cluster.name)
+        && last.mirrored == mirrored
+        && (last.found.is_empty() || last.at.elapsed() < REFRESH)
+    {
+        return Ok(last.found.clone());
+    }
+    let records = point_reads::all(cluster).await.known()?.unwrap_or_default();
+    let found = orphans::of_site(&cluster.name, &records, &mirrored);
+    sites.insert(
+        cluster.name.clone(),
+        Listed {
+            mirrored,
+            at: Instant::now(),
+            found: found.clone(),
+        },
+    );
+    Ok(found)
+}
