@@ -9,7 +9,6 @@ use farshore_site_recovery_core::binding;
 use farshore_site_recovery_core::placement::{NODE_LABEL, node_label};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
-use kube::api::ObjectMeta;
 use serde_json::json;
 
 use crate::context::Agent;
@@ -42,11 +41,10 @@ pub(crate) async fn label(agent: &Agent, resource: &DRBDResource) {
     }
 }
 
-/// The name of a claim's volume, if that fails a rule of [`binding`].
-pub(crate) async fn foreign_volume(
+/// The name of a claim's volume, if that may hold something of value.
+async fn foreign_volume(
     agent: &Agent,
     claim: &PersistentVolumeClaim,
-    is_intended: fn(&ObjectMeta, &ObjectMeta) -> bool,
 ) -> Result<Option<String>, ReconcileError> {
     let name = claim
         .spec
@@ -57,7 +55,7 @@ pub(crate) async fn foreign_volume(
         return Ok(None);
     }
     Ok(match agent.own::<PersistentVolume>("").get(name).await? {
-        Some(volume) if is_intended(&volume.metadata, &claim.metadata) => None,
+        Some(volume) if binding::may_overwrite(&volume.metadata, &claim.metadata) => None,
         _ => Some(name.into()),
     })
 }
@@ -75,7 +73,7 @@ pub(crate) async fn refusal(
     if !is_replica && !owned(claim, resource) {
         return Ok(None);
     }
-    let foreign = foreign_volume(agent, claim, binding::may_overwrite).await?;
+    let foreign = foreign_volume(agent, claim).await?;
     Ok(foreign.map(|volume| binding::needs_consent(meta::name(&claim.metadata), &volume)))
 }
 

@@ -8,11 +8,12 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, names};
-use farshore_site_recovery_core::binding;
 use farshore_site_recovery_core::drbd::model::Disk;
 use farshore_site_recovery_core::drbd::node::{Anchor, Observed, VolumeSeen, kernel_name};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use farshore_site_recovery_core::drbd::restore::{self, Restore};
 use farshore_site_recovery_core::placement::handover_pod;
+use farshore_site_recovery_core::points::record;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt;
@@ -103,31 +104,27 @@ pub(crate) fn owner(resource: &DRBDResource, kernel_resource: &str) -> Owner {
     }
 }
 
-/// The volume of a snapshot's clone in a pod with an anchor's labels, once that runs.
+/// The clone that placement has checked for a disk, once the restore's pod has attached it.
 pub(crate) async fn clone_in_pod(
     agent: &Agent,
     resource: &DRBDResource,
-    kernel_resource: &str,
-    pod: &str,
-    claim: &str,
+    restore: &Restore,
+    disk: &restore::Disk,
 ) -> Result<Option<Disk>, ReconcileError> {
-    let (namespace, _) = key(resource);
-    let pod = anchor(agent, &namespace, pod).await?;
+    let pod = anchor(agent, record::NAMESPACE, &restore.pod(resource)).await?;
     let Some(pod) = pod.filter(|pod| pod.anchor.running) else {
         return Ok(None);
     };
-    let found = claims::get(agent, resource, claim).await?;
-    let Some(found) = found.filter(|it| claims::owned(it, resource)) else {
+    let claims = agent.live().own::<PersistentVolumeClaim>(record::NAMESPACE);
+    let claim = claims.get(&restore.claim(resource, disk)).await?;
+    let attached = claim.and_then(|it| attachment(it, &pod.uid));
+    let Some(attached) = attached.filter(|it| Some(&it.pv) == disk.clone_volume.as_ref()) else {
         return Ok(None);
     };
-    if let Some(volume) = claims::foreign_volume(agent, &found, binding::is_provisioned_for).await?
-    {
-        return Err(ReconcileError::new(binding::not_a_clone(claim, &volume)));
-    }
-    let Some(attached) = attachment(found, &pod.uid) else {
-        return Ok(None);
-    };
-    let owner = owner(resource, kernel_resource);
+    let owner = owner(
+        resource,
+        &names::kernel_resource(&resource.name_any(), disk.index),
+    );
     let found = agent.kernel.volume(&owner, &attached).await;
     found.map_err(|error| ReconcileError::new(error.to_string()))
 }
@@ -223,8 +220,13 @@ impl Search<'_> {
         uid: Option<&String>,
     ) -> Result<Option<(String, Disk)>, ReconcileError> {
         let (agent, (namespace, name)) = (self.agent, key(self.resource));
-        let found = claims::get(agent, self.resource, claim).await?;
-        let ours = found.filter(|c| uid.is_none() || c.metadata.uid.as_ref() == uid);
+        let is_ours = |c: &PersistentVolumeClaim| uid.is_none() || c.metadata.uid.as_ref() == uid;
+        let mut found = claims::get(agent, self.resource, claim).await?;
+        if found.as_ref().is_some_and(|it| !is_ours(it)) {
+            // A restore has recreated the claim since it was last read.
+            found = agent.live().own(&namespace).get(claim).await?;
+        }
+        let ours = found.filter(is_ours);
         if self.is_unused
             && let Some(new) = &ours
             && let Some(why) = claims::refusal(agent, self.resource, new).await?

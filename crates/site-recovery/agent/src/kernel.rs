@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,6 +51,10 @@ pub trait Kernel: Volumes + Network + Send + Sync {
         config: &ResourceConfig,
         first: bool,
     ) -> BoxFuture<'_, Result<(), KernelError>>;
+
+    /// Gives the metadata of a resource that is down a new generation, in which its data is UpToDate and every block differs
+    /// from the peer's. That is one write, so it also holds after a crash.
+    fn invalidate_peer(&self, config: &ResourceConfig) -> Done<'_>;
 
     /// Writes the configuration and brings the running resource in line with it: attach, connect
     /// (`drbdadm adjust`; `up` would fail on a second call). A connected Primary whose device is smaller than
@@ -177,15 +180,6 @@ pub trait Volumes {
 
     /// Copies a range of one volume's content to the same place in another, and flushes it.
     fn copy<'a>(&'a self, from: &'a Disk, to: &'a Disk, offset: i64, bytes: i64) -> Done<'a>;
-
-    /// Makes a range of a Primary's device equal to a volume's content, which counts as zeros beyond its end. Only blocks
-    /// that differ are written. It stops after a few seconds, flushes, and returns the offset that it has reached.
-    fn restore<'a>(
-        &'a self,
-        from: &'a Disk,
-        minor: i32,
-        range: Range<i64>,
-    ) -> BoxFuture<'a, Result<i64, KernelError>>;
 
     /// Makes a file system of this size on a Primary's device, with the files of a folder in it.
     fn import_state<'a>(&'a self, folder: &'a str, minor: i32, bytes: i64) -> Done<'a>;

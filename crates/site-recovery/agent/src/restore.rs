@@ -1,13 +1,14 @@
-//! Writes a recovery point through the DRBD devices, a part in each reconcile.
+//! Advances the record of a restore: reads the clones, prepares DRBD's metadata for them, and notes the end of the resync.
 
 use std::time::Duration;
 
 use farshore_common::meta;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::node::Observed;
+use farshore_site_recovery_core::drbd::node::restore::{clone_fault, is_resynced, to_invalidate};
 use farshore_site_recovery_core::drbd::restore::{Phase, Restore};
+use jiff::Timestamp;
 
 use crate::context::Agent;
 use crate::disks;
@@ -17,31 +18,50 @@ const WAITING: Duration = Duration::from_secs(2);
 /// Enough of a clone to show that it can be read.
 const HEAD_BYTES: usize = 4096;
 
-/// Advances a resource's restore, if it has one, and returns when to go on.
+/// Does the agent's part of a restore, if one is due, and returns when to go on.
 ///
-/// It follows the status: `Written` then comes after a report of any connection that the last writes have missed.
+/// It follows the status. Whoever sees `Detached` therefore no longer sees the replaced disks reported as Primary or in sync.
 pub(crate) async fn advance(
     agent: &Agent,
     seen: &Observed,
 ) -> Result<Option<Duration>, ReconcileError> {
-    let active = Restore::active(&seen.resource, agent.now());
-    let Some(stored) = active.filter(|it| it.phase != Phase::Cloned) else {
+    let Some(stored) = due(seen, &seen.resource, agent.now()) else {
         return Ok(None);
     };
     if unchanged(agent, seen, &stored).await?.is_none() {
         return Ok(Some(WAITING));
     }
     let mut next = stored.clone();
-    let error = work(agent, seen, &mut next).await.err();
-    next.agent_error = error.map(|error| error.to_string());
+    let reached = match stored.phase {
+        Phase::Cloning => {
+            // Only an order that comes later confirms the role to this process.
+            next.agent_since = stored.order.is_none().then_some(seen.found.at);
+            read_clones(agent, seen, &stored).await
+        }
+        Phase::Cloned => invalidate_peer(agent, seen, &stored).await,
+        _ => Ok(Phase::Done),
+    };
+    match reached {
+        Ok(phase) => (next.phase, next.agent_error) = (phase, None),
+        Err(error) => next.agent_error = Some(error.to_string()),
+    }
     if next != stored
         && let Some(live) = unchanged(agent, seen, &stored).await?
     {
         let (name, patch) = (meta::name(&live.metadata), next.patch(&live));
         agent.beside(&live).merge(name, &patch).await?;
-        return Ok(Some(Duration::from_millis(10)));
     }
     Ok(Some(WAITING))
+}
+
+/// The restore, if its next phase is the agent's.
+fn due(seen: &Observed, resource: &DRBDResource, now: Timestamp) -> Option<Restore> {
+    let Some(restore) = Restore::active(resource, now) else {
+        return Restore::of(resource)
+            .filter(|it| it.phase == Phase::Resyncing && is_resynced(seen));
+    };
+    (restore.phase == Phase::Cloning && restore.has_clones() || restore.is_due(resource))
+        .then_some(restore)
 }
 
 /// The resource as it is now, if it still asks for this.
@@ -53,52 +73,46 @@ async fn unchanged(
     let name = meta::name(&seen.resource.metadata);
     let resources = agent.live().beside(&seen.resource);
     let live = resources.get(name).await?;
-    Ok(live.filter(|it| Restore::active(it, agent.now()).as_ref() == Some(restore)))
+    Ok(live.filter(|it| due(seen, it, agent.now()).as_ref() == Some(restore)))
 }
 
-async fn work(agent: &Agent, seen: &Observed, restore: &mut Restore) -> Result<(), ReconcileError> {
-    let (resource, phase) = (&seen.resource, restore.phase);
+async fn read_clones(
+    agent: &Agent,
+    seen: &Observed,
+    restore: &Restore,
+) -> Result<Phase, ReconcileError> {
+    let resource = &seen.resource;
+    for disk in &restore.disks {
+        let claim = restore.claim(resource, disk);
+        let fault = |what: &str| ReconcileError::new(format!("PVC {claim} {what}"));
+        let clone = disks::clone_in_pod(agent, resource, restore, disk).await?;
+        let Some((clone, volume)) = clone.zip(disk.present(resource)) else {
+            // Some storage attaches a clone only when it has copied all of it.
+            return Ok(Phase::Cloning);
+        };
+        if let Some(what) = clone_fault(seen, volume, &clone) {
+            return Err(fault(&what));
+        }
+        let head = agent.kernel.head(&clone, HEAD_BYTES).await;
+        head.map_err(|error| fault(&format!("cannot be read: {error}")))?;
+    }
+    Ok(Phase::Readable)
+}
+
+async fn invalidate_peer(
+    agent: &Agent,
+    seen: &Observed,
+    restore: &Restore,
+) -> Result<Phase, ReconcileError> {
     let failed = |error: KernelError| ReconcileError::new(error.to_string());
-    for (at, disk) in restore.disks.clone().into_iter().enumerate() {
-        let name = names::kernel_resource(meta::name(&resource.metadata), disk.index);
-        let Some(device) = seen.kernel.get(&name) else {
-            return Err(ReconcileError::new(format!(
-                "DRBD resource {name} is not up"
-            )));
-        };
-        if phase == Phase::Writing {
-            if device.role != Role::Primary || device.open || device.size_bytes == 0 {
-                return Err(ReconcileError::new(format!(
-                    "DRBD resource {name} is in use, or is not Primary"
-                )));
-            }
-            if disk.offset >= device.size_bytes {
-                continue;
-            }
-        }
-        let (pod, claim) = (restore.pod(resource), restore.claim(resource, &disk));
-        let Some(clone) = disks::clone_in_pod(agent, resource, &name, &pod, &claim).await? else {
-            return Err(ReconcileError::new(format!("PVC {claim} is not attached")));
-        };
-        if clone.bytes.is_none_or(|bytes| bytes == 0) {
-            return Err(ReconcileError::new(format!("PVC {claim} holds no disk")));
-        }
-        if phase == Phase::Writing {
-            let part = agent
-                .kernel
-                .restore(&clone, device.minor, disk.offset..device.size_bytes);
-            restore.disks[at].offset = part.await.map_err(failed)?;
-            return Ok(());
-        }
+    for config in to_invalidate(seen, restore).map_err(ReconcileError::new)? {
         agent
             .kernel
-            .head(&clone, HEAD_BYTES)
+            .invalidate_peer(&config)
             .await
             .map_err(failed)?;
+        // The kubelet cannot unmount a volume below a loop device.
+        agent.kernel.down(&config.name).await.map_err(failed)?;
     }
-    restore.phase = match phase {
-        Phase::Writing => Phase::Written,
-        _ => Phase::Cloned,
-    };
-    Ok(())
+    Ok(Phase::Detached)
 }

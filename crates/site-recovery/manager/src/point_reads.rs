@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::converge::{Decided, Outcome, Reads};
 use farshore_common::kind::{CONFIG_MAP, Kind, NODE, PERSISTENT_VOLUME_CLAIM, SECRET};
-use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS, SNAPSHOT_CONTENT};
-use farshore_common::{Cause, CauseKind, Seen, meta, object};
+use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT};
+use farshore_common::{Cause, Seen, meta, object};
 use farshore_runtime::converge;
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_api::protection_group::PointFailure;
-use farshore_site_recovery_api::restore::UNDO_POINT_FAILED;
 use farshore_site_recovery_core::failover::Side;
-use farshore_site_recovery_core::points::contents::{Contents, Match, undo_probes};
+use farshore_site_recovery_core::points::contents::{Contents, Match};
 use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
 use farshore_site_recovery_core::points::restorable::{self, Site};
 use farshore_site_recovery_core::points::storage::Content;
@@ -30,45 +28,6 @@ const AT_ONCE: usize = 16;
 /// The ConfigMaps of a site's points.
 pub fn records(cluster: &ClusterClient) -> Objects<Value> {
     cluster.json(CONFIG_MAP, record::NAMESPACE)
-}
-
-fn state_in(config_map: &Value) -> Option<State> {
-    record::read::<Record>(config_map).map(|it| it.state)
-}
-
-/// How far a point is.
-pub async fn state(cluster: &ClusterClient, group: &str, point: &str) -> Seen<State> {
-    let found = records(cluster).look(&record::id(group, point)).await;
-    seen(found.known().map(|it| state_in(&it?)))
-}
-
-/// An undo point that is not taken yet: failed if the site would refuse its snapshots, else absent.
-pub async fn dry_run(cluster: &ClusterClient, side: &Side) -> Seen<State> {
-    seen(refusal(cluster, side).await).map_into(|message| {
-        let reason = UNDO_POINT_FAILED.into();
-        State::Failed(PointFailure { reason, message })
-    })
-}
-
-async fn refusal(cluster: &ClusterClient, side: &Side) -> Result<Option<String>, Cause> {
-    let Some(resources) = side.resources.present() else {
-        return Ok(None);
-    };
-    let storage = cluster.objects::<StorageClass>("").look_all("").await;
-    let storage = storage.known()?.unwrap_or_default();
-    let classes = cluster.json(SNAPSHOT_CLASS, "").look_if_served("").await;
-    let probes = match undo_probes(resources, &storage, &classes.known()?.unwrap_or_default()) {
-        Ok(probes) => probes,
-        Err(cause) => return Ok(Some(cause)),
-    };
-    for (namespace, probe) in probes {
-        let snapshots = cluster.json(SNAPSHOT, &namespace);
-        match snapshots.dry_run_create(&probe).await {
-            Err(why) if why.kind == CauseKind::Forbidden => return Ok(Some(why.to_string())),
-            other => other?,
-        }
-    }
-    Ok(None)
 }
 
 /// A point, which is absent unless it is ready.

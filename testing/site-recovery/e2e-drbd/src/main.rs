@@ -7,6 +7,7 @@ mod image;
 mod machine;
 mod one_moment;
 mod pair;
+mod restore;
 mod site;
 mod story;
 mod strict;

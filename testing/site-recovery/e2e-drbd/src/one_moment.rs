@@ -100,7 +100,6 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         unrenewed: Default::default(),
         known_loss: Default::default(),
         point: Seen::Absent,
-        undo_point: Seen::Absent,
         trouble: Default::default(),
     };
     let obstacle = preflight::disks(&FailoverContext::new(&seen));

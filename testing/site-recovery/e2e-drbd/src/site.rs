@@ -1,11 +1,13 @@
 //! One site: its API server and its node, with what manager, placement and kubelet would do there.
 
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::Read;
 
 use anyhow::Context;
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_core::drbd::restore::{Phase, Restore};
 use kube::CustomResourceExt;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
@@ -29,6 +31,8 @@ pub const SECRET: &str = "only for \"the two\" of us";
 pub struct Site<'a> {
     pub name: &'static str,
     side: usize,
+    /// Whether the node has booted with its disks in reverse order.
+    is_reversed: Cell<bool>,
     image: &'a Image,
     cluster: Cluster,
     pub machine: Mutex<Machine>,
@@ -115,6 +119,7 @@ impl<'a> Site<'a> {
         let site = Self {
             name,
             side,
+            is_reversed: Cell::new(false),
             image,
             cluster,
             machine,
@@ -125,7 +130,8 @@ impl<'a> Site<'a> {
 
     /// Gives the node its power back. Its disks have other names than before.
     pub async fn restart(&self) -> anyhow::Result<()> {
-        *self.machine.lock().await = boot(self.image, self.side, true).await?;
+        self.is_reversed.set(!self.is_reversed.get());
+        *self.machine.lock().await = boot(self.image, self.side, self.is_reversed.get()).await?;
         self.forget_status().await?;
         // A real node keeps the agent's folder. This one has lost it, as one does that was installed anew.
         self.start_pods().await
@@ -260,6 +266,21 @@ impl<'a> Site<'a> {
             .with_context(|| format!("waiting until {} {what}", self.name))
     }
 
+    /// Waits until the agent has advanced the record of a restore.
+    pub async fn until_restore_is(&self, phase: Phase) -> anyhow::Result<()> {
+        let has_reached = |object: &Value| {
+            let resource = serde_json::from_value(object.clone()).ok();
+            resource
+                .as_ref()
+                .and_then(Restore::of)
+                .is_some_and(|it| it.phase == phase)
+        };
+        let reached = self.cluster.until(&path(), has_reached).await;
+        reached
+            .map(drop)
+            .with_context(|| format!("waiting until the restore on {} is {phase:?}", self.name))
+    }
+
     /// What is on a disk, below DRBD.
     pub fn disk(&self, index: i32) -> anyhow::Result<Vec<u8>> {
         Ok(fs::read(
@@ -278,8 +299,9 @@ impl<'a> Site<'a> {
             .run("sed 's/reconciling object{[^}]*}//' /agent.log | tail -15 | cut -c-300; dmesg | tail -50; cat /proc/drbd; drbdsetup status --verbose --statistics")
             .await;
         format!(
-            "--- {}\n{}\n{}",
+            "--- {}\n{}\n{}\n{}",
             self.name,
+            resource["metadata"]["annotations"],
             resource["status"],
             node.unwrap_or_else(|e| format!("{e:#}"))
         )

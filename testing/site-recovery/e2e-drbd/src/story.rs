@@ -14,10 +14,10 @@ use crate::pair::{
     set_link, stop_counting, write,
 };
 use crate::site::{DISK_BYTES, RESOURCE, SECRET, Site, device, volume};
-use crate::{one_moment, strict, takeover};
+use crate::{one_moment, restore, strict, takeover};
 
 /// The steps that can run by themselves, after the first sync.
-pub const STEPS: [&str; 3] = ["strict", "one-moment", "takeover"];
+pub const STEPS: [&str; 4] = ["strict", "one-moment", "restore", "takeover"];
 
 /// Runs these [`STEPS`], or the whole story.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()> {
@@ -35,6 +35,9 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()
     }
     if runs("one-moment") {
         one_moment::run(east, west, kept).await?;
+    }
+    if runs("restore") {
+        restore::run(east, west, kept).await?;
     }
     let version = east.run("head -1 /proc/drbd").await?;
     if !only.is_empty() {

@@ -59,12 +59,8 @@ impl Drbd {
         if first {
             // Consistent, and was UpToDate.
             let generation = format!("{}:0:0:0:1:1", new_generation()?);
-            let peer = format!("--node-id={}", config.peer.node_id);
-            let mut words = vec!["set-gi", &generation, "--force"];
-            words.extend((series == Series::V9).then_some(peer.as_str()));
-            self.drbdmeta(&config, series, &words)
-                .await?
-                .success(name)?;
+            self.on_generations(&config, series, &["set-gi", &generation, "--force"])
+                .await?;
         }
         self.store.history(name, |h| {
             *h = History {
@@ -77,6 +73,41 @@ impl Drbd {
             .await?
             .success(name)
             .map(drop)
+    }
+
+    /// Unlike `invalidate-remote`, this needs no Primary, so it can be repeated after a restart of the node.
+    pub(super) async fn invalidate_peer(&self, config: ResourceConfig) -> Result<(), KernelError> {
+        let (series, name) = (self.series().await?, config.name.as_str());
+        if self.find(name).await?.is_some() {
+            return Err(KernelError::Other(format!("DRBD resource {name} is up")));
+        }
+        self.install(&config).await?;
+        let before = self.on_generations(&config, series, &["get-gi"]).await?;
+        let after =
+            with_full_resync(before.trim(), &new_generation()?, series).ok_or_else(|| {
+                KernelError::Other(format!(
+                    "drbdmeta printed {before:?} as the generations of {name}"
+                ))
+            })?;
+        self.on_generations(&config, series, &["set-gi", &after, "--force"])
+            .await?;
+        self.store.history(name, |h| h.last_primary = true);
+        Ok(())
+    }
+
+    /// Runs a command of drbdmeta on the generation identifiers, which DRBD 9 keeps for each peer.
+    async fn on_generations(
+        &self,
+        config: &ResourceConfig,
+        series: Series,
+        words: &[&str],
+    ) -> Result<String, KernelError> {
+        let peer = format!("--node-id={}", config.peer.node_id);
+        let mut words = words.to_vec();
+        words.extend((series == Series::V9).then_some(peer.as_str()));
+        self.drbdmeta(config, series, &words)
+            .await?
+            .success(&config.name)
     }
 
     /// Format and stamp of what is on the device. Unlike `dump-md`, this also reads what a crash has left "unclean".
@@ -117,6 +148,33 @@ impl Drbd {
             .attempt(&config.name, &[&device, words].concat(), &[])
             .await
     }
+}
+
+/// Changes a line of `get-gi`: the current, the bitmap's and two historical identifiers, and then flags. The flags have no
+/// names there, so a line of another length is not understood.
+fn with_full_resync(line: &str, new: &str, series: Series) -> Option<String> {
+    const CONSISTENT: usize = 4;
+    const WAS_UP_TO_DATE: usize = 5;
+    let (length, full_sync) = match series {
+        Series::V84 => (11, 8),
+        Series::V9 => (16, 14),
+    };
+    let mut fields = Vec::from_iter(line.split(':'));
+    if fields.len() != length {
+        return None;
+    }
+    let (current, bitmap, latest) = (fields[0], fields[1], fields[2]);
+    if u64::from_str_radix(bitmap, 16).ok()? == 0 {
+        fields[..2].copy_from_slice(&[new, current]);
+    } else if fields[full_sync] == "0" {
+        // The peer has the bitmap's generation, or the current one if this side missed the end of a resync. Attaching clears
+        // the flag, so with the flag this is a repetition, which must not push that generation out of the history.
+        fields[..4].copy_from_slice(&[new, bitmap, current, latest]);
+    }
+    for flag in [CONSISTENT, WAS_UP_TO_DATE, full_sync] {
+        fields[flag] = "1";
+    }
+    Some(fields.join(":"))
 }
 
 fn name(series: Series) -> &'static str {

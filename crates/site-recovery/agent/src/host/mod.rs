@@ -17,7 +17,6 @@ mod multipath;
 mod network;
 mod operations;
 mod report;
-mod restore;
 mod settings;
 mod state;
 pub mod status;
@@ -235,6 +234,10 @@ impl Kernel for Host {
 
     fn create_metadata(&self, config: &ResourceConfig, first: bool) -> Done<'_> {
         self.drbd.create_metadata(config.clone(), first).boxed()
+    }
+
+    fn invalidate_peer(&self, config: &ResourceConfig) -> Done<'_> {
+        self.drbd.invalidate_peer(config.clone()).boxed()
     }
 
     fn adjust(&self, config: &ResourceConfig) -> Done<'_> {

@@ -1,7 +1,5 @@
 //! The node's volumes, as the agent asks for them.
 
-use std::ops::Range;
-
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
 use farshore_site_recovery_core::drbd::model::{Disk, Holder};
 use futures::FutureExt;
@@ -53,15 +51,6 @@ impl Volumes for Host {
 
     fn copy<'a>(&'a self, from: &'a Disk, to: &'a Disk, offset: i64, bytes: i64) -> Done<'a> {
         self.drbd.copy(from, to, offset, bytes).boxed()
-    }
-
-    fn restore<'a>(
-        &'a self,
-        from: &'a Disk,
-        minor: i32,
-        range: Range<i64>,
-    ) -> BoxFuture<'a, Result<i64, KernelError>> {
-        self.drbd.restore(from, minor, range).boxed()
     }
 
     fn import_state<'a>(&'a self, folder: &'a str, minor: i32, bytes: i64) -> Done<'a> {

@@ -22,7 +22,6 @@ pub(super) async fn kill(root: &Path, minors: Vec<i32>) -> Result<(), KernelErro
         };
         let files = processes.join(&name).join("fd");
         let writes = |fd: &String| writes_to(&files.join(fd), &minors);
-        // The agent itself writes during a restore.
         if pid == getpid() || !entries(&files).iter().any(writes) {
             continue;
         }

@@ -30,6 +30,39 @@ async fn fresh_metadata_claims_no_data_unless_it_is_the_first_generation() {
 
 #[needs(drbdadm)]
 #[tokio::test]
+async fn an_invalidated_peer_needs_a_full_resync_from_a_successor_of_its_generation() {
+    for (series, peer, flagged) in [
+        (Series::V84, None, "flags 0x00000099"),
+        (Series::V9, Some("--node-id=1"), "full-sync"),
+    ] {
+        let node = Node::with(series);
+        let (host, config) = (node.host().await, node.config(0));
+        let run = |words: &[&str]| node.drbdmeta(&[peer.as_slice(), words].concat());
+        // In sync, and ahead of the peer.
+        for (before, past) in [
+            ("A0:0:C0:D0:1:1", [0xA0, 0xC0, 0xD0]),
+            ("A0:B0:C0:D0:1:1", [0xB0, 0xA0, 0xC0]),
+        ] {
+            host.create_metadata(&config, false).await.unwrap();
+            run(&["set-gi", before]);
+            assert!(!node.drbdmeta(&["dump-md"]).contains(flagged));
+            for _ in 0..2 {
+                host.invalidate_peer(&config).await.unwrap();
+            }
+            let line = run(&["get-gi"]);
+            let ids = Vec::from_iter(
+                line.split(':')
+                    .map(|it| u64::from_str_radix(it, 16).unwrap()),
+            );
+            assert!(ids[0] != 0xA0 && ids[1..4] == past, "{line}");
+            assert!(node.drbdmeta(&["dump-md"]).contains(flagged), "{line}");
+            assert_eq!(host.has_metadata(&config).await, Ok(true));
+        }
+    }
+}
+
+#[needs(drbdadm)]
+#[tokio::test]
 async fn the_stamp_on_disks_is_the_same_in_every_version() {
     let node = Node::with(Series::V9);
     node.host()

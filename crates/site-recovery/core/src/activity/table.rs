@@ -107,7 +107,6 @@ pub fn verdict(wanted: Activity, running: Activity) -> Verdict {
             Unprotect | PlannedFailover | UnplannedFailover | Restore | HalfRestored | AddDisk
             | RemoveDisk | ResizeDisk | Verify | StartVm | EditGroup => Allow,
         },
-        // A standby is half restored for a moment after each restore.
         Point => match running {
             Protect | PlannedFailover | UnplannedFailover | Restore | HalfRestored | RoleChange
             | MoveStandby | Test | Pause | DrainStandby => Wait,

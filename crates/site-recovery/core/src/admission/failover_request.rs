@@ -7,7 +7,7 @@
 //! | FR-3 | the target is a cluster of the zone, and the group is not there already |
 //! | FR-4 | the spec stays, but for `abort` |
 //! | FR-5 | a second request for a group is accepted and waits for its turn |
-//! | FR-6 | a recovery point exists on the target, where the group may be already, and its annotation stays |
+//! | FR-6 | a recovery point exists on the target, where the group may be already, and the restore's annotations stay |
 //!
 //! A request comes in a disaster, so only what is surely wrong is refused. A zone that is not validated
 //! does not count: its source may be what was lost. "There already" is said only of a group at rest there
@@ -73,6 +73,7 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     let target = &new.spec.target_cluster;
     let zone = any_zone(&facts.zone, namespace(&new.metadata))?;
     super::in_zone("spec.targetCluster", target, zone)?;
+    restore_options(new)?;
     if let Some(point) = new.point() {
         return existing_point(group, point, Some(target));
     }
@@ -82,8 +83,8 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     Ok(())
 }
 
-fn point_field() -> String {
-    format!("metadata.annotations[{}]", restore::POINT)
+fn annotation_field(key: &str) -> String {
+    format!("metadata.annotations[{key}]")
 }
 
 /// FR-6.
@@ -93,17 +94,42 @@ pub(super) fn existing_point(
     target: Option<&str>,
 ) -> Result<(), Denial> {
     let found = restore::find(group, point, target).map(drop);
-    found.map_err(|problem| Denial::invalid(&point_field(), problem.to_string()))
+    found.map_err(|problem| Denial::invalid(&annotation_field(restore::POINT), problem.to_string()))
 }
 
 /// FR-6.
 pub(super) fn point_kept(old: &ObjectMeta, new: &ObjectMeta) -> Result<(), Denial> {
-    let [old, new] = [old, new].map(|it| meta::entry(&it.annotations, restore::POINT));
-    if old == new {
-        return Ok(());
+    for key in [
+        restore::POINT,
+        restore::RESTORE_VMS,
+        restore::SKIP_UNDO_POINT,
+    ] {
+        if meta::entry(&old.annotations, key) != meta::entry(&new.annotations, key) {
+            let field = annotation_field(key);
+            return Err(Denial::invalid(&field, format!("{field} is immutable"))
+                .help("Create a new request."));
+        }
     }
-    let field = point_field();
-    Err(Denial::invalid(&field, format!("{field} is immutable")).help("Create a new request."))
+    Ok(())
+}
+
+/// FR-6. Without a point, the request would fail the damaged data over.
+fn restore_options(new: &FailoverRequest) -> Result<(), Denial> {
+    for key in [restore::RESTORE_VMS, restore::SKIP_UNDO_POINT] {
+        let fault = match meta::entry(&new.metadata.annotations, key) {
+            Some(_) if new.point().is_none() => Some(format!(
+                "the annotation {key} needs the annotation {}",
+                restore::POINT
+            )),
+            Some(_) if key == restore::RESTORE_VMS => new.restored_vms().err(),
+            None | Some("true" | "false") => None,
+            Some(_) => Some(format!("the annotation {key} must be true or false")),
+        };
+        if let Some(message) = fault {
+            return Err(Denial::invalid(&annotation_field(key), message));
+        }
+    }
+    Ok(())
 }
 
 /// FR-2.

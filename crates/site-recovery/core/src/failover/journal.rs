@@ -18,6 +18,9 @@ use super::step::{Decision, Step};
 use super::{accepted, lock};
 use crate::drbd::sync;
 
+/// Condition of a restore, only while it is True: it names the members and the VMs of the point that are not restored.
+pub const VMS_LEFT_OUT: &str = "VMsLeftOut";
+
 /// Why a failover ends or turns back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
@@ -69,7 +72,7 @@ impl Journal {
                     POINT_RESTORED,
                     Truth::False,
                     CLONING,
-                    "The point is not attached.",
+                    "The point is not cloned.",
                 );
             }
         }
@@ -252,7 +255,8 @@ impl Journal {
         self.begin(next);
         if next == FailoverState::Completed {
             self.stamp_end();
-            let sentence = if self.reason_of(reason::TARGET_RUNNING) == Some(reason::GROUP_STOPPED)
+            let mut sentence = if self.reason_of(reason::TARGET_RUNNING)
+                == Some(reason::GROUP_STOPPED)
             {
                 format!(
                     "The group is on {} and stays stopped, because its desiredState is stopped.",
@@ -261,6 +265,9 @@ impl Journal {
             } else {
                 format!("The group is running on {}.", self.target)
             };
+            if let Some(left_out) = conditions::get(&self.status.conditions, VMS_LEFT_OUT) {
+                sentence = format!("{sentence} {}", left_out.message);
+            }
             self.status.message = Some(sentence.clone());
             self.fact(reason::COMPLETE, Truth::True, "Completed", &sentence);
             self.finish_step(StepState::Done, "");

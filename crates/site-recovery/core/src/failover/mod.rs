@@ -35,7 +35,7 @@
 //! ([`unplanned`]).
 //!
 //! A request that names a recovery point is a restore. It passes the same states too, also where the group is on the target
-//! already, and writes the point between the promotion and the start (`stages::restore`).
+//! already, and replaces the disks between the promotion and the start (`stages::restore`).
 //!
 //! Four rules keep this true whatever dies on the way:
 //!
@@ -65,6 +65,7 @@ pub mod overlap;
 pub mod plan;
 pub mod preflight;
 mod readiness;
+mod restore_scope;
 pub mod restored;
 pub mod safety;
 pub mod scheduling;
@@ -326,6 +327,7 @@ fn after_the_end(
         ));
     }
     if let LockState::Ours { .. } = lock_state {
+        steps.extend(stages::restore::keep_stopped::stop_group(&journal));
         steps.extend(lock::release(seen, now));
     } else {
         journal.released();

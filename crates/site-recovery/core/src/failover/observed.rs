@@ -25,7 +25,6 @@ use super::restored;
 use crate::by_member::ByMember;
 use crate::placement::{self, Constraints, Placed};
 use crate::points::contents::Contents;
-use crate::points::record;
 
 /// The world as one fresh look showed it. What stands on the hub was read or the look failed as a
 /// whole; what stands on a workload cluster may be unknown.
@@ -96,8 +95,6 @@ pub struct Observed {
     pub known_loss: BTreeMap<VmRef, i64>,
     /// The point of a restore, read before anything is stopped.
     pub point: Seen<Contents>,
-    /// Its undo point: a dry run before anything is stopped, and its record while it is taken.
-    pub undo_point: Seen<record::State>,
     /// What stopped the last round of steps, in words.
     pub trouble: Option<String>,
 }
@@ -220,11 +217,6 @@ impl Observed {
     /// Name of the group.
     pub fn group_name(&self) -> &str {
         &self.request.spec.protection_group_ref.name
-    }
-
-    /// Name of the point that keeps the state from before this restore.
-    pub fn undo_point_name(&self) -> String {
-        format!("before-restore-{}", names::test_mark(self.uid()))
     }
 
     /// Name of the Lease.

@@ -54,6 +54,8 @@ pub enum Step {
         object: Annotated,
         patch: serde_json::Value,
     },
+    /// Stops the hub's group and marks it as interrupted, or takes both back.
+    InterruptGroup { stopped: bool },
     /// Leaves a node with these taints only.
     SetTaints {
         cluster: String,
@@ -92,8 +94,6 @@ impl Step {
 pub enum Annotated {
     /// A VM's DRBDResource of this name.
     Resource(VmRef, String),
-    /// The group's mirror.
-    Mirror,
     /// A point's ConfigMap of this name.
     Point(String),
 }

@@ -15,10 +15,10 @@ use super::{
     Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local,
     previous, reasons,
 };
-use crate::drbd::node;
 use crate::drbd::options::Origin;
+use crate::drbd::{node, restore};
 
-/// Which PVCs hold the data: those that were bound first under their names.
+/// Which PVCs hold the data: those that were bound first under their names, or that a restore has recreated.
 pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
     let status = seen.resource.status.as_ref();
     let mut known = status.map(|s| s.backing_uids.clone()).unwrap_or_default();
@@ -28,7 +28,11 @@ pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
             // Without metadata everything is copied: then any volume will do, but not a stranger's in place of a replica.
             let may_replace = claim.created || !node::was_up_to_date(&seen.resource);
             let fresh = (claims.metadata.is_none() && may_replace) || !known.contains_key(&name);
-            if fresh || is_new(seen, volume) || replaces_nothing(seen, volume, claim) {
+            if fresh
+                || restore::replaces(&seen.resource, &name)
+                || is_new(seen, volume)
+                || replaces_nothing(seen, volume, claim)
+            {
                 known.insert(name, claim.uid.clone());
             }
         }

@@ -13,6 +13,7 @@ mod liveness;
 mod node;
 mod observed;
 pub mod reasons;
+pub mod restore;
 pub mod selinux;
 mod sizing;
 mod step;
@@ -39,6 +40,7 @@ pub use observed::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::drbd::restore::{Phase, RESTORING, Restore, is_detached};
 use crate::new_condition::NewCondition;
 
 pub use sizing::{FALLBACKS, REQUESTED_BYTES, is_outgrown, is_stuck, origin_claim, sizes_to_try};
@@ -213,6 +215,12 @@ fn volumes(
     decision: &mut Decision,
     now: Timestamp,
 ) -> (NewCondition, NewCondition) {
+    if is_detached(&seen.resource) {
+        // A claim cannot be recreated while a pod has it, and a missing one must not get an empty volume.
+        anchor::delete_all(seen, decision);
+        let restoring = || NewCondition::unmet(RESTORING, "A restore is replacing the disks.");
+        return (restoring(), restoring());
+    }
     let (mut backing, metadata, complete) = claims::provide(seen, decision, now);
     // The scheduler names no node for the PVC of a pod that it has already placed.
     let scheduled = |claim: &str| anchor::all(seen).any(|(_, a)| a.node.is_some() && a.has(claim));
@@ -271,7 +279,11 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
     }
     // Not left to the garbage collector: a VM may be waiting for a ReadWriteOncePod claim.
     anchor::delete_all(seen, &mut decision);
-    decision.steps.push(Step::RemoveFinalizer);
+    // The clones of a restore are in another namespace, so they do not go with an owner.
+    let has_clones = Restore::of(resource).is_some_and(|it| it.phase < Phase::Resyncing);
+    if !has_clones || resource.spec.cluster != seen.cluster {
+        decision.steps.push(Step::RemoveFinalizer);
+    }
     decision
 }
 
@@ -282,7 +294,8 @@ fn conclude(
     verdicts: impl IntoIterator<Item = (&'static str, Option<NewCondition>)>,
     now: Timestamp,
 ) -> Decision {
-    const ORDINARY: [&str; 7] = [
+    const ORDINARY: [&str; 8] = [
+        RESTORING,
         reasons::EXCLUSIVE_CLAIM_IN_USE,
         reasons::NODE_DRAINED,
         reasons::NODE_CORDONED,

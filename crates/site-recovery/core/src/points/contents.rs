@@ -1,18 +1,16 @@
 //! A point as a test or a restore reads it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use farshore_common::{Seen, meta, object};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
-use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::rebind;
 use super::record::{Disk, VmRecord};
 use super::restorable::{self, Obstacle, Site};
-use super::{moment, rebind};
 use crate::drbd::options::Origin;
 use crate::placement::HOSTNAME;
 
@@ -127,7 +125,7 @@ impl Contents {
     /// Whether a restore without force would replace all present disks of a VM with those of this point.
     pub(crate) fn fits(&self, point: &str, resource: &DRBDResource) -> bool {
         let vm = resource.vm();
-        let has = |now: &DRBDVolumeSpec| matches!(self.find(point, &vm, now), Match::Same(then) if then.volume.size_bytes <= now.size_bytes);
+        let has = |now: &DRBDVolumeSpec| matches!(self.find(point, &vm, now), Match::Same(then) if then.volume.size_bytes <= now.size_bytes && then.volume.volume_mode == now.volume_mode);
         self.restorable(&vm, resource.spec.node_name.as_deref())
             .is_ok()
             && self.removed(resource).is_empty()
@@ -164,27 +162,4 @@ impl Contents {
             .unwrap_or_default()
             .into())
     }
-}
-
-/// For each namespace, a VolumeSnapshot like those of an undo point, to create in a dry run.
-///
-/// # Errors
-/// A disk has no VolumeSnapshotClass.
-pub fn undo_probes(
-    resources: &BTreeMap<VmRef, Arc<DRBDResource>>,
-    storage: &[StorageClass],
-    classes: &[Value],
-) -> Result<BTreeMap<String, Value>, String> {
-    let mut all = BTreeMap::new();
-    for (vm, resource) in resources {
-        for volume in &resource.spec.volumes {
-            let of = &volume.storage_class;
-            let class = moment::class(storage, classes, of)
-                .ok_or_else(|| format!("StorageClass {of} has no VolumeSnapshotClass"))?;
-            let metadata = json!({"name": "undo-point", "namespace": vm.namespace});
-            let probe = moment::manifest(metadata, Some(class), volume);
-            all.insert(vm.namespace.clone(), probe);
-        }
-    }
-    Ok(all)
 }

@@ -5,7 +5,10 @@ use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
-use farshore_site_recovery_api::{DRBDResource, FailoverRequest, ProtectionRequest};
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::{
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
+};
 use farshore_site_recovery_core::failover::step::Annotated;
 use farshore_site_recovery_core::failover::{Observed, Step};
 use farshore_site_recovery_core::kinds::INSTANCE;
@@ -113,10 +116,10 @@ async fn run(
                     let resources = cluster.objects::<DRBDResource>(&vm.namespace);
                     resources.merge(name, patch).await
                 }
-                Annotated::Mirror => hub.mirrors(&cluster).merge(seen.group_name(), patch).await,
                 Annotated::Point(name) => point_reads::records(&cluster).merge(name, patch).await,
             }
         }
+        Step::InterruptGroup { stopped } => interrupt(hub, seen.group_name(), *stopped).await,
         Step::PowerOff { cluster, vm } => {
             let cluster = workload(hub, seen, cluster).await?;
             let instance = cluster.json(INSTANCE, &vm.namespace).get(&vm.name).await?;
@@ -161,6 +164,15 @@ async fn run(
                 .await
         }
     }
+}
+
+async fn interrupt(hub: &Hub, group: &str, stopped: bool) -> Result<(), ReconcileError> {
+    let (desired, mark) = match stopped {
+        true => (DesiredState::Stopped, Some("restore")),
+        false => (DesiredState::Running, None),
+    };
+    let patch = json!({"metadata": {"annotations": {annotations::INTERRUPTED: mark}}, "spec": {"desiredState": desired}});
+    hub.objects::<ProtectionGroup>().merge(group, &patch).await
 }
 
 /// Has the mirrors remember the request's name. A failure must not hold up a failover.

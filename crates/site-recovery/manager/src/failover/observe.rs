@@ -91,7 +91,6 @@ pub(super) async fn observe(
         unrenewed: vec![],
         known_loss: BTreeMap::new(),
         point: Seen::Absent,
-        undo_point: Seen::Absent,
         request,
         changed,
         zone,
@@ -170,7 +169,9 @@ pub(super) async fn observe(
                 Ok(found) => found.put_into(&mut seen),
                 Err(_) => seen.target = late(target),
             }
-            add_points(hub, &mut seen, needs).await;
+            if needs.begins {
+                add_point(hub, &mut seen).await;
+            }
             if unplanned::is(&seen) {
                 let silent = hub.cluster_to_read(&seen.zone, source).await.silent_for();
                 seen.source_silent_since = silent.map(|time| hub.now() - time);
@@ -183,24 +184,17 @@ pub(super) async fn observe(
     Ok(seen)
 }
 
-/// Adds the point that a restore needs next.
-async fn add_points(hub: &Hub, seen: &mut Observed, needs: Needs) {
+/// Adds the point of a restore.
+async fn add_point(hub: &Hub, seen: &mut Observed) {
     let Some(point) = seen.request.point() else {
         return;
     };
     let Some(target) = reachable(hub, seen, &seen.target).await else {
         return;
     };
-    let (group, status) = (seen.group_name(), seen.request.status.as_ref());
-    if needs.begins {
-        let source = reachable(hub, seen, &seen.source).await;
-        seen.point =
-            point_reads::to_restore(&target, source.as_ref(), &seen.target, group, point).await;
-        seen.undo_point = point_reads::dry_run(&target, &seen.target).await;
-    } else if status.is_some_and(|s| s.state == Some(FailoverState::StartingOnTarget)) {
-        let name = seen.undo_point_name();
-        seen.undo_point = point_reads::state(&target, group, &name).await;
-    }
+    let (group, source) = (seen.group_name(), reachable(hub, seen, &seen.source).await);
+    seen.point =
+        point_reads::to_restore(&target, source.as_ref(), &seen.target, group, point).await;
 }
 
 /// The FailoverRequests of all groups, from the cache: only this process writes their states.

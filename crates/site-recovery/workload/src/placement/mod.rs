@@ -1,13 +1,14 @@
 //! The placement controller: binds this cluster's DRBDResources to nodes, and creates their claims and anchor pods.
 
 mod act;
-mod clones;
 pub(crate) mod evicted;
 mod eviction;
 mod manifests;
 mod nodes;
 mod objects;
 mod observe;
+mod restore;
+mod restore_checks;
 mod users;
 
 pub(crate) use eviction::evict;
@@ -65,7 +66,7 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
             .await?;
     }
     acted?;
-    let again = clones::follow(cx, &seen.resource).await?;
+    let again = restore::follow(cx, &seen).await?;
     Ok(decision.requeue.into_iter().chain(again).min().into())
 }
 

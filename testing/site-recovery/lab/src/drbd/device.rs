@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use farshore_agent::kernel::KernelError;
-use farshore_lab::bandwidth::Transfer;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 
 use super::Shared;
@@ -70,27 +69,6 @@ impl Device {
     /// Size in 4 KiB blocks.
     pub fn size_blocks(&self) -> u64 {
         self.blocks
-    }
-
-    /// The blocks in `[from, to)` that are not zeros on some side.
-    pub(super) fn written(&self, from: u64, to: u64) -> Vec<u64> {
-        let state = self.shared.lock();
-        let sides = [
-            state.resources.get(&self.key),
-            state.reachable_peer(&self.key),
-        ];
-        Vec::from_iter(
-            sides
-                .into_iter()
-                .flatten()
-                .flat_map(|side| side.data.written(from, to)),
-        )
-    }
-
-    /// The transfer for writing so many bytes, unless the profile is quick.
-    pub(super) fn transfer(&self, bytes: u64) -> Option<Transfer> {
-        let state = self.shared.lock();
-        state.transfer(&state.write_path(&self.key), bytes, None)
     }
 
     /// Waits while strict mode holds a write. Its process cannot exit until then, even after SIGKILL.

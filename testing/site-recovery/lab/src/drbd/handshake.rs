@@ -280,7 +280,9 @@ impl State {
                 side.discard_my_data = false;
                 side.split_brain = false;
                 side.was_connected = true;
-                side.md(|m| m.crashed_primary = false);
+                side.md(|m| {
+                    (m.crashed_primary, m.agreed_blocks) = (false, blocks);
+                });
             }
         }
         self.connections.insert(

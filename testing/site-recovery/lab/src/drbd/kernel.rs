@@ -181,6 +181,23 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn invalidate_peer(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<(), KernelError>> {
+        let (key, device) = (self.key(&config.name), config.meta_disk.clone());
+        Box::pin(async move {
+            let meta = self.device(&device)?;
+            self.change(|state| {
+                if state.resource(&key).is_ok() {
+                    return Err(KernelError::Other(format!("DRBD resource {} is up", key.1)));
+                }
+                let new = state.number();
+                meta.driver_state(|slot: &mut Option<Metadata>| {
+                    slot.as_mut().map(|it| it.invalidate_peer(new))
+                })
+                .ok_or_else(|| KernelError::Other("No valid meta data found".into()))
+            })
+        })
+    }
+
     fn adjust(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<(), KernelError>> {
         let config = config.clone();
         Box::pin(async move {
@@ -328,6 +345,8 @@ impl Kernel for NodeKernel {
         Box::pin(async move {
             self.loaded()?;
             if self.shared.lock().resource(&key).is_err() {
+                let mut state = self.shared.lock();
+                state.node(&key.0).loops.retain(|_, owner| *owner != key.1);
                 return Ok(());
             }
             self.shared.lock().held_open(&key)?;

@@ -80,6 +80,16 @@ impl Metadata {
         }
     }
 
+    /// Other data takes the place of this side's.
+    pub(crate) fn invalidate_peer(&mut self, new: Generation) {
+        self.branch(new);
+        if self.current != new {
+            self.remember(self.current);
+        }
+        self.begins(new);
+        self.dirty = Bitmap::all(self.agreed_blocks);
+    }
+
     fn remember(&mut self, old: Generation) {
         if old != 0 && old != JUST_CREATED {
             self.history = [old, self.history[0]];

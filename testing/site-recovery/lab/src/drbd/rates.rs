@@ -1,6 +1,6 @@
 //! How long copies take in the profile production, and what guests write besides their numbered blocks.
 //!
-//! Every disk counts as full of data, so checksums save no transfer. Only byte counts move.
+//! Every disk counts as full of data, so checksums save no time. Only byte counts move.
 
 use std::time::Duration;
 
@@ -30,6 +30,11 @@ impl Drbd {
             self.set_guest_write_rate(profile.figures().guest_write_rate);
         }
         self
+    }
+
+    /// The bytes that resyncs have found to differ. With checksums, DRBD sends only those.
+    pub fn resynced_bytes(&self) -> u64 {
+        self.shared.lock().resynced_blocks * BLOCK
     }
 
     /// Sets the bytes per second that guests write to each replicated disk, in the profile production.

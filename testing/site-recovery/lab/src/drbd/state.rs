@@ -192,6 +192,8 @@ pub(crate) struct State {
     pub(crate) resources: BTreeMap<Key, Resource>,
     pub(crate) connections: BTreeMap<u64, Connection>,
     pub(super) last_number: u64,
+    /// The blocks that resyncs have sent, because their checksums differed.
+    pub(super) resynced_blocks: u64,
 }
 
 impl State {
@@ -211,6 +213,7 @@ impl State {
             connections: BTreeMap::new(),
             // Above JUST_CREATED: numbers serve as generation identifiers too.
             last_number: 1000,
+            resynced_blocks: 0,
         }
     }
 
@@ -762,6 +765,11 @@ fn attach(data: &Volume, meta: &Volume) -> Result<u64, KernelError> {
         }
         if m.disk == DiskState::UpToDate && !m.last_primary {
             m.disk = DiskState::Consistent;
+        }
+        if m.disk != DiskState::Inconsistent && data.blocks() < m.agreed_blocks {
+            return Err(KernelError::Other(
+                "Failure: (111) Low.dev. smaller than requested DRBD-dev. size.".into(),
+            ));
         }
         Ok(data.blocks().min(served).min(m.agreed_blocks))
     })

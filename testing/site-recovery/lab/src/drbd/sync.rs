@@ -187,6 +187,7 @@ impl State {
             let mut blocks = from.data.written(start, end);
             blocks.extend(to.data.written(start, end));
             for block in blocks {
+                self.resynced_blocks += u64::from(from.data.read(block) != to.data.read(block));
                 match from.data.read(block) {
                     Some(data) => to.data.write(block, data),
                     None => to.data.clear(block),

@@ -1,13 +1,10 @@
 //! The simulated volumes of a node. A Filesystem volume is mounted at the path that a block volume has for its device.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use farshore_agent::kernel::{Attachment, Done, KernelError, Owner, Volumes};
 use farshore_lab::bandwidth::Channel;
-use farshore_lab::storage::{BLOCK_BYTES, DISK_IMAGE, Volume};
+use farshore_lab::storage::{DISK_IMAGE, Volume};
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, VolumeMode};
 use farshore_site_recovery_core::drbd::model::{Disk, Holder};
 use futures::future::BoxFuture;
@@ -17,11 +14,6 @@ use super::kernel::{DEVICES, NodeKernel};
 use super::rates::BLOCK;
 use super::state::Place;
 use crate::persistent_state;
-
-/// How long one call of `restore` works, as on a real node.
-const RESTORE_SLICE: Duration = Duration::from_secs(5);
-/// The most writes of such a call, which also ends it in the profile quick.
-const RESTORED_AT_ONCE: usize = 64;
 
 fn bytes(volume: &Volume) -> i64 {
     (volume.blocks() * BLOCK).cast_signed()
@@ -170,44 +162,6 @@ impl Volumes for NodeKernel {
                 }
             }
             Ok(())
-        })
-    }
-
-    fn restore<'a>(
-        &'a self,
-        from: &'a Disk,
-        minor: i32,
-        range: Range<i64>,
-    ) -> BoxFuture<'a, Result<i64, KernelError>> {
-        Box::pin(async move {
-            let (device, from) = (self.open_alone(minor, "restore")?, self.content(from)?);
-            let (zeros, mut written) = (Bytes::from(vec![0_u8; BLOCK_BYTES]), 0);
-            let mut end = device.size_blocks();
-            let start = end.min(range.start.unsigned_abs() / BLOCK);
-            if let Some(transfer) = device.transfer((end - start) * BLOCK) {
-                transfer.finished_within(RESTORE_SLICE).await;
-                end = start + transfer.done() / BLOCK;
-            }
-            // A device without quorum or without data holds up a part that is all zeros, too.
-            device.read(start).await.map_err(failed)?;
-            let blocks = [from.written(start, end), device.written(start, end)];
-            for block in BTreeSet::from_iter(blocks.concat()) {
-                let both = [from.read(block), device.read(block).await.map_err(failed)?];
-                let [wanted, present] = both.map(|data| data.filter(|data| *data != zeros));
-                if wanted != present {
-                    let data = wanted.unwrap_or_else(|| zeros.clone());
-                    device.write(block, data).await.map_err(failed)?;
-                    written += 1;
-                }
-                if written == RESTORED_AT_ONCE {
-                    end = block + 1;
-                    break;
-                }
-            }
-            if end < device.size_blocks() {
-                return Ok((end * BLOCK).cast_signed());
-            }
-            Ok(range.end)
         })
     }
 

@@ -4,10 +4,10 @@ use farshore_lab::bandwidth::{Bandwidth, Channel};
 use farshore_lab::profile::{GIB, MIB, Profile, TIB};
 use farshore_lab::scenario::pass;
 use farshore_lab::storage::BLOCK_BYTES;
-use farshore_site_recovery_core::drbd::model::{Disk, VerifyStep};
+use farshore_site_recovery_core::drbd::model::VerifyStep;
 use tokio::time::Instant;
 
-use crate::pair::{EAST, MINOR, Pair, RESOURCE, WEST, block};
+use crate::pair::{EAST, Pair, RESOURCE, WEST, block};
 
 const LINK: u64 = Profile::Production.figures().link_rate.unwrap();
 const DISKS: u64 = Profile::Production.figures().disk_rate.unwrap();
@@ -59,7 +59,7 @@ async fn a_sync_of_four_tib_shares_the_link_and_keeps_to_its_settings() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_verification_a_restore_and_an_outage_cost_by_size() {
+async fn a_verification_and_an_outage_cost_by_size() {
     const SIZE: u64 = 64 * GIB;
     let (pair, _) = syncing(SIZE).await;
     pass(SIZE / LINK + 5).await;
@@ -73,22 +73,6 @@ async fn a_verification_a_restore_and_an_outage_cost_by_size() {
     }
     // The pair's nodes have one name, so they share their disks.
     assert_near(began.elapsed().as_secs(), 2 * SIZE / DISKS);
-
-    let last = SIZE / BLOCK_BYTES as u64 - 1;
-    pair.storage
-        .create("east", "clone", SIZE)
-        .write(last, block("point"));
-    pair.storage.attach("east", "n1", "anchor", "clone");
-    let clone = Disk {
-        device: Some("/dev/lab/clone".into()),
-        ..Disk::default()
-    };
-    let (began, mut rest) = (Instant::now(), 0..SIZE.cast_signed());
-    while !rest.is_empty() {
-        rest.start = kernel.restore(&clone, MINOR, rest.clone()).await.unwrap();
-    }
-    assert_near(began.elapsed().as_secs(), SIZE / LINK);
-    assert_eq!(pair.volume(WEST).read(last), Some(block("point")));
 
     let device = pair.open(EAST);
     device.write(0, block("before")).await.unwrap();

@@ -16,6 +16,7 @@ mod observed;
 mod origin;
 mod point_wait;
 mod report;
+pub mod restore;
 pub mod roles;
 mod snapshot_hold;
 mod staging;
@@ -348,7 +349,10 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     if seen.options().staged {
         return staging::prepare(seen, plan);
     }
-    if anchor::take_down_standby(seen, plan) || anchor::release_primary(seen, plan) {
+    if restore::keep_down(seen, now, plan)
+        || anchor::take_down_standby(seen, plan)
+        || anchor::release_primary(seen, plan)
+    {
         return;
     }
     match snapshot_hold::of(seen, now) {

@@ -85,7 +85,10 @@ impl Observed {
 
     /// What the manager asks for beyond the spec.
     pub fn options(&self) -> Options {
-        Options::of(&self.resource)
+        let mut options = Options::of(&self.resource);
+        // The manager asks for the same, but a restore ends without it.
+        options.strict = options.strict && !crate::drbd::restore::awaits_resync(&self.resource);
+        options
     }
 }
 

@@ -14,7 +14,7 @@ use super::super::model::{ResourceState, Series};
 use super::super::node_move::{self, NodeMove};
 use super::super::skew::Skew;
 use super::observed::is_stale;
-use super::{Observed, Plan, Step, WAITING, kernel_name, label, strict, was_up_to_date};
+use super::{Observed, Plan, Step, WAITING, kernel_name, label, restore, strict, was_up_to_date};
 use crate::refs;
 
 /// Epoch of the first roles; in it no failover has happened yet.
@@ -247,12 +247,15 @@ fn role_is_confirmed(seen: &Observed, state: &ResourceState) -> bool {
         || seen.found.epoch < spec.role_epoch
         || confirmed == Some(seen.found.at.as_second())
         || first
+        || restore::keeps_role(seen)
 }
 
 /// Whether what has confirmed the role so far no longer counts: the group can fail over while its primary is down.
 pub fn must_reconfirm(seen: &Observed) -> bool {
     crate::drbd::released(&seen.resource).is_some()
-        || (seen.kernel.is_empty() && crate::drbd::is_promoted(&seen.resource))
+        || (seen.kernel.is_empty()
+            && crate::drbd::is_promoted(&seen.resource)
+            && !restore::keeps_role(seen))
 }
 
 /// A claim that was created for a copy may be larger than its peer's. Promoted alone, the device would keep all of it,
@@ -293,6 +296,7 @@ fn may_force(seen: &Observed, state: &ResourceState) -> bool {
 fn grace_is_over(seen: &Observed, name: &str, now: Timestamp) -> bool {
     let applied = seen.applied.get(name);
     applied.is_some_and(|a| now.as_second() - a.at.as_second() >= ALONE_GRACE_SECONDS)
+        || restore::keeps_role(seen)
 }
 
 fn describe_peer(seen: &Observed) -> String {

@@ -22,7 +22,6 @@ use super::super::{Decision, Observed, Side, Step};
 use crate::drbd::restore::{self, Phase, Restore};
 use crate::drbd::skew::{Alignment, Interruption};
 use crate::drbd::{options::Options, released};
-use crate::points::record;
 use crate::protection::roles;
 use crate::replication::is_stale;
 
@@ -73,9 +72,16 @@ pub fn take(seen: &mut Observed, step: &Step) {
             }
         }
         Step::PowerOff { .. } => {}
+        Step::InterruptGroup { stopped } => {
+            if let Some(group) = &mut seen.group {
+                group.spec.desired_state = match stopped {
+                    true => DesiredState::Stopped,
+                    false => DesiredState::Running,
+                };
+            }
+        }
         Step::Annotate { object, patch, .. } => match object {
             Annotated::Resource(vm, _) => follow_restore(&mut seen.target, vm, patch),
-            Annotated::Mirror => seen.undo_point = Seen::Present(record::State::Ready),
             Annotated::Point(_) => {}
         },
         Step::SetTaints { node, taints, .. } => {
@@ -106,7 +112,18 @@ pub fn take(seen: &mut Observed, step: &Step) {
     }
 }
 
-/// The site clones and writes what a patch orders.
+/// The site ends the restores of earlier requests.
+pub(super) fn end_restores(side: &mut Side) {
+    let Seen::Present(all) = &mut side.resources else {
+        return;
+    };
+    for resource in all.values_mut().filter(|it| Restore::of(it).is_some()) {
+        let notes = &mut Arc::make_mut(resource).metadata.annotations;
+        notes.get_or_insert_default().remove(restore::ANNOTATION);
+    }
+}
+
+/// The site clones and replaces what a patch orders.
 fn follow_restore(side: &mut Side, vm: &VmRef, patch: &serde_json::Value) {
     if let Some(text) = patch["metadata"]["annotations"][restore::ANNOTATION].as_str()
         && let Ok(mut ordered) = serde_json::from_str::<Restore>(text)
@@ -114,7 +131,7 @@ fn follow_restore(side: &mut Side, vm: &VmRef, patch: &serde_json::Value) {
         && let Some(resource) = all.get_mut(vm)
     {
         ordered.phase = match ordered.phase {
-            Phase::Cloning | Phase::Cloned => Phase::Cloned,
+            Phase::Cloning | Phase::Cloned if ordered.order.is_none() => Phase::Cloned,
             _ => Phase::Done,
         };
         let notes = Arc::make_mut(resource)

@@ -2,6 +2,7 @@
 //! the real failover takes the same steps. Clients get the plan as admission warnings and sort its lines by their labels.
 
 pub mod dry_run;
+mod restore;
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -12,16 +13,15 @@ use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, LEFT_BEHIND, NO_RISK, RISKS};
 pub use farshore_site_recovery_api::failover_request::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::{VmRef, names, restore};
+use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::evidence::{data_at_risk, half_restored, kept_off, unreplicated};
+use super::evidence::{data_at_risk, kept_off, unreplicated};
 use super::step::Annotated;
 use super::{LockPurpose, Observed, Step, decide, grace, readiness, timeout, unplanned};
 use crate::drbd::restore::MARK;
 use crate::message;
-use crate::points::contents::Match;
 
 /// Rounds after which a plan that still moves is given up: more than any failover takes.
 const ROUNDS: usize = 100;
@@ -71,6 +71,7 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
     let mut world = seen.clone();
     // Other failovers only delay it.
     world.full_at = None;
+    dry_run::end_restores(&mut world.target);
     if readiness::reattaches(seen) {
         dry_run::reattach(&mut world);
     }
@@ -165,9 +166,9 @@ impl Plan {
             .collect();
         if self.ends == FailoverState::Completed {
             let mut expected = match &self.downtime {
-                _ if seen.request.point().is_some() => format!(
-                    "{DOWNTIME}a restart, and the time to read every disk and to write the blocks that differ."
-                ),
+                _ if seen.request.point().is_some() => {
+                    restore::downtime(seen, self.downtime.as_ref())
+                }
                 Some((name, seconds)) => {
                     format!("{DOWNTIME}{seconds} s, as in the group's last failover ({name}).")
                 }
@@ -191,7 +192,7 @@ impl Plan {
         }
         let skew = unplanned::skew_warning(seen);
         lines.extend(skew.clone());
-        lines.extend(discarded(seen));
+        lines.extend(restore::discarded(seen));
         let [not_on, cluster] = RISKS;
         if !self.missing.is_empty() {
             lines.push(format!(
@@ -246,50 +247,6 @@ impl Plan {
     }
 }
 
-/// What a restore takes from production.
-fn discarded(seen: &Observed) -> Option<String> {
-    let point = restore::find(seen.group.as_ref()?, seen.request.point()?, None).ok()?;
-    let undo = match half_restored(seen).is_empty() {
-        true => "An undo point keeps the present state of its disks",
-        false => "No undo point is taken, because disks are half restored",
-    };
-    let changed = match &changed_disks(seen)[..] {
-        [] => String::new(),
-        all => format!(" Disks that differ from the point: {}.", words::list(all)),
-    };
-    Some(format!(
-        "{}{} discards every write that point {} of {} lacks. {undo}. The VMs keep their present manifests.{changed}",
-        RISKS[1],
-        point.site,
-        point.name,
-        words::moment(point.time.0)
-    ))
-}
-
-/// The disks that were added, enlarged or removed since the point, and what a restore does with each.
-fn changed_disks(seen: &Observed) -> Vec<String> {
-    let mut all = Vec::new();
-    let Some(point) = seen.point.present() else {
-        return all;
-    };
-    for (vm, resource) in seen.target.resources.present().into_iter().flatten() {
-        for volume in resource.spec.all_volumes() {
-            let fate = match point.find(seen.request.point().unwrap_or_default(), vm, volume) {
-                Match::Added => "not in the point; keeps its data",
-                Match::Replaced => "replaced; keeps its data",
-                Match::Same(then) if then.volume.size_bytes < volume.size_bytes => {
-                    "enlarged; keeps its size"
-                }
-                Match::Same(_) | Match::Unknown => continue,
-            };
-            all.push(format!("{} of {vm} ({fate})", volume.name));
-        }
-        let removed = point.removed(resource).into_iter();
-        all.extend(removed.map(|name| format!("{name} of {vm} (removed; is not restored)")));
-    }
-    all
-}
-
 /// A line of a plan as a user shall read it: with a subject, and as what would happen.
 pub fn for_display(line: &str) -> String {
     match (line.strip_prefix(ENDS), line.strip_prefix(WAITS)) {
@@ -339,14 +296,17 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
     let vms = if seen.members.len() == 1 { "VM" } else { "VMs" };
     Some(match steps.first()? {
         Step::AddFinalizer | Step::RemoveFinalizer | Step::PowerOff { .. } => return None,
+        Step::InterruptGroup { stopped: true } => "Keep the group stopped.".into(),
+        Step::InterruptGroup { stopped: false } => {
+            "Set the group's desiredState to running.".into()
+        }
         Step::Annotate { object, patch, .. } => {
             let (point, target) = (seen.request.point()?, &seen.target.cluster);
             match object {
                 Annotated::Point(_) => format!("Clone point {point} on {target}."),
-                Annotated::Mirror => format!("Keep the present state as a point on {target}."),
                 Annotated::Resource(..) => {
                     patch["metadata"]["annotations"][MARK].as_str()?;
-                    format!("Write the blocks that differ from point {point} on {target}.")
+                    format!("Replace the disks on {target} with the clones.")
                 }
             }
         }

@@ -102,6 +102,8 @@ pub struct Stage<'a> {
     flipped_all: bool,
     /// Whether it may have told the target to run.
     has_started: bool,
+    /// Whether a restore must not restart the VMs that it has stopped.
+    forbids_rollback: bool,
 }
 
 impl<'a> Stage<'a> {
@@ -117,11 +119,17 @@ impl<'a> Stage<'a> {
             cause: (reason.into(), message.into()),
             has_flipped: journal.reason_of(reason::ROLES_FLIPPED).is_some(),
             has_started: journal.reason_of(reason::TARGET_RUNNING).is_some(),
+            forbids_rollback: restore::keep_stopped::applies(seen, journal),
             flipped_all: matches!(
                 journal.reason_of(reason::ROLES_FLIPPED),
                 Some(promote::FLIPPING | promote::FLIPPED | rollback::RETURNED)
             ),
         }
+    }
+
+    /// Whether a failure for this reason leaves the VMs off. After an expired hold, no plan is left to finish the restore.
+    fn keeps_stopped(&self, reason: &str) -> bool {
+        self.forbids_rollback && reason != hold::HOLD_EXPIRED
     }
 
     /// Stays, and reports a problem.
@@ -222,6 +230,9 @@ impl<'a> Stage<'a> {
             rolled_back,
             resumable,
         };
+        if self.keeps_stopped(reason) {
+            return fail(String::new(), None, None);
+        }
         if is_unrestored && seen.all_flipped() && !self.state.is_past_flip() {
             // In place. The group starts its VMs again once the lock is released.
             return fail(format!("The group continues on {target}"), None, None);
@@ -274,8 +285,14 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// Looks at the current state: first at what ends it from outside, then at what it is about.
+/// Looks at the current state.
 pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
+    let next = next(stage, journal);
+    restore::keep_stopped::instead_of(next, stage, journal)
+}
+
+/// Looks first at what ends the state from outside, then at what it is about.
+fn next(stage: &Stage, journal: &mut Journal) -> Next {
     if let Some(end) = interruption(stage) {
         return end;
     }
@@ -293,7 +310,7 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         State::StoppingOnSource => stop::stopping_on_source(stage, journal),
         State::RemovingTaints => stop::removing_taints(stage, journal),
         State::PromotingTarget => promote::promoting_target(stage, journal),
-        State::StartingOnTarget => restore::write_point(stage, journal).unwrap_or_else(|| {
+        State::StartingOnTarget => restore::before_the_start(stage, journal).unwrap_or_else(|| {
             promote::count_starts_as_progress(stage.seen, journal);
             // That, or the end of a restore, has moved the deadline.
             promote::starting_on_target(&Stage::new(stage.seen, journal, stage.now), journal)
@@ -307,7 +324,7 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
         }
     };
     if stage.state == State::Validating {
-        // A resync may have moved the deadline.
+        // A resync or a clone may have moved the deadline.
         return within_timeout(&Stage::new(stage.seen, journal, stage.now), next);
     }
     within_timeout(stage, next)

@@ -221,7 +221,14 @@ fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
         true => half.clamp(PREFLIGHT_LIMIT, REATTACH_LIMIT),
         false => PREFLIGHT_LIMIT,
     };
-    let until = stage.deadline.min(stage.since + limit);
+    // A short fault must not discard hours of cloning, whose progress has moved the deadline.
+    let since = match stage.seen.request.point() {
+        Some(_) => stage
+            .since
+            .max(stage.deadline - stage.seen.timeout().limit()),
+        None => stage.since,
+    };
+    let until = stage.deadline.min(since + limit);
     let Obstacle { reason, problem } = obstacle;
     if stage.now >= until {
         return stage.fail_or_roll_back(
@@ -229,7 +236,7 @@ fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
             problem.advise("To retry, create a new FailoverRequest"),
         );
     }
-    let seconds = until.duration_since(stage.since).as_secs();
+    let seconds = until.duration_since(since).as_secs();
     stage.wait(
         reason,
         problem.advise(format!(

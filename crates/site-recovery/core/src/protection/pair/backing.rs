@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
 use crate::drbd::options::{Origin, VolumeOptions};
 use crate::placement::REQUESTED_BYTES;
+use crate::points::rebind::disk_since;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::manifest::volumes;
 use crate::protection::{Side, Step};
@@ -58,12 +59,12 @@ pub(crate) fn stranger_on_standby<'a>(ctx: &RequestContext<'a>) -> Option<&'a st
         .present()?
         .metadata
         .creation_timestamp
-        .clone();
-    let created = |side: &Side, name: &str| side.claim(name)?.metadata.creation_timestamp.clone();
+        .as_ref()
+        .map(|at| at.0);
+    let created = |side: &Side, name: &str| disk_since(&side.claim(name)?.metadata);
     let mut names = ctx.seen.request.volumes().iter().map(|it| it.pvc.as_str());
     names.find(|name| {
-        is_taken_on_standby(ctx, name)
-            && created(ctx.t, name) > created(ctx.s, name).max(resource.clone())
+        is_taken_on_standby(ctx, name) && created(ctx.t, name) > created(ctx.s, name).max(resource)
     })
 }
 

@@ -168,7 +168,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// A restore's writes reach the standby too, so it is half restored until it has them all.
+/// The replica of a half-written disk is half restored too, until it is in sync with a complete one.
 fn follow_restore(ctx: &RequestContext, health: &Health) -> Option<Step> {
     let (primary, standby) = (ctx.s.resource.present()?, ctx.t.resource.present()?);
     Some(Step::PatchResource {

@@ -68,6 +68,7 @@ pub(crate) fn is_in_force(
         && !survivor
         && !left_behind
         && !bypassed
+        && !ctx.resources().any(crate::drbd::restore::awaits_resync)
         && !hides_split_brain
         && (in_sync || Options::of(live).strict)
 }

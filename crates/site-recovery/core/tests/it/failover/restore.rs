@@ -3,17 +3,20 @@
 use std::sync::Arc;
 
 use farshore_common::Seen;
+use farshore_common::hold::{HOLD_UNTIL, NO_ROLLBACK};
 use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::failover_request::FailoverState::{Completed, Failed};
 use farshore_site_recovery_api::failover_request::plan::Line;
+use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
+use farshore_site_recovery_api::protection_group::DesiredState::{Running, Stopped};
 use farshore_site_recovery_api::restore::{
-    POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, UNDO_POINT_FAILED,
+    POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, RESTORE_VMS, SKIP_UNDO_POINT,
 };
-use farshore_site_recovery_core::drbd::restore::{ANNOTATION, MARK, Restore};
+use farshore_site_recovery_core::drbd::restore::{ANNOTATION, MARK, Phase, Restore};
 use farshore_site_recovery_core::failover::Step;
 use farshore_site_recovery_core::failover::plan::plan;
 use farshore_site_recovery_core::points::contents::{Contents, RESTORE_FROM};
-use farshore_site_recovery_core::points::record::{Snapshot, State};
+use farshore_site_recovery_core::points::record::Snapshot;
 use farshore_site_recovery_core::points::restorable::Site;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
@@ -65,6 +68,24 @@ let disk = json!({"volume": resource.spec.volumes[0], "options": {}, "snapshot":
     world
 }
 
+fn annotate(world: &mut World, key: &str, value: &str) {
+    let all = world
+        .seen
+        .request
+        .metadata
+        .annotations
+        .get_or_insert_default();
+    all.insert(key.into(), value.into());
+}
+
+fn until_the_stop(world: &mut World) {
+    while !world.touched_production() && !world.ended() {
+        world.settle();
+        world.round();
+        world.pass(std::time::Duration::from_secs(1));
+    }
+}
+
 /// The cluster of each write that marks disks as half restored.
 fn marked(world: &World) -> Vec<&str> {
     let all = world.trace.iter().filter_map(|step| match step {
@@ -79,14 +100,14 @@ fn marked(world: &World) -> Vec<&str> {
 }
 
 #[test]
-fn the_plan_names_the_loss_and_the_standby_is_marked_first() {
+fn the_plan_names_the_loss_and_the_standby_is_left_alone() {
     let mut world = restoring(|_| {});
     let planned = plan(&world.seen, world.now);
     let lines = planned.lines(&world.seen);
     let has = |kind: Line| lines.iter().any(|line| Line::from(line) == kind);
     assert!(has(Line::Risk) && !has(Line::NoRisk), "{lines:#?}");
     assert_eq!((planned.ends, world.run()), (Completed, Completed));
-    assert_eq!(marked(&world), ["east", "east", "west", "west"]);
+    assert_eq!(marked(&world), ["west", "west"]);
     assert!(world.status().undo_point.is_some());
 }
 
@@ -102,6 +123,8 @@ fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one(
     for (change, force) in [(partial, false), (without_snapshots, true), (larger, true)] {
         let mut world = restoring(change);
         world.seen.request.spec.force = force;
+        let group = world.seen.group.as_mut().unwrap();
+        group.status.as_mut().unwrap().recovery_points[0].partial = true;
         assert_eq!((world.run(), world.touched_production()), (Failed, false));
         assert_eq!(world.condition("Complete").0, POINT_INCOMPLETE);
     }
@@ -114,7 +137,7 @@ fn a_point_that_does_not_fit_stops_nothing_and_force_accepts_only_a_partial_one(
         let mut world = restoring(change);
         world.seen.request.spec.force = true;
         assert_eq!(world.run(), Completed);
-        assert_eq!(marked(&world), ["east", "west"]);
+        assert_eq!(marked(&world), ["west"]);
     }
 
     let mut expired = restoring(|_| {});
@@ -138,18 +161,71 @@ fn the_plan_names_a_disk_that_has_been_removed() {
 }
 
 #[test]
-fn nothing_is_written_without_an_undo_point_and_nothing_stopped_if_that_is_foreseen() {
-    for is_late in [false, true] {
+fn the_vms_that_are_left_out_are_named_and_need_no_force() {
+    let [first, second] = [0, 1].map(|at| vms()[at].to_string());
+    let mut changed = restoring(|point| {
+        let (mut vm, record) = point.vms.pop_last().unwrap();
+        vm.name = "ledger".into();
+        point.vms.insert(vm, record);
+    });
+    let mut selected = restoring(|_| {});
+    annotate(&mut selected, RESTORE_VMS, &first);
+    annotate(&mut selected, SKIP_UNDO_POINT, "true");
+    for (world, named) in [
+        (&mut changed, "--point noon --vm shop/ledger"),
+        (&mut selected, "not selected"),
+    ] {
+        let planned = world.plan();
+        assert_eq!(world.run(), Completed);
+        assert_eq!(marked(world), ["west"]);
+        for told in [planned, world.status().message.unwrap()] {
+            assert!(
+                told.contains(named) && told.contains(&format!("data: {second}")),
+                "{told}"
+            );
+        }
+    }
+    assert_eq!(selected.status().undo_point, None);
+    for wrong in ["", "db01", "shop/unknown"] {
         let mut world = restoring(|_| {});
-        while is_late && !world.touched_production() && !world.ended() {
+        annotate(&mut world, RESTORE_VMS, wrong);
+        assert_eq!((world.run(), world.touched_production()), (Failed, false));
+    }
+}
+
+#[test]
+fn without_rollback_the_group_stays_stopped_until_the_next_restore() {
+    let desired = |world: &World| world.seen.group.as_ref().unwrap().spec.desired_state;
+    for (hold, end) in [
+        ("9999-12-30T22:00:00Z", Stopped),
+        ("2000-01-01T00:00:00Z", Running),
+    ] {
+        let mut world = restoring(|_| {});
+        annotate(&mut world, NO_ROLLBACK, "true");
+        until_the_stop(&mut world);
+        annotate(&mut world, HOLD_UNTIL, hold);
+        for _ in 0..3 {
             world.settle();
             world.round();
-            world.pass(std::time::Duration::from_secs(1));
         }
-        world.seen.undo_point = Seen::Present(State::Failed(Default::default()));
-        assert_eq!((world.run(), world.touched_production()), (Failed, is_late));
-        assert_eq!(world.condition("Complete").0, UNDO_POINT_FAILED);
-        assert_eq!(marked(&world), Vec::<&str>::new());
+        world.seen.request.spec.abort = true;
+        assert_eq!((world.run(), desired(&world)), (Failed, end));
+        assert_eq!(world.status().rolled_back, Some(end == Running));
+        assert_eq!(
+            World::mirror(&mut world.seen.source).spec.desired_state,
+            end
+        );
+    }
+    for (mark, end) in [("restore", Running), ("", Stopped)] {
+        let mut world = restoring(|_| {});
+        let group = world.seen.group.as_mut().unwrap();
+        group.spec.desired_state = Stopped;
+        group.metadata.annotations = Some([(INTERRUPTED.into(), mark.into())].into());
+        assert_eq!((world.run(), desired(&world)), (Completed, end));
+        assert_eq!(
+            World::mirror(&mut world.seen.target).spec.desired_state,
+            end
+        );
     }
 }
 
@@ -200,11 +276,7 @@ fn a_point_is_written_only_to_the_claim_that_it_was_taken_of_or_with_consent() {
 #[test]
 fn a_claim_that_is_replaced_during_a_restore_ends_it_before_anything_is_written() {
     let mut world = restoring(|_| {});
-    while !world.touched_production() && !world.ended() {
-        world.settle();
-        world.round();
-        world.pass(std::time::Duration::from_secs(1));
-    }
+    until_the_stop(&mut world);
     let resources = World::resources(&mut world.seen.target);
     let resource = Arc::make_mut(resources.get_mut(&vms()[0]).unwrap());
     let uids = &mut resource.status.as_mut().unwrap().backing_uids;
@@ -227,7 +299,13 @@ fn an_order_of_release_0_2_is_carried_out_unless_its_index_has_another_claim() {
         ]
         .into(),
     );
-    assert!(Restore::active(&resource, world.now).is_some());
+    let taken_over = Restore::active(&resource, world.now).unwrap();
+    assert_eq!(taken_over.phase, Phase::Cloning);
+    assert!(
+        taken_over
+            .order
+            .is_some_and(|it| it.was_half_restored && !it.keeps_disks)
+    );
     resource.spec.volumes[0].pvc_name = "archive".into();
     assert_eq!(Restore::active(&resource, world.now), None);
 }

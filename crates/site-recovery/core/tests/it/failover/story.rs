@@ -16,6 +16,7 @@ use super::world::{World, vms};
 
 fn kinds(world: &World) -> Vec<String> {
     let name = |step: &Step| match step {
+        Step::InterruptGroup { stopped } => format!("interrupt {stopped}"),
         Step::AddFinalizer => "AddFinalizer".to_string(),
         Step::RemoveFinalizer => "RemoveFinalizer".into(),
         Step::WriteLock { purpose, .. } => format!("{purpose:?}Lock"),

@@ -101,7 +101,6 @@ impl World {
             unrenewed: vec![],
             known_loss: BTreeMap::new(),
             point: Seen::Absent,
-            undo_point: Seen::Absent,
             trouble: None,
         };
         Self {

@@ -15,6 +15,7 @@ use farshore_lab::upgrade::{OBSERVATION, Recorder, created, ensure_survived, rec
 use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::restore::POINT;
+use farshore_site_recovery_core::drbd::restore::{Phase, Restore};
 use farshore_site_recovery_lab::user::{User, Vm};
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
@@ -26,7 +27,7 @@ use super::site_recovery::{generations, upgrade_chart};
 const STORY: &str = "site-recovery-points";
 const GROUP: &str = "hub/api/protectiongroups.siterecovery.trilio.io/dr-metro/shop";
 const POLL: (Duration, Duration) = (Duration::from_millis(200), TIMEOUT);
-/// Blocks that the guest leaves alone. A restore needs two calls for them, and stores its offset in between.
+/// Blocks that the guest leaves alone.
 const FILE: Range<u64> = 2000..2100;
 const GOOD: u8 = 1;
 const DAMAGED: u8 = 2;
@@ -61,14 +62,18 @@ async fn record(release: &Path) -> Result<()> {
     let mut recorder = Recorder::new(&lab, release.join(STORY));
     recorder.at_rest("damaged").await?;
 
-    lab.drbd.set_latency(Duration::from_millis(100));
     begin_restore(&user, "back", points_of(&group)[0]).await?;
-    let disk = user.disk("west", "shop", "db01-0").await?;
-    let holds = |block: u64, byte: u8| disk.read(block).is_some_and(|data| data[0] == byte);
-    let in_second_call =
-        |_: &Recording| holds(FILE.start + 64, GOOD) && holds(FILE.end - 1, DAMAGED);
-    recorder.when("writing", &in_second_call).await?;
-    lab.drbd.set_latency(Duration::ZERO);
+    let resources = lab.objects("west", "DRBDResource", "shop").list("").await?;
+    let name = text(&resources[0]["metadata"]["name"]);
+    let key = format!("west/api/drbdresources.siterecovery.trilio.io/shop/{name}");
+    let is_swapping = |state: &Recording| {
+        let resource = parse(state.get(&key)).ok();
+        resource
+            .as_ref()
+            .and_then(Restore::of)
+            .is_some_and(|it| it.phase == Phase::Detached)
+    };
+    recorder.when("swapping", &is_swapping).await?;
     ensure_restored(&user, "back", GOOD).await?;
 
     let policies = user.hub("DRBDReplicationPolicy");
@@ -192,6 +197,7 @@ async fn ensure_restored(user: &User<'_>, name: &str, byte: u8) -> Result<()> {
     let status = json!(user.failover_ended(name).await?.status);
     ensure!(status["state"] == "Completed", "the restore: {status}");
     user.vm_runs("west", &vm()).await?;
+    user.protected(&vm()).await?;
     until_true(user, "Recoverable").await?;
     let violations = user.lab.guests.violations();
     ensure!(violations.is_empty(), "{violations:?}");

@@ -248,7 +248,7 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
     }
     if pair.timing == Timing::AfterAborted {
         if pair.first == Restore {
-            until("the writing", 100, async || {
+            until("the swap", 100, async || {
                 Ok(!annotation(&subject.resource("west").await?, MARK).is_empty())
             })
             .await?;
@@ -358,7 +358,7 @@ async fn run_in_one_lab(pairs: &[Pair]) -> Result<Vec<String>> {
         }
     }
     points::allow(&lab).await?;
-    // A restore then writes for long enough to be aborted meanwhile.
+    // Writes are then in flight while the activities begin.
     lab.drbd.set_latency(Duration::from_millis(100));
     let runs = pairs.iter().enumerate().map(async |(number, &pair)| {
         let subject = Subject {

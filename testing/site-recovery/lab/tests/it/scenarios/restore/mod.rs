@@ -1,17 +1,20 @@
 //! Going back to a recovery point: its test and its restore.
 
+mod production;
+
 use std::time::Duration;
 
 use bytes::Bytes;
 use farshore_lab::fence::CrashPoint;
-use farshore_lab::objects::{annotation, condition, items, name_of, text};
+use farshore_lab::objects::{condition, items, name_of, text};
 use farshore_lab::storage::BLOCK_BYTES;
 use farshore_lab::wait::{TIMEOUT, eventually};
-use farshore_site_recovery_api::meta::images;
+use farshore_site_recovery_api::meta::{annotations, images};
 use farshore_site_recovery_api::names;
-use farshore_site_recovery_api::restore::POINT;
+use farshore_site_recovery_api::restore::{POINT, SKIP_UNDO_POINT};
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, MARK};
+use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, Phase, Restore};
+use farshore_site_recovery_core::points::record;
 use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
@@ -20,7 +23,7 @@ use super::blocked::group_of;
 use super::test_failover::{clean_up, in_phase, manifest};
 use super::{instance_uid, lab_with_zone, pass, refusal, user};
 
-/// Blocks that the guest leaves alone. A restore needs several calls for them.
+/// Blocks that the guest leaves alone.
 const FILE: std::ops::Range<u64> = 2000..2100;
 const GOOD: u8 = 1;
 const DAMAGED: u8 = 2;
@@ -36,6 +39,7 @@ impl Shop {
     async fn damaged() -> Self {
         let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 2, 32));
         let claim = |claim: &mut Value| {
+            claim["metadata"]["labels"]["team"] = json!("shop");
             if claim["metadata"]["name"] == "db01-1" {
                 claim["spec"]["volumeMode"] = json!("Filesystem");
             }
@@ -44,6 +48,10 @@ impl Shop {
             vm["spec"]["template"]["spec"]["domain"]["devices"]["tpm"] = json!({"persistent": true})
         };
         group_of(&lab, std::slice::from_ref(&vm), claim, tpm).await;
+        Self::after_a_point(lab, vm).await
+    }
+
+    async fn after_a_point(lab: SiteRecoveryLab, vm: Vm) -> Self {
         points::allow(&lab).await.unwrap();
         let mut shop = Self {
             lab,
@@ -122,6 +130,8 @@ impl Shop {
     /// The VM starts on this data, and is protected with it.
     async fn runs_with(&self, site: &str, byte: u8) {
         self.starts_with(site, byte).await;
+        self.restore_reaches(site, Phase::Done).await;
+        user(&self.lab).protected(&self.vm).await.unwrap();
         let recoverable = |it: &Value| condition(it, "Recoverable")["status"] == "True";
         self.until("ProtectionRequest", "db01", recoverable).await;
         let standby = if site == "east" { "west" } else { "east" };
@@ -167,21 +177,42 @@ impl Shop {
         self.ends(name, "Completed").await
     }
 
-    /// Begins a restore over a slow link, and returns while it writes.
+    /// Waits for a phase. A site without a restore has nothing left to do.
+    async fn restore_reaches(&self, site: &str, phase: Phase) {
+        let reached = eventually("the restore's phase", || async {
+            let restore = Restore::of(&serde_json::from_value(self.resource(site).await)?);
+            Ok((restore.map_or(Phase::Done, |it| it.phase) == phase).then_some(()))
+        });
+        assert!(
+            reached.await.is_ok(),
+            "{phase:?}: {:#}",
+            self.resource(site).await
+        );
+    }
+
+    /// Keeps the second disk on west from being replaced, or lets it.
+    async fn block_swap(&self, blocks: bool) {
+        let finalizers = Vec::from_iter(blocks.then_some("example.com/slow"));
+        let claims = self.lab.objects("west", "PersistentVolumeClaim", "shop");
+        claims
+            .patch("db01-1", json!({"metadata": {"finalizers": finalizers}}))
+            .await
+            .unwrap();
+    }
+
+    /// Begins a restore, and returns when it has replaced only the first disk.
     async fn half_restore(&self) {
-        self.lab.drbd.set_latency(Duration::from_millis(100));
+        self.block_swap(true).await;
         self.create(&self.request("back", &self.point)).await;
-        eventually("the order to write", || async {
-            Ok((annotation(&self.resource("west").await, MARK) == self.point).then_some(()))
-        })
-        .await
-        .unwrap();
-        pass(2).await;
+        self.restore_reaches("west", Phase::Detached).await;
+        pass(10).await;
+        self.assert_holds("west", "shop", "db01-0", GOOD).await;
+        self.assert_holds("west", "shop", "db01-1", DAMAGED).await;
     }
 
     async fn clones_go(&self) {
         for kind in ["Pod", "PersistentVolumeClaim"] {
-            let objects = self.lab.objects("west", kind, "shop");
+            let objects = self.lab.objects("west", kind, record::NAMESPACE);
             eventually("the removal of the clones", || async {
                 Ok(objects.list(CLONE_FOR).await?.is_empty().then_some(()))
             })
@@ -192,7 +223,7 @@ impl Shop {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_is_protected_can_be_undone_in_place_and_fails_back() {
+async fn a_restore_is_protected_can_be_undone_in_place_and_keeps_the_owners_claims() {
     let shop = Shop::damaged().await;
     let request = shop.restore("back", &shop.point).await;
     shop.runs_with("west", GOOD).await;
@@ -203,11 +234,42 @@ async fn a_restore_is_protected_can_be_undone_in_place_and_fails_back() {
     shop.restore("undo", undo).await;
     shop.runs_with("west", DAMAGED).await;
     shop.clones_go().await;
-    user(&shop.lab)
-        .fail_over("home", "shop", "east")
+
+    // East holds the owner's claims, and has kept the restored data before the undo's resync.
+    let group = user(&shop.lab)
+        .hub("ProtectionGroup")
+        .get("shop")
         .await
         .unwrap();
-    shop.runs_with("east", DAMAGED).await;
+    let on_east = items(&group["status"]["recoveryPoints"])
+        .filter(|it| it["site"] == "east" && it["reason"] == "BeforeResync");
+    let last = on_east
+        .max_by_key(|it| text(&it["time"]))
+        .unwrap_or_else(|| panic!("{group:#}"));
+    let mut request = shop.request("home", text(&last["name"]));
+    request["spec"]["targetCluster"] = json!("east");
+    request["metadata"]["annotations"][SKIP_UNDO_POINT] = json!("true");
+    shop.create(&request).await;
+    assert!(shop.ends("home", "Completed").await["status"]["undoPoint"].is_null());
+    shop.runs_with("east", GOOD).await;
+    let kept = shop
+        .lab
+        .objects("east", "PersistentVolumeClaim", record::NAMESPACE);
+    eventually("the release of the replaced disks", || async {
+        Ok(kept.list("").await?.is_empty().then_some(()))
+    })
+    .await
+    .unwrap();
+    user(&shop.lab)
+        .hub("ProtectionGroup")
+        .delete("shop")
+        .await
+        .unwrap();
+    pass(3).await;
+    user(&shop.lab).unprotect(&shop.vm).await.unwrap();
+    shop.starts_with("east", GOOD).await;
+    let claims = shop.lab.objects("east", "PersistentVolumeClaim", "shop");
+    assert_eq!(claims.list("team=shop").await.unwrap().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -256,7 +318,7 @@ async fn a_point_is_tested_with_its_own_manifest_on_the_standby_and_beside_the_p
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_that_cannot_clone_its_point_or_be_undone_stops_nothing() {
+async fn a_restore_that_cannot_clone_its_point_or_replace_a_claim_stops_nothing() {
     let shop = Shop::damaged().await;
     let (lab, before) = (&shop.lab, instance_uid(&shop.lab, "east", &shop.vm).await);
     let mut elsewhere = shop.request("back", &shop.point);
@@ -269,6 +331,19 @@ async fn a_restore_that_cannot_clone_its_point_or_be_undone_stops_nothing() {
         let said = refusal(user(lab).apply("hub", &request).await);
         assert!(said.contains("kubectl dr points"), "{said}");
     }
+    let volume =
+        json!({"name": "disk", "persistentVolumeClaim": {"claimName": "db01-1", "readOnly": true}});
+    let node = shop.resource("west").await["spec"]["nodeName"].take();
+    let spec = json!({"nodeName": node, "containers": [{"name": "scan", "image": images::ANCHOR}], "volumes": [volume]});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "shop", "name": "scanner"}, "spec": spec});
+    user(lab).apply("west", &pod).await.unwrap();
+    shop.create(&shop.request("in-use", &shop.point)).await;
+    let refused = shop.ends("in-use", "PointIncomplete").await;
+    assert!(
+        text(&refused["status"]["message"]).contains("scanner"),
+        "{refused:#}"
+    );
+    shop.clones_go().await;
     // The storage loses the snapshots, and their objects stay.
     for content in lab
         .objects("west", "VolumeSnapshotContent", "")
@@ -292,17 +367,11 @@ async fn a_restore_that_cannot_clone_its_point_or_be_undone_stops_nothing() {
     );
     shop.ends("back", "BudgetExceeded").await;
     shop.clones_go().await;
-    let classes = lab.objects("west", "VolumeSnapshotClass", "");
-    for class in classes.list("").await.unwrap() {
-        classes.delete(name_of(&class)).await.unwrap();
-    }
-    shop.create(&shop.request("again", &shop.point)).await;
-    shop.ends("again", "UndoPointFailed").await;
     assert_eq!(instance_uid(lab, "east", &shop.vm).await, before);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_point_is_restored_without_the_primary() {
+async fn a_point_is_restored_without_the_primary_which_gets_it_on_its_return() {
     let shop = Shop::damaged().await;
     shop.lab.set_site("east", false).await.unwrap();
     let mut request = shop.request("back", &shop.point);
@@ -310,48 +379,73 @@ async fn a_point_is_restored_without_the_primary() {
     shop.create(&request).await;
     shop.ends("back", "Completed").await;
     shop.starts_with("west", GOOD).await;
+    shop.lab.set_site("east", true).await.unwrap();
+    shop.runs_with("west", GOOD).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_site_finishes_an_aborted_restore_before_the_vm_starts() {
+async fn the_site_finishes_an_aborted_restore_without_the_hub_and_after_a_reboot() {
     let shop = Shop::damaged().await;
     shop.half_restore().await;
     shop.patch("FailoverRequest", "back", json!({"spec": {"abort": true}}))
         .await;
     shop.ends("back", "Aborted").await;
+    pass(3).await;
+    shop.lab.set_site("hub", false).await.unwrap();
+    let node = shop.resource("west").await["spec"]["nodeName"].take();
+    for up in [false, true] {
+        shop.lab.set_node("west", text(&node), up).await.unwrap();
+        pass(5).await;
+    }
+    assert_eq!(shop.lab.guests.places("shop/db01"), Vec::<String>::new());
+    shop.block_swap(false).await;
+    shop.starts_with("west", GOOD).await;
+    shop.lab.set_site("hub", true).await.unwrap();
     shop.runs_with("west", GOOD).await;
     shop.clones_go().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_vm_starts_on_the_replica_of_half_restored_disks() {
+async fn the_other_site_has_a_complete_copy_during_the_swap() {
     let shop = Shop::damaged().await;
     shop.half_restore().await;
     shop.lab.set_site("west", false).await.unwrap();
-    for (name, force, reason) in [
-        ("plain", false, "HalfRestored"),
-        ("forced", true, "BudgetExceeded"),
-    ] {
-        let mut request = user(&shop.lab).failover_manifest(name, "shop", "east");
-        request["spec"]["failoverType"] = json!("unplanned");
-        request["spec"]["force"] = json!(force);
-        request["spec"]["timeoutSeconds"] = json!(90);
-        shop.create(&request).await;
-        shop.ends(name, reason).await;
-        assert_eq!(shop.lab.guests.places("shop/db01"), Vec::<String>::new());
-    }
-    assert_eq!(shop.resource("east").await["status"]["role"], "Primary");
+    let mut request = user(&shop.lab).failover_manifest("away", "shop", "east");
+    request["spec"]["failoverType"] = json!("unplanned");
+    shop.create(&request).await;
+    shop.ends("away", "Completed").await;
+    shop.starts_with("east", DAMAGED).await;
+
+    // Neither side's data overwrites the other's until you choose, and then all of it does.
+    shop.lab.set_site("west", true).await.unwrap();
+    shop.block_swap(false).await;
+    shop.until("ProtectionRequest", "db01", |it| {
+        condition(it, "SplitBrain")["status"] == "True"
+    })
+    .await;
+    shop.assert_holds("west", "shop", "db01-1", GOOD).await;
+    let choice = json!({"metadata": {"annotations": {annotations::RESOLVE_SPLIT_BRAIN: "east"}}});
+    shop.patch("ProtectionRequest", "db01", choice).await;
+    shop.restore_reaches("west", Phase::Done).await;
+    shop.runs_with("east", DAMAGED).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_survives_crashes_of_the_manager_and_of_the_site() {
+async fn the_restore_of_a_strict_vm_survives_crashes_of_the_manager_and_of_the_site() {
     let shop = Shop::damaged().await;
+    shop.patch(
+        "DRBDReplicationPolicy",
+        "metro-default",
+        json!({"spec": {"strict": true}}),
+    )
+    .await;
+    let is_strict = |it: &Value| condition(it, "Strict")["reason"] == "Enforced";
+    shop.until("ProtectionRequest", "db01", is_strict).await;
     // A failover, then a restore in place. The simulation of ransomware has every crash point.
     for write in [8, 4] {
         for (image, cluster, moment) in [
             (images::TSR_MANAGER, "hub", CrashPoint::AfterApplied),
             (images::WORKLOAD_MANAGER, "west", CrashPoint::AfterApplied),
-            // The blocks are written, and the offset is not.
             (images::DRBD_NODE_AGENT, "west", CrashPoint::BeforeSent),
         ] {
             let doomed = shop
@@ -363,6 +457,7 @@ async fn a_restore_survives_crashes_of_the_manager_and_of_the_site() {
         shop.restore(&format!("write-{write}"), &shop.point).await;
         shop.runs_with("west", GOOD).await;
         shop.clones_go().await;
+        shop.until("ProtectionRequest", "db01", is_strict).await;
         shop.write("west", DAMAGED).await;
     }
 }

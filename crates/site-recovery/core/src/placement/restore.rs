@@ -1,0 +1,358 @@
+//! Placement's part of a [restore](crate::drbd::restore), as sequences of [`farshore_common::converge`].
+
+use farshore_common::converge::{Decided, Pending, Reads, Write, after};
+use farshore_common::kind::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD, kind};
+use farshore_common::object::{annotation, is_deleted, name, owners, path, uid};
+use farshore_common::{meta, quantity};
+use farshore_site_recovery_api::drbd_resource::VolumeMode;
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+
+use super::{Claim, Mount, NewAnchor, Observed};
+use crate::drbd::restore::{CLONE_FOR, Disk, Phase, Restore, undo_point};
+use crate::points::clone::{self, DiskClone};
+use crate::points::record::NAMESPACE;
+use crate::points::settings::Settings;
+use crate::points::undo::Undo;
+use crate::points::{rebind, vm_record};
+
+const DATA_VOLUME: Kind = kind("cdi.kubevirt.io/v1beta1", "DataVolume", "datavolumes");
+/// On a DataVolume: CDI does not create its claim.
+const PRE_POPULATED: &str = "cdi.kubevirt.io/storage.prePopulated";
+/// On a claim: CDI imports nothing into it.
+const POPULATED_FOR: &str = "cdi.kubevirt.io/storage.populatedFor";
+/// How long an undo point is kept if its group has no schedule.
+const UNDO_RETENTION: SignedDuration = SignedDuration::from_hours(24);
+
+/// A restore, and the world around its DRBDResource.
+pub struct Swap<'a> {
+    /// The DRBDResource, with its status as it is now.
+    pub resource: &'a DRBDResource,
+    /// Its record.
+    pub restore: &'a Restore,
+    /// Its claims.
+    pub seen: &'a Observed,
+    /// The mirror of its group.
+    pub mirror: Option<&'a ProtectionGroup>,
+    /// The time.
+    pub now: Timestamp,
+}
+
+/// Decides several sequences, so that one which waits does not hold up the others' writes.
+fn together<T>(all: impl IntoIterator<Item = Decided<T>>) -> Decided<Vec<T>> {
+    let (mut results, mut waiting) = (Vec::new(), None);
+    for decided in all {
+        match decided {
+            Ok(result) => results.push(result),
+            Err(wait @ Pending::Waiting(_)) => waiting = waiting.or(Some(wait)),
+            Err(other) => return Err(other),
+        }
+    }
+    waiting.map_or(Ok(results), Err)
+}
+
+fn backing<'a>(seen: &'a Observed, disk: &Disk) -> Option<&'a Claim> {
+    let (_, claims) = seen.all_volumes().find(|(it, _)| it.index == disk.index)?;
+    claims.backing.as_ref()
+}
+
+/// The size of a clone that undoes no enlargement. DRBD may use all of a Block volume.
+fn needed_bytes(seen: &Observed, disk: &Disk) -> i64 {
+    let size = disk.present(&seen.resource).map_or(0, |it| it.size_bytes);
+    match backing(seen, disk) {
+        Some(claim) if claim.block => size.max(claim.asked).max(claim.bytes),
+        Some(claim) => size.max(claim.asked),
+        None => size,
+    }
+}
+
+/// Whether a disk needs a larger clone than it has asked for.
+pub fn needs_larger_clone(seen: &Observed, restore: &Restore) -> bool {
+    (restore.disks.iter()).any(|it| it.bytes < needed_bytes(seen, it))
+}
+
+impl Swap<'_> {
+    fn home(&self) -> &str {
+        meta::namespace(&self.resource.metadata)
+    }
+
+    fn clone_name(&self, disk: &Disk) -> String {
+        self.restore.claim(self.resource, disk)
+    }
+
+    /// The record in another phase.
+    pub fn in_phase(&self, phase: Phase) -> Restore {
+        Restore {
+            phase,
+            delay: None,
+            ..self.restore.clone()
+        }
+    }
+
+    /// Ends with the record that has the next of these: its group, the clones' sizes, their volumes.
+    pub fn clone_disks(&self, reads: &Reads) -> Decided<Restore> {
+        let mut next = self.in_phase(Phase::Cloning);
+        if next.group.is_empty() {
+            let mirror = self
+                .mirror
+                .ok_or_else(|| Pending::Failed("it is in no group".into()))?;
+            next.group = meta::name(&mirror.metadata).into();
+            return Ok(next);
+        }
+        let is_resized = needs_larger_clone(self.seen, &next);
+        if is_resized && let Some(without) = next.without_clones() {
+            return Ok(without);
+        }
+        if next.has_clones() {
+            return Ok(next);
+        }
+        let point = vm_record::find(reads, &next.group, &next.point, self.resource)?;
+        if is_resized {
+            self.discard_clones(reads)?;
+            for disk in &mut next.disks {
+                disk.bytes = needed_bytes(self.seen, disk);
+            }
+            return Ok(next);
+        }
+        let volumes = together(next.disks.iter().map(|disk| {
+            let then = point.disks.iter().find(|it| it.volume == disk.volume);
+            let lacks = || Pending::Failed(format!("it lacks the disk {}", disk.volume.name));
+            let modes = backing(self.seen, disk).map(|it| it.access_modes.clone());
+            let wanted = DiskClone {
+                name: self.clone_name(disk),
+                labels: [(CLONE_FOR.into(), meta::uid(&self.resource.metadata).into())].into(),
+                disk: then.ok_or_else(lacks)?,
+                node: self.resource.spec.node_name.clone().unwrap_or_default(),
+                least_bytes: disk.bytes,
+                access_modes: modes.unwrap_or_default(),
+                as_filesystem: false,
+            };
+            wanted.provide(reads)
+        }))?;
+        for (disk, volume) in next.disks.iter_mut().zip(volumes) {
+            disk.clone_volume = Some(volume);
+        }
+        Ok(next)
+    }
+
+    /// The pod through which the agent reads the clones.
+    pub fn reader(&self) -> NewAnchor {
+        self.pod_with(|disk| self.clone_name(disk))
+    }
+
+    /// A pod like the anchor that is recreated after the swap.
+    pub fn trial_anchor(&self) -> NewAnchor {
+        self.pod_with(|disk| disk.backing_claim().into())
+    }
+
+    fn pod_with(&self, claim: impl Fn(&Disk) -> String) -> NewAnchor {
+        let disks = || self.restore.disks.iter();
+        // They are writable, because a file system has to replay its journal.
+        let mounted = disks().filter(|it| it.volume.volume_mode == VolumeMode::Filesystem);
+        NewAnchor {
+            name: self.restore.pod(self.resource),
+            node: self.resource.spec.node_name.clone().unwrap_or_default(),
+            claims: disks().map(&claim).collect(),
+            mounts: mounted.map(|it| (claim(it), Mount::Filesystem)).collect(),
+        }
+    }
+
+    fn delete_reader(&self, reads: &Reads) -> Decided<()> {
+        match reads.get::<Value>(POD, NAMESPACE, &self.restore.pod(self.resource))? {
+            None => Ok(()),
+            Some(pod) if is_deleted(&pod) => Err(Pending::Waiting(format!(
+                "Pod {} is still being deleted",
+                path(&pod)
+            ))),
+            Some(pod) => Err(Write::delete(POD, &pod).into()),
+        }
+    }
+
+    /// Does what need not wait for the stop, and ends with the backing claims.
+    pub fn prepare(&self, reads: &Reads) -> Decided<Vec<Value>> {
+        self.delete_reader(reads)?;
+        together(self.restore.disks.iter().map(|disk| {
+            let (home, name) = (self.home(), disk.backing_claim());
+            let claim = reads
+                .get::<Value>(CLAIM, home, name)?
+                .filter(|it| !is_deleted(it));
+            let claim =
+                claim.ok_or_else(|| Pending::Failed(format!("PVC {home}/{name} was deleted")))?;
+            prevent_import(reads, home, &claim)?;
+            Ok(claim)
+        }))
+    }
+
+    fn undo(&self) -> Undo {
+        let order = self.restore.order.clone().unwrap_or_default();
+        let settings = self.mirror.and_then(Settings::of_mirror);
+        Undo {
+            group: self.restore.group.clone(),
+            point: undo_point(&self.restore.request),
+            cluster: self.resource.spec.cluster.clone(),
+            disks: order.all_disks,
+            partial: order.is_partial,
+            retention: settings.map_or(UNDO_RETENTION, |it| it.retention),
+            waived: !order.keeps_disks,
+            now: self.now,
+        }
+    }
+
+    /// Gives the clones to the backing claims, and the replaced volumes to the undo point.
+    pub fn exchange(&self, reads: &Reads) -> Decided<Restore> {
+        let (undo, disks) = (self.undo(), &self.restore.disks);
+        let claims = Vec::from_iter(disks.iter().map(|it| it.backing_claim().to_owned()));
+        let record = undo.begin(reads, self.resource, &claims)?;
+        together(disks.iter().map(|disk| {
+            let volume = disk.clone_volume.as_deref().unwrap_or_default();
+            undo.exchange(
+                reads,
+                &record,
+                disk.backing_claim(),
+                &self.clone_name(disk),
+                volume,
+            )
+        }))?;
+        // From the next phase on, a claim with another UID than the status has counts as a lost disk.
+        for name in &claims {
+            let claim = reads
+                .get::<Value>(CLAIM, self.home(), name)?
+                .unwrap_or_default();
+            let status = self.resource.status.as_ref();
+            if status
+                .and_then(|it| it.backing_uids.get(name))
+                .is_none_or(|it| it != uid(&claim))
+            {
+                return Err(Pending::Waiting(format!(
+                    "the new PVC {name} is not recorded yet"
+                )));
+            }
+        }
+        Ok(self.in_phase(Phase::Swapped))
+    }
+
+    /// Removes all that the restore has created and that no claim of the VM uses.
+    pub fn clean_up(&self, reads: &Reads) -> Decided<()> {
+        self.discard_clones(reads)?;
+        if self.restore.phase == Phase::Detached {
+            for volume in self.restore.disks.iter().flat_map(|it| &it.clone_volume) {
+                rebind::abandon(reads, volume)?;
+            }
+        }
+        if self.restore.phase >= Phase::Detached {
+            self.undo().finish(reads, self.resource)?;
+        }
+        Ok(())
+    }
+
+    fn discard_clones(&self, reads: &Reads) -> Decided<()> {
+        // Release 0.2.0 had them in the VM's namespace.
+        let selector = format!("{CLONE_FOR}={}", meta::uid(&self.resource.metadata));
+        for kind in [POD, CLAIM] {
+            let all = reads.list::<Value>(kind, self.home(), &selector)?;
+            after(
+                all.iter()
+                    .filter(|it| !is_deleted(*it))
+                    .map(|it| Write::delete(kind, it)),
+            )?;
+        }
+        let clones = self
+            .restore
+            .disks
+            .iter()
+            .map(|it| clone::discard(reads, &self.clone_name(it)));
+        together([self.delete_reader(reads)].into_iter().chain(clones)).map(drop)
+    }
+}
+
+/// CDI recreates the deleted claim of a DataVolume at once, and would import the DataVolume's source over the clone.
+fn prevent_import(reads: &Reads, namespace: &str, claim: &Value) -> Decided<()> {
+    let all = owners(claim);
+    let Some(owner) = all.iter().find(|it| it.kind == DATA_VOLUME.kind) else {
+        return Ok(());
+    };
+    let Some(data_volume) = reads.get::<Value>(DATA_VOLUME, namespace, owner.name)? else {
+        return Ok(());
+    };
+    let marks = [
+        (DATA_VOLUME, &data_volume, PRE_POPULATED, name(claim)),
+        (CLAIM, claim, POPULATED_FOR, owner.name),
+    ];
+    after(marks.into_iter().filter_map(|(kind, object, key, value)| {
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        (annotation(object, key) != value).then(|| Write::patch(kind, object, patch))
+    }))
+}
+
+/// Whether a quota has refused the dry run of a replacement only because the object that it replaces still counts. The API
+/// server's message ends with `used: pods=2, limited: pods=2`, and quotas are the last step of admission.
+pub fn fits_once_replaced(refusal: &str) -> bool {
+    let amounts = |label: &str| -> Option<Vec<f64>> {
+        let list = refusal.split_once(label)?.1.split_whitespace().next()?;
+        let entries = list.trim_end_matches([',', '.', ')', ';']).split(',');
+        let amount = |entry: &str| {
+            let text = entry.split_once('=')?.1;
+            match text.strip_suffix('m') {
+                Some(milli) => Some(quantity::bytes(milli)? as f64 / 1000.0),
+                None => Some(quantity::bytes(text)? as f64),
+            }
+        };
+        entries.map(amount).collect()
+    };
+    let both = amounts("used: ").zip(amounts("limited: "));
+    refusal.contains("exceeded quota")
+        && both.is_some_and(|(used, limits)| {
+            used.iter()
+                .zip(&limits)
+                .all(|(used, limit)| *used > 0.0 && used <= limit)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_common::converge::Query;
+
+    use super::*;
+
+    #[test]
+    fn a_full_quota_admits_a_replacement_and_an_overdrawn_one_does_not() {
+        for (used, limited, fits) in [
+            ("pods=2", "pods=2", true),
+            ("pods=3", "pods=2", false),
+            (
+                "cpu=995m,requests.storage=1Ti",
+                "cpu=1,requests.storage=1500Gi",
+                true,
+            ),
+            ("cpu=1010m,pods=1", "cpu=1,pods=1", false),
+        ] {
+            let refusal = format!(
+                "is forbidden: exceeded quota: small, requested: pods=1, used: {used}, limited: {limited}"
+            );
+            assert_eq!(fits_once_replaced(&refusal), fits, "{refusal}");
+        }
+        assert!(!fits_once_replaced("denied by a policy"));
+    }
+
+    #[test]
+    fn a_data_volume_and_its_claim_are_marked_as_populated_once() {
+        let owner = json!({"apiVersion": "cdi.kubevirt.io/v1beta1", "kind": "DataVolume", "name": "root", "uid": "u"});
+        let mut claim = json!({"metadata": {"name": "root", "ownerReferences": [owner]}});
+        let (mut reads, query) = (
+            Reads::default(),
+            Query::Get(DATA_VOLUME, "shop".into(), "root".into()),
+        );
+        reads.answer(query.clone(), json!({"metadata": {"name": "root"}}));
+        let Err(Pending::Write(due)) = prevent_import(&reads, "shop", &claim) else {
+            panic!("nothing is marked");
+        };
+        let [Write::Patch(_, data_volume), Write::Patch(_, marked)] = &due[..] else {
+            panic!("{due:?}");
+        };
+        reads.answer(query, data_volume.clone());
+        claim["metadata"]["annotations"] = marked["metadata"]["annotations"].clone();
+        assert_eq!(prevent_import(&reads, "shop", &claim), Ok(()));
+        assert_eq!(annotation(&rebind::manifest(&claim), POPULATED_FOR), "root");
+    }
+}

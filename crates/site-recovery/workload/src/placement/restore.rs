@@ -1,0 +1,158 @@
+//! Advances the record of a restore: provides the point's clones, and puts them in the place of the disks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::converge::Outcome;
+use farshore_common::kind::POD;
+use farshore_common::{CauseKind, meta, object};
+use farshore_runtime::reconcile::ReconcileError;
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
+use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, Delay, Phase, Restore};
+use farshore_site_recovery_core::placement::Observed;
+use farshore_site_recovery_core::placement::restore::{Swap, needs_larger_clone};
+use farshore_site_recovery_core::points::record::NAMESPACE;
+use serde_json::{Value, json};
+
+use super::{act, manifests, restore_checks};
+use crate::context::Context;
+use crate::points::act::converge;
+
+/// No event marks the expiry of a restore, or the progress of a clone.
+const AGAIN: Duration = Duration::from_secs(2);
+/// The same while the VM is down.
+const WHILE_DOWN: Duration = Duration::from_millis(500);
+
+/// Does placement's part of a restore, if one is due. Returns when to look again, unless nothing is left to do.
+pub(super) async fn follow(
+    cx: &Context,
+    seen: &Observed,
+) -> Result<Option<Duration>, ReconcileError> {
+    let is_open = |it: &Restore| it.phase < Phase::Resyncing;
+    if seen.resource.spec.cluster != seen.cluster
+        || Restore::of(&seen.resource).filter(is_open).is_none()
+    {
+        return Ok(None);
+    }
+    let active = Restore::active(&seen.resource, cx.now());
+    if active.is_some_and(|it| it.phase == Phase::Cloned && !needs_larger_clone(seen, &it)) {
+        return Ok(Some(AGAIN));
+    }
+    // No resourceVersion ties the writes to claims and volumes to the record.
+    let (resources, name) = (
+        cx.live().beside(&seen.resource),
+        meta::name(&seen.resource.metadata),
+    );
+    let Some(resource) = &resources.get(name).await? else {
+        return Ok(None);
+    };
+    let Some(restore) = &Restore::of(resource).filter(is_open) else {
+        return Ok(None);
+    };
+    let mirror = mirror(cx, resource).await?;
+    let swap = Swap {
+        resource,
+        restore,
+        seen,
+        mirror: mirror.as_deref(),
+        now: cx.now(),
+    };
+    let next = Box::pin(advance(cx, &swap)).await.unwrap_or_else(|delay| {
+        Some(Restore {
+            delay: Some(delay),
+            ..restore.clone()
+        })
+    });
+    match next {
+        None => resources.merge(name, &restore.removal(resource)).await?,
+        Some(next) if next != *restore => resources.merge(name, &next.patch(resource)).await?,
+        Some(_) => {}
+    }
+    Ok(Some(if restore.phase == Phase::Detached {
+        WHILE_DOWN
+    } else {
+        AGAIN
+    }))
+}
+
+/// Returns the next record, which is none if the restore was abandoned.
+async fn advance(cx: &Context, swap: &Swap<'_>) -> Result<Option<Restore>, Delay> {
+    let phase = swap.restore.phase;
+    if Restore::active(swap.resource, swap.now).is_none() {
+        if let Some(withdrawn) = swap.restore.without_clones() {
+            return Ok(Some(withdrawn));
+        }
+        done(converge(cx, |reads| swap.clean_up(reads)).await)?;
+        return Ok((phase == Phase::Swapped).then(|| swap.in_phase(Phase::Resyncing)));
+    }
+    Ok(Some(match phase {
+        Phase::Detached => done(converge(cx, |reads| swap.exchange(reads)).await)?,
+        Phase::Readable => {
+            let claims = done(converge(cx, |reads| swap.prepare(reads)).await)?;
+            match restore_checks::refusal(cx, swap, &claims)
+                .await
+                .map_err(delay)?
+            {
+                Some(cause) => return Err(Delay::Failed(cause)),
+                None => swap.in_phase(Phase::Cloned),
+            }
+        }
+        Phase::Cloned if !needs_larger_clone(swap.seen, swap.restore) => swap.restore.clone(),
+        _ => {
+            let next = done(converge(cx, |reads| swap.clone_disks(reads)).await)?;
+            if next.has_clones() {
+                provide_reader(cx, swap).await.map_err(delay)?;
+            }
+            next
+        }
+    }))
+}
+
+fn done<T>(outcome: Result<Outcome<T>, ReconcileError>) -> Result<T, Delay> {
+    match outcome.map_err(delay)? {
+        Outcome::Done(result) => Ok(result),
+        Outcome::Waiting(cause) => Err(Delay::Waiting(cause)),
+        Outcome::Failed(cause) => Err(Delay::Failed(cause)),
+    }
+}
+
+fn delay(ReconcileError(cause): ReconcileError) -> Delay {
+    Delay::Error(match cause.kind {
+        CauseKind::Forbidden => format!(
+            "{cause}. If a permission is missing, apply this version's charts/zone-points-access.yaml"
+        ),
+        _ => cause.to_string(),
+    })
+}
+
+async fn mirror(
+    cx: &Context,
+    resource: &DRBDResource,
+) -> Result<Option<Arc<ProtectionGroup>>, ReconcileError> {
+    let vm = Some(resource.vm());
+    let has_vm = |it: Arc<ProtectionGroup>| {
+        (it.spec.members.iter().any(|member| member.vm_ref == vm)).then_some(it)
+    };
+    let mirrors = cx.cached().own::<ProtectionGroup>("").unwatched().shared();
+    Ok(mirrors.filter_map("", has_vm).await?.pop())
+}
+
+async fn provide_reader(cx: &Context, swap: &Swap<'_>) -> Result<(), ReconcileError> {
+    let (pods, new) = (cx.local::<Value>(POD, NAMESPACE), swap.reader());
+    match pods.get(&new.name).await? {
+        Some(pod) if object::has_finished(&pod) => {
+            pods.delete_uid(&new.name, object::uid(&pod)).await
+        }
+        Some(_) => Ok(()),
+        None => {
+            let mut variants = manifests::anchors(swap.resource, &new, &cx.config);
+            for variant in &mut variants {
+                let metadata = &mut variant.object["metadata"];
+                // The garbage collector takes an owner in another namespace for a deleted one.
+                metadata["ownerReferences"] = json!([]);
+                metadata["labels"][CLONE_FOR] = json!(swap.resource.metadata.uid);
+            }
+            act::create(cx, swap.resource, &pods, variants).await
+        }
+    }
+}
