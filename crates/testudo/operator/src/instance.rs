@@ -70,6 +70,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     let status = with_points(
         &seen,
         &before,
+        read.extension.spec.recovery_point_thinning.as_ref(),
         &requests,
         decision.status,
         &mut later,

@@ -5,8 +5,11 @@
 use std::collections::BTreeSet;
 
 use farshore_common::points::{Point, PointReason};
+use farshore_common::retention::{
+    MOST_POINTS, RECOVERY_POINTS_LIMITED, Retention, Thinning, displaced,
+};
 use farshore_common::verdict::Verdict;
-use farshore_common::{Note, conditions, meta, time};
+use farshore_common::{Note, conditions, meta};
 use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::drill::{DisasterDrill, DrillState};
 use farshore_testudo_api::extension::InstanceStatusExtension;
@@ -17,7 +20,7 @@ use farshore_testudo_api::points::{
     reason,
 };
 use farshore_testudo_api::sync::{Cause, Run};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::Observed;
 use crate::app_backup::manifests::list_command;
@@ -26,11 +29,8 @@ use crate::sync::points::goes_with;
 use crate::volumes::left_behind;
 use crate::{queue, readiness};
 
-const HOUR: i64 = 3600;
 /// How many of the newest points stay, whatever their age.
 const NEWEST: usize = 10;
-/// For so long one point an hour is kept. It is also the default retention.
-const HOURLY: i64 = 48 * HOUR;
 
 /// The requests that name a point of the instance.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +47,7 @@ pub struct Requests {
 pub fn with_points(
     seen: &Observed,
     before: &InstancePoints,
+    thinning: Option<&Thinning>,
     requests: &Requests,
     mut status: DisasterInstanceStatus,
     later: &mut InstanceStatusExtension,
@@ -83,11 +84,14 @@ pub fn with_points(
             );
             all.push(new);
         }
-        // A retention that cannot be read expires nothing.
-        let seconds = |text| time::signed_duration(text).map_or(i64::MAX, |it| it.as_secs());
+        let rule = farshore_testudo_api::points::retention(settings, thinning).ok();
         let retention = settings.retention.as_deref();
         let summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
-        kept.extend(retained(&summaries, retention.map_or(HOURLY, seconds)));
+        // A retention that cannot be read expires nothing.
+        kept.extend(retained(
+            &summaries,
+            rule.unwrap_or(Retention::plain(SignedDuration::MAX)),
+        ));
         let (why, message) = health(seen, &status, all.is_empty());
         let mut report = readiness::Report::new(&mut status.conditions, &before.metadata, now);
         report.set(
@@ -100,7 +104,12 @@ pub fn with_points(
             RETENTION_TOO_SHORT,
             retention.and_then(|it| short_retention(seen, it)),
         );
+        report.warn(
+            RECOVERY_POINTS_LIMITED,
+            rule.and_then(|it| beyond_limit(seen, it)),
+        );
     } else {
+        conditions::remove(&mut status.conditions, RECOVERY_POINTS_LIMITED);
         conditions::remove(&mut status.conditions, RETENTION_TOO_SHORT);
         conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
     }
@@ -121,9 +130,20 @@ pub fn with_points(
     status
 }
 
+fn data_schedule(seen: &Observed) -> Option<Schedule> {
+    Schedule::parse(seen.syncs.data.trigger.schedule.as_ref()?, None).ok()
+}
+
+fn beyond_limit(seen: &Observed, retention: Retention) -> Option<String> {
+    let cause = format!("an instance keeps at most {MOST_POINTS}");
+    let fact = retention.beyond_limit(&data_schedule(seen)?, MOST_POINTS, &cause)?;
+    Some(format!(
+        "spec.recoveryPointThinning asks for too much: {fact}."
+    ))
+}
+
 fn short_retention(seen: &Observed, retention: &str) -> Option<String> {
-    let schedule = Schedule::parse(seen.syncs.data.trigger.schedule.as_ref()?, None).ok()?;
-    let fact = schedule.short_retention("spec.recoveryPoints.retention", retention)?;
+    let fact = data_schedule(seen)?.short_retention("spec.recoveryPoints.retention", retention)?;
     Some(format!(
         "{fact} of the data sync. At times only the {NEWEST} newest points are kept."
     ))
@@ -296,28 +316,37 @@ fn verify(points: &mut [KeptPoint], drills: &[(String, DisasterDrill)]) {
 }
 
 /// The names of the points that stay. Ages count from the newest, so nothing expires while no sync succeeds.
-fn retained(oldest_first: &[Point], retention: i64) -> Vec<String> {
-    let newest = oldest_first.last().map_or(0, |it| it.time.0.as_second());
+fn retained(oldest_first: &[Point], retention: Retention) -> Vec<String> {
+    let newest = oldest_first.last().map(|it| it.time.0).unwrap_or_default();
     let last_test = oldest_first
         .iter()
         .filter_map(|it| it.verified_at.as_ref())
         .max();
-    let (mut kept, mut periods) = (Vec::new(), BTreeSet::new());
+    let is_special = |point: &Point| {
+        point.reason == PointReason::BeforeRestore
+            || (last_test.is_some() && point.verified_at.as_ref() == last_test)
+    };
+    let (mut kept, mut earlier) = (Vec::new(), Vec::new());
     for (index, point) in oldest_first.iter().enumerate() {
-        let time = point.time.0.as_second();
-        let period = if newest - time <= HOURLY {
-            HOUR
+        let time = point.time.0;
+        let thinned = retention.lifetime(time, &earlier);
+        earlier.push((time, thinned));
+        let lifetime = if is_special(point) {
+            retention.length()
         } else {
-            24 * HOUR
+            thinned
         };
-        let is_wanted = periods.insert((period, time / period))
-            || point.reason == PointReason::BeforeRestore
-            || (last_test.is_some() && point.verified_at.as_ref() == last_test);
-        if (is_wanted && newest - time <= retention) || index + NEWEST >= oldest_first.len() {
-            kept.push(point.name.clone());
+        if newest.duration_since(time) <= lifetime || index + NEWEST >= oldest_first.len() {
+            kept.push(point);
         }
     }
-    kept
+    while kept.len() > MOST_POINTS {
+        let times = Vec::from_iter(kept.iter().map(|it| it.time.0));
+        let may_go = |index: usize| index + NEWEST < kept.len() && !is_special(kept[index]);
+        let index = displaced(&times, may_go).unwrap_or(0);
+        kept.remove(index);
+    }
+    kept.into_iter().map(|it| it.name.clone()).collect()
 }
 
 /// The reason and message of the condition. A sync that hangs times out, and then has failed.
@@ -351,7 +380,39 @@ fn health(
 
 #[cfg(test)]
 mod tests {
+    use farshore_testudo_api::points::{PointSettings, retention};
+
     use super::*;
+
+    const HOUR: i64 = 3600;
+
+    fn default_for(length: &str) -> Retention {
+        retention(
+            &PointSettings {
+                retention: Some(length.into()),
+            },
+            None,
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn at_the_limit_the_points_keep_their_reach_and_new_ones_are_kept() {
+        let point = |n: i64| {
+            Point::new(
+                &n.to_string(),
+                Timestamp::from_second(n * HOUR).unwrap(),
+                PointReason::Scheduled,
+                "west",
+            )
+        };
+        let kept = retained(
+            &Vec::from_iter((0..502).map(point)),
+            Retention::plain(SignedDuration::MAX),
+        );
+        assert_eq!(kept[..4], ["0", "2", "4", "5"]);
+        assert_eq!(kept[MOST_POINTS - 1..], ["501"]);
+    }
 
     #[test]
     fn older_points_thin_out_to_hours_and_days_but_the_verified_and_the_undo_point_stay() {
@@ -367,7 +428,7 @@ mod tests {
             let mut point = Point::new(&n.to_string(), time, why, "west");
             point.verified_at = [61, 71].contains(&n).then(|| meta::time(time));
             all.push(point);
-            let kept = retained(&all, 96 * HOUR);
+            let kept = retained(&all, default_for("4d"));
             all.retain(|it| kept.contains(&it.name));
         }
         let expected = [48, 51, 71, 96]
@@ -375,9 +436,9 @@ mod tests {
             .chain((144..=230).step_by(2))
             .chain(231..=240);
         assert_eq!(
-            retained(&all, 96 * HOUR),
+            retained(&all, default_for("4d")),
             Vec::from_iter(expected.map(|n: i64| n.to_string()))
         );
-        assert_eq!(retained(&all[..2], HOUR), ["48", "51"]);
+        assert_eq!(retained(&all[..2], default_for("1h")), ["48", "51"]);
     }
 }
