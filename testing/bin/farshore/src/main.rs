@@ -155,6 +155,8 @@ enum Bench {
     SiteRecovery,
     /// The same as site-recovery, which has the peak memory of each process.
     Memory,
+    /// A recovery point of many VMs with two disks each. Needs --profile production.
+    Points,
     /// Many instances that sync every minute.
     Testudo,
     /// The failover of many applications in one global group.
@@ -313,15 +315,15 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                 profile.is_quick() || !needs_real_time,
                 "--profile {profile} runs in virtual time, so it cannot be combined with --engine kube, --latency, apiserver or memory"
             );
+            let scale = site_recovery::bench::scale::Scale {
+                vms: vms.into(),
+                groups: groups.into(),
+            };
             let measure = Box::pin(async {
                 match what {
                     None => site_recovery::bench::overview(profile).await?,
                     Some(Bench::Apiserver) => bench::apiserver::run().await?,
                     Some(Bench::SiteRecovery | Bench::Memory) => {
-                        let scale = site_recovery::bench::scale::Scale {
-                            vms: vms.into(),
-                            groups: groups.into(),
-                        };
                         let latency = std::time::Duration::from_millis(latency.into());
                         let report = if profile.is_quick() {
                             site_recovery::bench::scale::run(scale, engine, latency).await?
@@ -332,6 +334,18 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                             Output::Text => print!("{report}"),
                             Output::Json => println!("{:#}", serde_json::json!(report)),
                         }
+                    }
+                    Some(Bench::Points) => {
+                        anyhow::ensure!(
+                            !profile.is_quick(),
+                            "the benchmark points needs --profile production"
+                        );
+                        println!(
+                            "A point of {vms} VMs with two disks each in {groups} groups, {}:",
+                            bench::conditions(profile)
+                        );
+                        let [held, grouped] = site_recovery::bench::points::run(scale).await?;
+                        println!("  single snapshots: {held}\n  group snapshots:  {grouped}");
                     }
                     Some(Bench::Testudo) => testudo::bench::run(instances.into(), profile).await?,
                     Some(Bench::Ramen) => {

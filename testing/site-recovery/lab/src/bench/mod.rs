@@ -2,6 +2,7 @@
 
 mod downtime;
 mod floor;
+pub mod points;
 pub mod report;
 pub mod scale;
 

@@ -176,7 +176,6 @@ async fn point_cost(user: &User<'_>, groups: &[String], vms: usize) -> Result<(C
 async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     let count = scale.vms;
     let (user, vms) = (&User::new(lab, ZONE), &many_vms(count, lab.profile));
-    let groups = &Vec::from_iter((0..scale.groups).map(|n| format!("shop-{n:04}")));
     let mut peak_mib = BTreeMap::new();
     let begin = |step: &str| {
         if !lab.clock.is_virtual() {
@@ -187,12 +186,7 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     create_all(user, vms).await?;
     begin("Protecting");
     let (protect, ()) = Cost::of(lab, protect_all(user, vms)).await?;
-    for (n, group) in groups.iter().enumerate() {
-        let members = &vms[n * count / scale.groups..(n + 1) * count / scale.groups];
-        user.apply("hub", &user.group_manifest(group, members))
-            .await?;
-    }
-    all_ready(user, groups).await?;
+    let groups = &create_groups(user, vms, scale.groups).await?;
     begin("Idling for a minute");
     let (idle, ()) = Cost::of(lab, async {
         sleep(IDLE).await;
@@ -271,7 +265,7 @@ fn nodes(count: usize) -> usize {
     count.div_ceil(VMS_PER_NODE)
 }
 
-fn sized(mut options: LabOptions, count: usize) -> LabOptions {
+pub(super) fn sized(mut options: LabOptions, count: usize) -> LabOptions {
     options.nodes = nodes(count);
     // The writes of the guests are not what is measured.
     options.timings.guest_write = Duration::from_secs(30);
@@ -292,7 +286,7 @@ async fn create(user: &User<'_>, vm: &Vm) -> Result<()> {
     user.vm_runs("east", vm).await
 }
 
-async fn create_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
+pub(super) async fn create_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
     let (count, nodes) = (nodes(vms.len()), user.lab.objects("east", "Node", ""));
     // The lab's scheduler takes the first node that fits.
     let only = async |open: Option<usize>| {
@@ -312,7 +306,7 @@ async fn create_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
 }
 
 /// Protects a node's VMs at a time, as folders of manifests would.
-async fn protect_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
+pub(super) async fn protect_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
     for some in vms.chunks(VMS_PER_NODE) {
         for vm in some {
             user.apply("hub", &user.protection_manifest(vm, "east", "Online"))
@@ -323,4 +317,20 @@ async fn protect_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Divides the VMs into so many groups, and returns their names once they are ready.
+pub(super) async fn create_groups(
+    user: &User<'_>,
+    vms: &[Vm],
+    count: usize,
+) -> Result<Vec<String>> {
+    let groups = Vec::from_iter((0..count).map(|n| format!("shop-{n:04}")));
+    for (n, group) in groups.iter().enumerate() {
+        let members = &vms[n * vms.len() / count..(n + 1) * vms.len() / count];
+        user.apply("hub", &user.group_manifest(group, members))
+            .await?;
+    }
+    all_ready(user, &groups).await?;
+    Ok(groups)
 }
