@@ -1,47 +1,54 @@
 //! `spec.recoveryPoints`, of which the released type of a group knows nothing.
 
-use farshore_site_recovery_api::ProtectionGroup;
+use farshore_common::extension::Extended;
 use farshore_site_recovery_api::recovery_points::PointSettings;
-use serde::Deserialize;
-use serde_json::Value;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 
 use super::{Asked, Change, Denial, Verdict};
+use crate::points::preview::{Preview, estimate};
 use crate::points::settings::Settings;
 
 /// A group with that field.
-#[derive(Deserialize)]
-#[serde(try_from = "Value")]
-pub struct Group(ProtectionGroup, Option<PointSettings>);
+pub type Group = Extended<ProtectionGroup>;
 
-impl TryFrom<Value> for Group {
-    type Error = serde_json::Error;
-
-    fn try_from(object: Value) -> Result<Self, Self::Error> {
-        let settings = serde_json::from_value(object["spec"]["recoveryPoints"].clone())?;
-        Ok(Self(serde_json::from_value(object)?, settings))
-    }
+/// The group and its settings, if those are new or changed.
+pub fn changed(asked: &Asked<Group>) -> Option<(&Group, &PointSettings)> {
+    let new = match &asked.change {
+        Change::Create { new } => new,
+        Change::Update { old, new }
+            if old.extension.spec.recovery_points != new.extension.spec.recovery_points =>
+        {
+            new
+        }
+        _ => return None,
+    };
+    Some((new, new.extension.spec.recovery_points.as_ref()?))
 }
 
-/// The verdict on new or changed settings, and the request for the other rules.
-pub fn judge(asked: Asked<Group>) -> (Verdict, Asked<ProtectionGroup>) {
-    let (settings, change) = match asked.change {
-        Change::Create { new } => (new.1, Change::Create { new: new.0 }),
-        Change::Update { old, new } => {
-            let changed = if old.1 == new.1 { None } else { new.1 };
-            (
-                changed,
-                Change::Update {
-                    old: old.0,
-                    new: new.0,
-                },
-            )
+/// The verdict on such settings, and the request for the other rules. The zone's objects are needed only for warnings.
+pub fn judge(
+    asked: Asked<Group>,
+    groups: &[Group],
+    requests: &[ProtectionRequest],
+) -> (Verdict, Asked<ProtectionGroup>) {
+    let (mut rules, mut warnings) = (Ok(()), Vec::new());
+    if let Some((group, given)) = changed(&asked) {
+        match Settings::parse(given) {
+            Err((field, message)) => rules = Err(Denial::invalid(field, message)),
+            Ok(settings) => {
+                warnings = settings.warnings(given);
+                warnings
+                    .extend(Preview::new(&settings, &estimate(group, groups, requests)).warnings);
+            }
         }
-        Change::Delete { old } => (None, Change::Delete { old: old.0 }),
-    };
-    let parsed = settings.map(|given| Settings::parse(&given).map(|it| it.warnings(&given)));
-    let (rules, warnings) = match parsed.transpose() {
-        Err((field, message)) => (Err(Denial::invalid(field, message)), Vec::new()),
-        Ok(warnings) => (Ok(()), warnings.unwrap_or_default()),
+    }
+    let change = match asked.change {
+        Change::Create { new } => Change::Create { new: new.object },
+        Change::Update { old, new } => Change::Update {
+            old: old.object,
+            new: new.object,
+        },
+        Change::Delete { old } => Change::Delete { old: old.object },
     };
     (
         super::verdict(rules, warnings),

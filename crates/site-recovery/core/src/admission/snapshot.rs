@@ -49,7 +49,7 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
         ),
         Protection::Yes if new["kind"] == "VirtualMachineRestore" => {
             let message = format!(
-                "{title} is protected by Site Recovery: a restore would replace its replicated disks. Unprotect it first, or restore to a VM of another name"
+                "{title} is protected by Site Recovery: a restore would replace its replicated disks. Restore this snapshot to a VM of another name, or go back to a recovery point of its group, which keeps the VM protected. On the hub, list the points with `kubectl dr points GROUP`, and restore one with `kubectl dr restore GROUP --vm {namespace}/{name} --point POINT`. Before an update, take one with `kubectl dr points GROUP --now`"
             );
             return verdict(Err(Denial::forbidden("spec.target", message)), Vec::new());
         }

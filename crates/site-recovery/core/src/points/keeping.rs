@@ -11,6 +11,7 @@ use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT};
 use farshore_site_recovery_api::{VmRef, names};
 use serde_json::{Value, json};
 
+use super::group_snapshot::{self, GROUP_CONTENT};
 use super::reclaim::{self, FOR_POINTS, FOR_REBIND, OWN_POLICY};
 use super::record::{self, Data, NAMESPACE, OF_VM, POINT, Record, Source, State};
 use super::storage::{Content, Volume};
@@ -37,12 +38,17 @@ pub(super) fn retain(reads: &Reads, point: &str, vm: &VmRef, data: &Data) -> Dec
         && let Some(content) = reads.get::<Content>(SNAPSHOT_CONTENT, "", &snapshot.content)?
         && content.holds(snapshot)
         && !is_deleted(&content)
-        && label(&content, POINT) != point
     {
-        let mut metadata = marks(point, vm, &data.volume);
-        metadata["annotations"][OWN_POLICY] = json!(content.spec.deletion_policy);
-        let patch = json!({"metadata": metadata, "spec": {"deletionPolicy": "Retain"}});
-        writes.push(Write::patch(SNAPSHOT_CONTENT, &content, patch));
+        let (group, retain_group) = group_snapshot::retain(reads, &content, point)?.unzip();
+        if label(&content, POINT) != point {
+            let mut metadata = marks(point, vm, &data.volume);
+            metadata["annotations"][OWN_POLICY] = json!(content.spec.deletion_policy);
+            metadata["annotations"][GROUP_CONTENT] = json!(group);
+            let patch = json!({"metadata": metadata, "spec": {"deletionPolicy": "Retain"}});
+            writes.push(Write::patch(SNAPSHOT_CONTENT, &content, patch));
+        }
+        // The member comes first, because it is what frees the group.
+        writes.extend(retain_group.flatten());
     }
     let volume = reads.get::<Volume>(PERSISTENT_VOLUME, "", &data.volume)?;
     writes.extend(volume.and_then(|it| reclaim::retain(&it, FOR_POINTS)));
@@ -66,6 +72,7 @@ pub fn free_content(reads: &Reads, content: &str) -> Decided<()> {
     let Some(content) = found.filter(|it| !label(it, POINT).is_empty()) else {
         return Ok(());
     };
+    group_snapshot::free(reads, &content)?;
     let of = &content.spec.volume_snapshot_ref;
     let snapshot = reads.get::<Value>(SNAPSHOT, &of.namespace, &of.name)?;
     let snapshot = snapshot.filter(|it| uid(it) == of.uid && !is_deleted(it));

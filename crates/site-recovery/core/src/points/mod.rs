@@ -8,20 +8,31 @@
 //! | [`restorable`] | whether a VM can be restored now |
 //! | [`clone`], [`rebind`] | how a disk gets from a point to a claim |
 //! | [`undo`] | the point that consists of replaced volumes |
-//! | [`site`] | which points a site begins, keeps and expires |
-//! | `taking` | one point, from its first snapshot to its result |
-//! | `moment` | when the snapshots of a VM show one moment |
-//! | `report` | the status of the hub's group |
+//! | [`site`], `begin`, `expiry` | which points a site begins, keeps and expires |
+//! | [`queue`] | whose snapshots are next |
+//! | `taking`, `turn` | one point, and one of its VMs |
+//! | `moment`, [`group_snapshot`] | when the snapshots of a VM show one moment |
+//! | [`limits`], [`preview`] | what a schedule costs, and whether a site can keep it |
+//! | `request` | how the hub follows a point on demand |
+//! | `listing`, [`report`] | the status of a mirror, and of the hub's group |
 
+mod begin;
 pub mod clone;
 pub mod contents;
 pub mod dependencies;
+mod expiry;
+pub mod group_snapshot;
 pub mod keeping;
+pub mod limits;
+mod listing;
 pub(crate) mod moment;
+pub mod preview;
+pub mod queue;
 pub mod rebind;
 pub mod reclaim;
 pub mod record;
-pub(crate) mod report;
+pub mod report;
+pub(crate) mod request;
 pub mod restorable;
 pub mod settings;
 pub mod site;
@@ -31,6 +42,7 @@ mod storage_tests;
 mod taking;
 #[cfg(test)]
 mod tests;
+mod turn;
 pub mod undo;
 pub mod vm_record;
 pub mod work;

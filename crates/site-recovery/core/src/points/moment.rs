@@ -10,11 +10,10 @@ use farshore_common::meta;
 use farshore_common::object::is_deleted;
 use farshore_common::points::PointReason;
 use farshore_common::snapshot::{self, SNAPSHOT};
-use farshore_site_recovery_api::conditions::{group, resource as condition};
-use farshore_site_recovery_api::drbd::{DiskState, Protocol, Role};
+use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDVolumeSpec};
-use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
-use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -32,76 +31,69 @@ pub(super) enum Method {
     AtRest(String),
     /// The only disk is in sync during this attempt. Its agent reports the end only afterwards.
     InSync(String),
+    /// So are all disks, and the storage cuts them at one moment.
+    Group(String),
     /// Replication must be held.
     Hold,
-    /// Nothing yet, for this cause.
-    Wait(String),
-    /// Nothing, with the reason and the cause.
-    Never(&'static str, String),
 }
 
-/// How a VM is taken into a point.
+/// Why a VM cannot be taken, as a clause.
+pub(super) enum Obstacle {
+    Wait(String),
+    Never(&'static str),
+}
+
+/// How a VM is taken into a point. `may_group` is whether a VolumeGroupSnapshot may be used.
 pub(super) fn method(
     resource: &DRBDResource,
-    mirror: &ProtectionGroup,
     reason: PointReason,
+    may_group: bool,
     now: Timestamp,
-) -> Method {
+) -> Result<Method, Obstacle> {
     let spec = &resource.spec;
     let Some(status) = &resource.status else {
-        return Method::Wait("its disks have no status".into());
+        return Err(Obstacle::Wait("its disks have no status".into()));
     };
-    let attempt =
-        |state: Value| digest::of(&json!([resource.metadata.uid, spec.role_epoch, state]));
-    if reason == PointReason::BeforeRestore && spec.role == Role::Primary {
-        return match is_stopped(mirror) && status.disk_state == Some(DiskState::UpToDate) {
-            true => Method::AtRest(attempt(json!(mirror.metadata.generation))),
-            false => Method::Wait("the group is not stopped, or its disks are not UpToDate".into()),
-        };
-    }
     // The lock is left to the schedule: a failover may be waiting for the resync that this point precedes.
     let blocker = Activities::on_site(None, resource, now).blocker(Activity::Point);
     // Not even an agent's request gets a point of a mix of two states.
     if let Some(other) = &blocker
         && other.activity == Activity::HalfRestored
     {
-        return Method::Wait(other.cause());
+        return Err(Obstacle::Wait(other.cause()));
     }
     let several = spec.volumes.len() > 1;
     // The loser of a split brain has written its disks itself.
     if several && spec.protocol == Protocol::A && reason != PointReason::BeforeDiscard {
         let cause = "protocol A does not keep the order of writes across its disks";
-        return Method::Never(group::POINT_NOT_SUPPORTED, cause.into());
+        return Err(Obstacle::Never(cause));
     }
     if let Some(due) = Due::of(resource).filter(|due| due.reason == reason) {
-        return Method::AtRest(due.attempt());
+        return Ok(Method::AtRest(due.attempt()));
     }
-    if several && Options::of(resource).strict {
-        let cause =
-            "it has several disks in strict mode, so holding its replication would freeze it";
-        return Method::Never(group::POINT_NOT_SUPPORTED, cause.into());
+    let needs_hold = several && !may_group;
+    if needs_hold && Options::of(resource).strict {
+        let cause = "it has several disks in strict mode, so holding its replication would freeze it. It needs a VolumeGroupSnapshotClass";
+        return Err(Obstacle::Never(cause));
     }
     if let Some(other) = blocker {
-        return Method::Wait(other.cause());
+        return Err(Obstacle::Wait(other.cause()));
     }
     let in_sync = status.phase == Some(DRBDResourcePhase::Ready);
-    if several && (in_sync || spec.held_until.as_ref().is_some_and(|until| until.0 > now)) {
-        return Method::Hold;
+    if needs_hold && (in_sync || spec.held_until.as_ref().is_some_and(|until| until.0 > now)) {
+        return Ok(Method::Hold);
     }
     if !in_sync {
-        return Method::Wait("its replicas are not in sync".into());
+        return Err(Obstacle::Wait("its replicas are not in sync".into()));
     }
     let since = [condition::CONNECTED, condition::UP_TO_DATE]
         .map(|type_| conditions::get(&status.conditions, type_).map(|c| c.last_transition_time.0));
-    Method::InSync(attempt(json!(since)))
-}
-
-fn is_stopped(mirror: &ProtectionGroup) -> bool {
-    mirror.spec.desired_state == DesiredState::Stopped
-        && mirror.status.as_ref().is_some_and(|status| {
-            status.current_state == Some(CurrentState::Stopped)
-                && status.observed_generation == mirror.metadata.generation
-        })
+    let attempt = digest::of(&json!([resource.metadata.uid, spec.role_epoch, since]));
+    Ok(if several {
+        Method::Group(attempt)
+    } else {
+        Method::InSync(attempt)
+    })
 }
 
 /// How far an attempt is.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::meta;
 use farshore_common::object::{annotation, text};
-use farshore_common::points::Point;
+use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
@@ -75,7 +75,7 @@ pub struct Record {
     pub point: Point,
     /// How far it is.
     pub state: State,
-    /// Fixed when it is begun, so that a shorter retention deletes nothing early.
+    /// Fixed when it is taken, so that a shorter retention deletes nothing early.
     pub expires_at: Timestamp,
     /// How many snapshots it had when it became ready.
     #[serde(default)]
@@ -98,6 +98,47 @@ pub struct Record {
     /// The site's copy of the hub's group, to recreate it.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub group_copy: Value,
+    /// Whether it was requested. Its reason is `Scheduled`, because that type is released.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_demand: bool,
+    /// The point that expires once this one is ready, because the group is at its limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub displaces: Option<String>,
+    /// For each VM as `namespace/name`, a mark of its DRBDResource. A VM that is recreated gets another.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub replicas: BTreeMap<String, String>,
+    /// Its VMs' places in the queue, while it is taken.
+    #[serde(default, skip_serializing_if = "Turns::is_empty")]
+    pub turns: Turns,
+}
+
+/// The VMs of a point that have had their turn and have no record, each as `namespace/name`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Turns {
+    /// Those that have it now.
+    pub begun: BTreeMap<String, Turn>,
+    /// Those that have failed. They are not held a second time.
+    pub failed: BTreeMap<String, PointFailure>,
+    /// When the last turn began.
+    pub last: Option<Timestamp>,
+    /// Whether a VolumeGroupSnapshot has failed. Further VMs are held instead, unless they are strict.
+    pub ungrouped: bool,
+}
+
+impl Turns {
+    fn is_empty(&self) -> bool {
+        self.last.is_none()
+    }
+}
+
+/// The turn of one VM.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Turn {
+    /// When it began.
+    pub since: Timestamp,
+    /// Whether it uses a VolumeGroupSnapshot.
+    pub grouped: bool,
 }
 
 impl Record {
@@ -113,8 +154,22 @@ impl Record {
             inventory: None,
             replaced: false,
             waived: false,
+            on_demand: false,
+            displaces: None,
+            replicas: BTreeMap::new(),
+            turns: Turns::default(),
             group_copy: Value::Null,
         }
+    }
+
+    /// Whether the schedule has begun it.
+    pub fn is_scheduled(&self) -> bool {
+        self.point.reason == PointReason::Scheduled && !self.on_demand
+    }
+
+    /// Whether it has its result.
+    pub fn has_ended(&self) -> bool {
+        matches!(self.state, State::Ready | State::Failed(_))
     }
 
     /// Its VMs, once it has an inventory.

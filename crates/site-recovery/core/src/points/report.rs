@@ -1,16 +1,22 @@
-//! The points in the status of the hub's group, and its condition `RecoveryPointsCurrent`.
+//! The points in the status of the hub's group, and its conditions about them.
 
 use std::collections::BTreeMap;
 
 use farshore_common::points::PointReason;
+use farshore_common::retention::RECOVERY_POINTS_LIMITED;
 use farshore_common::{Seen, conditions, words};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group::{self as condition, RECOVERY_POINTS_CURRENT};
 use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
-use farshore_site_recovery_api::recovery_points::PointSettings;
+use farshore_site_recovery_api::recovery_points::{
+    GroupStatusExtension, PointCosts, PointSettings,
+};
 use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
 
-use super::settings::{Settings, timeout};
+use super::preview::{Preview, round_seconds};
+use super::request::{self, Standby};
+use super::settings::{Settings, TIMEOUT};
 use crate::new_condition::NewCondition;
 
 type Mirrors = BTreeMap<String, Seen<ProtectionGroup>>;
@@ -18,37 +24,119 @@ type Mirrors = BTreeMap<String, Seen<ProtectionGroup>>;
 /// Time for a site to report the cause of a timeout, before the point counts as late.
 const GRACE: SignedDuration = SignedDuration::from_mins(1);
 
+/// The later fields of the statuses that the hub has read.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Extensions {
+    /// Of its group.
+    pub stored: GroupStatusExtension,
+    /// Of each mirror that is present.
+    pub mirrors: BTreeMap<String, GroupStatusExtension>,
+}
+
+/// The next later fields of the group's status. What an unreachable site has reported stays.
+pub(crate) fn extension(
+    group: &ProtectionGroup,
+    mirrors: &Mirrors,
+    read: &Extensions,
+    now: Timestamp,
+) -> GroupStatusExtension {
+    let (mut next, status) = (read.stored.clone(), group.status.as_ref());
+    let listed = status.into_iter().flat_map(|it| &it.recovery_points);
+    let unread = Vec::from_iter(
+        listed
+            .filter(|it| is_unread(mirrors, &it.site))
+            .map(|it| &it.name),
+    );
+    next.point_details
+        .retain(|it| it.points.iter().any(|name| unread.contains(&name)));
+    next.point_details.extend(
+        read.mirrors
+            .values()
+            .flat_map(|it| it.point_details.clone()),
+    );
+    next.point_details.sort_by(|a, b| a.points.cmp(&b.points));
+    let sites = &mut next.points_not_retained_on;
+    sites.retain(|site| is_unread(mirrors, site));
+    sites.extend(
+        read.mirrors
+            .values()
+            .flat_map(|it| it.points_not_retained_on.clone()),
+    );
+    sites.sort();
+
+    let active = status.and_then(|it| it.active_cluster.as_ref());
+    let standby = active.and_then(|active| mirrors.iter().find(|(cluster, _)| *cluster != active));
+    let reported = standby.and_then(|(cluster, _)| read.mirrors.get(cluster));
+    if let Some(reported) = reported {
+        next.point_costs.clone_from(&reported.point_costs);
+    }
+    let standby = standby.map(|(cluster, mirror)| Standby {
+        cluster,
+        mirror,
+        answer: reported.and_then(|it| it.requested_point.as_ref()),
+        limit: time_limit(next.point_costs.as_ref()),
+    });
+    next.requested_point =
+        request::follow(group, read.stored.requested_point.as_ref(), standby, now);
+    next
+}
+
+fn is_unread(mirrors: &Mirrors, site: &str) -> bool {
+    mirrors
+        .get(site)
+        .is_none_or(|mirror| mirror.unknown().is_some())
+}
+
+/// How long after it is due a point must be there. It may be the last in its site's queue, on storage that is slower than
+/// the snapshot controller.
+fn time_limit(costs: Option<&PointCosts>) -> SignedDuration {
+    TIMEOUT + GRACE + SignedDuration::from_secs(2 * costs.map_or(0, round_seconds))
+}
+
 /// Puts what the sites report into a status. The points of an unreachable site stay.
 pub(crate) fn update(
     status: &mut ProtectionGroupStatus,
     group: &ProtectionGroup,
     settings: Option<&PointSettings>,
+    later: &GroupStatusExtension,
     mirrors: &Mirrors,
     now: Timestamp,
 ) {
     let points = &mut status.recovery_points;
-    points.retain(|point| {
-        mirrors
-            .get(&point.site)
-            .is_none_or(|mirror| mirror.unknown().is_some())
-    });
+    points.retain(|point| is_unread(mirrors, &point.site));
     for (cluster, mirror) in mirrors {
         let reported = mirror.present().and_then(|mirror| mirror.status.as_ref());
         let reported = reported.into_iter().flat_map(|it| &it.recovery_points);
         points.extend(reported.filter(|point| point.site == *cluster).cloned());
     }
     points.sort_by_key(|point| (point.time.0, point.name.clone()));
-    let Some(given) = settings else {
+    let settings = settings.map(|given| (given, Settings::in_force(given, group)));
+    let limits = match &settings {
+        Some((_, Ok(settings))) => {
+            Preview::new(settings, &later.point_costs.clone().unwrap_or_default()).warnings
+        }
+        _ => Vec::new(),
+    };
+    match limited(&limits, &later.points_not_retained_on) {
+        Some(found) => found.set(
+            &mut status.conditions,
+            RECOVERY_POINTS_LIMITED,
+            group.metadata.generation,
+            now,
+        ),
+        None => conditions::remove(&mut status.conditions, RECOVERY_POINTS_LIMITED),
+    }
+    let Some((given, settings)) = settings else {
         return conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
     };
-    let found = match Settings::in_force(given, group) {
+    let found = match settings {
         Err(message) => NewCondition::unmet(condition::POINT_SETTINGS_INVALID, message),
         Ok(settings) => judge(
             status,
             &settings,
             &settings.warnings(given),
             mirrors,
-            timeout(group.spec.members.len()) + GRACE,
+            later,
             now,
         ),
     };
@@ -60,13 +148,30 @@ pub(crate) fn update(
     );
 }
 
+fn limited(limits: &[String], not_retained_on: &[String]) -> Option<NewCondition> {
+    let (mut reason, mut sentences) = (RECOVERY_POINTS_LIMITED, Vec::new());
+    if !limits.is_empty() {
+        sentences.push(format!(
+            "spec.recoveryPoints asks for too much: {}.",
+            limits.join(". Also, ")
+        ));
+    }
+    if let Some(site) = not_retained_on.first() {
+        reason = condition::POINTS_NOT_PERMITTED;
+        sentences.push(format!(
+            "Points on {site} are deleted with their VMs' namespaces. Run: kubectl --context {site} apply -f charts/zone-points-access.yaml"
+        ));
+    }
+    (!sentences.is_empty()).then(|| NewCondition::met(reason, sentences.join(" ")))
+}
+
 /// The hub judges lateness itself, because a site that is down reports nothing.
 fn judge(
     status: &ProtectionGroupStatus,
     settings: &Settings,
     warnings: &[String],
     mirrors: &Mirrors,
-    limit: SignedDuration,
+    later: &GroupStatusExtension,
     now: Timestamp,
 ) -> NewCondition {
     let reports = mirrors
@@ -76,10 +181,12 @@ fn judge(
     if let Some(failure) = reports.iter().find_map(|report| report.failure.as_ref()) {
         return NewCondition::unmet(&failure.reason, &failure.message);
     }
-    let newest = status
-        .recovery_points
-        .iter()
-        .rfind(|p| p.reason == PointReason::Scheduled && !p.partial);
+    let limit = time_limit(later.point_costs.as_ref());
+    let newest = status.recovery_points.iter().rfind(|p| {
+        p.reason == PointReason::Scheduled
+            && !p.partial
+            && !later.details(&p.name).is_some_and(|it| it.on_demand)
+    });
     let late = |what: String| {
         let message = format!("{what} Check the standby's cluster and its workload manager.");
         NewCondition::unmet(condition::POINT_LATE, message)

@@ -1,5 +1,6 @@
 //! `spec.recoveryPoints` of a group, parsed.
 
+use farshore_common::retention::Retention;
 use farshore_common::schedule::{self, Schedule};
 use farshore_common::{conditions, time};
 use farshore_site_recovery_api::ProtectionGroup;
@@ -11,6 +12,7 @@ use crate::hub_copy;
 
 const SCHEDULE: &str = "spec.recoveryPoints.schedule";
 const RETENTION: &str = "spec.recoveryPoints.retention";
+const THINNING: &str = "spec.recoveryPoints.thinning";
 const LONGEST: SignedDuration = SignedDuration::from_hours(10 * 365 * 24);
 
 /// Valid settings.
@@ -19,7 +21,7 @@ pub struct Settings {
     /// When points are taken.
     pub schedule: Schedule,
     /// How long each is kept.
-    pub retention: SignedDuration,
+    pub retention: Retention,
 }
 
 impl Settings {
@@ -27,13 +29,10 @@ impl Settings {
     pub fn parse(given: &PointSettings) -> Result<Self, (&'static str, String)> {
         let schedule = Schedule::parse(&given.schedule, None)
             .map_err(|why| (SCHEDULE, format!("{SCHEDULE}: {why}")))?;
-        let text = &given.retention;
-        let retention = time::signed_duration(text)
-            .map_err(|why| (RETENTION, why.in_field(RETENTION, text)))?;
-        if retention.is_zero() || retention > LONGEST {
-            let why = "expected more than zero and at most 3650d, such as 48h or 30d";
-            return Err((RETENTION, format!("{RETENTION} is {text:?}: {why}")));
-        }
+        let length =
+            parse_retention(RETENTION, &given.retention).map_err(|why| (RETENTION, why))?;
+        let retention = Retention::new(length, given.thinning.as_ref())
+            .map_err(|why| (THINNING, format!("{THINNING}.{why}")))?;
         Ok(Self {
             schedule,
             retention,
@@ -76,6 +75,17 @@ impl Settings {
     }
 }
 
+/// Reads the retention in a field or an annotation.
+pub(super) fn parse_retention(path: &str, text: &str) -> Result<SignedDuration, String> {
+    let length = time::signed_duration(text).map_err(|why| why.in_field(path, text))?;
+    if length.is_zero() || length > LONGEST {
+        return Err(format!(
+            "{path} is {text:?}: expected more than zero and at most 3650d, such as 48h or 30d"
+        ));
+    }
+    Ok(length)
+}
+
 fn respelled(given: &PointSettings) -> PointSettings {
     let mut new = given.clone();
     new.schedule = schedule::for_go(&given.schedule);
@@ -93,10 +103,8 @@ pub(crate) fn for_sites(given: &PointSettings, group: &ProtectionGroup) -> Point
     }
 }
 
-/// How long a point of so many VMs may take.
-pub(super) fn timeout(vms: usize) -> SignedDuration {
-    SignedDuration::from_secs(240 + vms as i64)
-}
+/// How long a point may take, from the last turn of one of its VMs. Waiting in the queue does not count.
+pub(super) const TIMEOUT: SignedDuration = SignedDuration::from_mins(4);
 
 #[cfg(test)]
 mod tests {
@@ -121,7 +129,7 @@ mod tests {
             let sent = for_sites(&given("@every 1d", "30d"), &group);
             let copy = hub_copy::of_group(&group, Some(&sent)).unwrap();
             group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
-            Settings::of_mirror(&group).map(|it| it.retention.as_hours())
+            Settings::of_mirror(&group).map(|it| it.retention.length().as_hours())
         };
         assert_eq!(hours_on_site(""), Some(720));
         assert_eq!(hours_on_site(r#""30d" is not a positive duration"#), None);

@@ -34,6 +34,7 @@ pub struct ContentStatus {
     pub ready_to_use: bool,
     pub restore_size: i64,
     pub snapshot_handle: String,
+    pub volume_group_snapshot_handle: String,
 }
 
 /// How a driver knows a volume.

@@ -2,15 +2,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use farshore_common::points::{Point, PointReason};
-use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::meta::annotations::OPTIONS;
+use farshore_site_recovery_api::recovery_points::{REQUEST, RequestPhase};
+use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
-use super::record::{self, Record, State};
-use super::site::{decide, decide_orphans};
-use super::work::{Observed, Step, Stored};
+use super::queue::{self, Grant};
+use super::record::{self, Inventory, Record, State};
+use super::restorable::Obstacle;
+use super::site::{self, decide_orphans};
+use super::work::{Classes, Decision, Observed, Step, Stored};
+use super::{group_snapshot, limits};
 use crate::drbd::hold::HELD;
 
 fn at(second: i64) -> Timestamp {
@@ -20,17 +24,71 @@ fn at(second: i64) -> Timestamp {
 /// A scheduled point that expires after 100 s.
 fn point(name: &str, second: i64, state: State) -> Stored {
     let point = Point::new(name, at(second), PointReason::Scheduled, "west");
+    let inventory = Some(Inventory {
+        vms: vec![vm("db")],
+        ..Inventory::default()
+    });
+    let record = Record {
+        snapshots: 2,
+        inventory,
+        ..Record::new(point, state, at(second + 100))
+    };
     Stored {
-        object: json!({"metadata": {"name": record::id("shop", name)}}),
-        record: Record {
-            snapshots: 2,
-            ..Record::new(point, state, at(second + 100))
-        },
-        obstacles: BTreeMap::new(),
-        vms: BTreeMap::new(),
-        snapshots: Vec::new(),
         usable: 2,
+        ..Stored::new(
+            json!({"metadata": {"name": record::id("shop", name)}}),
+            record,
+        )
     }
+}
+
+fn vm(name: &str) -> VmRef {
+    VmRef::new("shop", name)
+}
+
+/// The decision for a group that has the queue to itself.
+fn decide(seen: &Observed, now: Timestamp) -> Decision {
+    let demand = site::decide(seen, &Grant::default(), now).demand;
+    site::decide(seen, &queue::grant(&[&demand], now)[0], now)
+}
+
+/// The record of a point that is written at this time.
+fn written(seen: &Observed, second: i64) -> Option<Record> {
+    let work = decide(seen, at(second)).work;
+    work.into_iter()
+        .flat_map(|it| it.steps.into_iter().chain(it.then))
+        .find_map(|step| match step {
+            Step::Patch(_, object) | Step::Create(_, object) => record::read(&object),
+            _ => None,
+        })
+}
+
+fn listed(seen: &Observed, second: i64) -> Vec<String> {
+    decide(seen, at(second))
+        .points
+        .into_iter()
+        .map(|it| it.name)
+        .collect()
+}
+
+/// A point whose VM has got its turn at second 10.
+fn in_turn(mut seen: Observed) -> Observed {
+    seen.points.insert(0, point("a", 10, State::Taking));
+    seen.points[0].record = written(&seen, 10).unwrap();
+    seen
+}
+
+fn annotate_mirror(seen: &mut Observed, key: &str, value: &str) {
+    let all = &mut Arc::make_mut(&mut seen.mirror).metadata.annotations;
+    all.get_or_insert_default().insert(key.into(), value.into());
+}
+
+fn schedule(seen: &mut Observed, settings: &Value) {
+    annotate_mirror(
+        seen,
+        HUB_COPY,
+        &json!({"spec": {"recoveryPoints": settings}}).to_string(),
+    );
 }
 
 /// The standby of one VM, in sync.
@@ -53,10 +111,16 @@ fn standby(disks: i32, points: Vec<Stored>) -> Observed {
         renewed: BTreeMap::new(),
         resources: BTreeMap::from([(vm, Arc::new(from_value(resource).unwrap()))]),
         mirror: Arc::new(from_value(mirror).unwrap()),
-        storage_classes: vec![
-            from_value(json!({"metadata": {"name": "thin"}, "provisioner": "lvm"})).unwrap(),
-        ],
-        snapshot_classes: vec![json!({"metadata": {"name": "thin"}, "driver": "lvm"})],
+        classes: Arc::new(Classes {
+            storage: vec![
+                from_value(json!({"metadata": {"name": "thin"}, "provisioner": "topolvm.io"}))
+                    .unwrap(),
+            ],
+            snapshots: vec![json!({"metadata": {"name": "thin"}, "driver": "topolvm.io"})],
+            ..Classes::default()
+        }),
+        free: BTreeMap::new(),
+        costs: None,
     }
 }
 
@@ -85,7 +149,7 @@ fn create(seen: &mut Observed, status: &Value) {
 }
 
 fn held(status: &Value) -> Observed {
-    let mut seen = standby(2, vec![point("a", 10, State::Taking)]);
+    let mut seen = in_turn(standby(2, Vec::new()));
     assert!(matches!(steps(&seen, 10)[..], [Step::Patch(..)]));
     let until = Some(farshore_common::meta::time(at(130)));
     resource(&mut seen).spec.held_until = until.clone();
@@ -100,7 +164,7 @@ fn held(status: &Value) -> Observed {
 
 #[test]
 fn one_disk_counts_only_if_a_live_agent_reports_it_in_sync_throughout() {
-    let mut seen = standby(1, vec![point("a", 10, State::Taking)]);
+    let mut seen = in_turn(standby(1, Vec::new()));
     create(&mut seen, &json!({"creationTime": at(10)}));
     seen.renewed.insert("west-1".into(), at(9));
     assert!(steps(&seen, 20).is_empty());
@@ -142,32 +206,13 @@ fn a_full_pool_or_a_failover_ends_the_hold() {
 }
 
 #[test]
-fn a_strict_vm_with_several_disks_gets_an_undo_point_while_its_restore_asks() {
-    let mut seen = standby(2, vec![point("undo", 10, State::Taking)]);
-    annotate(&mut seen, OPTIONS, r#"{"strict":true}"#);
-    assert!(steps(&seen, 10).is_empty());
-    seen.points[0].record.point.reason = PointReason::BeforeRestore;
-    resource(&mut seen).spec.role = Role::Primary;
-    resource(&mut seen).status.as_mut().unwrap().disk_state = Some(DiskState::UpToDate);
-    let mut mirror = json!(*seen.mirror);
-    mirror["spec"]["desiredState"] = json!("stopped");
-    mirror["status"] = json!({"currentState": "stopped"});
-    for (asked, snapshots) in [("undo", 2), ("", 0)] {
-        mirror["metadata"]["annotations"] = json!({record::TAKE: asked});
-        seen.mirror = Arc::new(from_value(mirror.clone()).unwrap());
-        assert_eq!(steps(&seen, 10).len(), snapshots);
-    }
-}
-
-#[test]
 fn neither_a_pinned_point_nor_the_last_complete_one_expires() {
     let mut all = [("old", 1), ("pinned", 2), ("last", 3), ("partial", 4)]
         .map(|(name, second)| point(name, second, State::Ready));
     all[1].object = record::pin(&all[1].object, "test", Some(at(300)));
     all[3].record.point.partial = true;
     let seen = standby(1, all.into());
-    let left =
-        |second| Vec::from_iter(decide(&seen, at(second)).points.into_iter().map(|p| p.name));
+    let left = |second| listed(&seen, second);
     assert_eq!(left(100), ["old", "pinned", "last", "partial"]);
     assert_eq!(left(200), ["pinned", "last", "partial"]);
     assert_eq!(left(300), ["last", "partial"]);
@@ -209,11 +254,197 @@ fn without_a_group_an_unfinished_point_goes_at_once_and_the_last_one_never() {
         point("begun", 3, State::Taking),
     ];
     for (second, deleted) in [(100, vec!["begun"]), (500, vec!["old", "begun"])] {
-        let work = decide_orphans(&all, at(second)).work;
+        let grant = Grant {
+            deletions: 9,
+            ..Grant::default()
+        };
+        let work = decide_orphans(&all, &grant, at(second)).work;
         let marked = work.iter().map(|it| match &it.then {
             Some(Step::Patch(_, patch)) => record::read::<Record>(patch).unwrap().point.name,
             other => panic!("{other:?}"),
         });
         assert_eq!(Vec::from_iter(marked), deleted);
     }
+}
+
+#[test]
+fn a_vm_in_the_queue_is_not_held_and_does_not_time_out() {
+    let seen = standby(2, vec![point("a", 10, State::Taking)]);
+    let waiting = site::decide(&seen, &Grant::default(), at(9000));
+    assert!(
+        waiting.holding.is_empty()
+            && waiting
+                .work
+                .iter()
+                .all(|it| it.steps.is_empty() && it.then.is_none())
+    );
+    assert_eq!(written(&seen, 9000).unwrap().turns.last, Some(at(9000)));
+}
+
+#[test]
+fn a_stuck_vm_leaves_the_window_and_is_not_held_a_second_time() {
+    let in_flight = |seen: &Observed, seconds: [i64; 2]| {
+        seconds.map(|it| decide(seen, at(it)).demand.in_flight)
+    };
+    assert_eq!(
+        in_flight(&in_turn(standby(2, Vec::new())), [19, 20]),
+        [2, 0]
+    );
+    let mut seen = held(&json!({}));
+    assert_eq!(in_flight(&seen, [39, 40]), [2, 0]);
+    // Another member keeps the point open.
+    Arc::make_mut(&mut seen.mirror)
+        .spec
+        .members
+        .push(from_value(json!({"vmRef": vm("web")})).unwrap());
+    seen.points[0].snapshots.clear();
+    seen.points[0].record = written(&seen, 40).unwrap();
+    resource(&mut seen).spec.held_until = None;
+    assert!(steps(&seen, 41).is_empty());
+}
+
+#[test]
+fn a_group_snapshot_that_fails_gives_way_to_a_hold_unless_the_vm_is_strict() {
+    for strict in [false, true] {
+        let mut seen = standby(2, Vec::new());
+        annotate(&mut seen, OPTIONS, &json!({"strict": strict}).to_string());
+        let classes = Arc::make_mut(&mut seen.classes);
+        (classes.groups, classes.group_version) =
+            (classes.snapshots.clone(), Some(group_snapshot::VERSIONS[1]));
+        let mut seen = in_turn(seen);
+        let mut decision = decide(&seen, at(10));
+        assert!(decision.holding.is_empty());
+        let Some(Step::Create(kind, mut group)) = decision.work.remove(0).then else {
+            panic!("no group")
+        };
+        group["metadata"]["creationTimestamp"] = json!(at(10));
+        seen.points[0].groups.push((kind, group));
+        assert_eq!(written(&seen, 39), None);
+        while let Some(next) = written(&seen, 40) {
+            seen.points[0].record = next;
+        }
+        assert_eq!(seen.points[0].record.has_ended(), strict);
+        assert_eq!(decide(&seen, at(40)).holding.is_empty(), strict);
+    }
+}
+
+#[test]
+fn the_last_good_point_of_a_vm_outlasts_its_deletion_and_its_recreation() {
+    let two = || {
+        standby(
+            1,
+            vec![point("old", 1, State::Ready), point("new", 2, State::Ready)],
+        )
+    };
+    let mut left = two();
+    left.points[0]
+        .record
+        .inventory
+        .as_mut()
+        .unwrap()
+        .vms
+        .push(vm("gone"));
+    assert_eq!(
+        decide(&left, at(500))
+            .later
+            .details("old")
+            .unwrap()
+            .former_members,
+        [vm("gone")]
+    );
+    let mut damaged = two();
+    damaged.points[0].record.point.partial = true;
+    damaged.points[1]
+        .obstacles
+        .insert(vm("db"), Obstacle::DataGone(String::new()));
+    let mut recreated = two();
+    for it in &mut recreated.points {
+        it.record
+            .replicas
+            .insert(vm("db").to_string(), it.record.point.name.clone());
+    }
+    assert_eq!(listed(&recreated, 31 * 86_400), ["new"]);
+    for mut seen in [left, damaged, recreated] {
+        seen.resources.clear();
+        assert_eq!(listed(&seen, 500), ["old", "new"]);
+    }
+}
+
+#[test]
+fn in_a_tight_pool_a_new_point_displaces_one_other_once_it_is_ready() {
+    let all = [("a", 0), ("b", 20), ("c", 21), ("d", 22)]
+        .map(|(name, second)| point(name, second, State::Ready));
+    let mut seen = standby(2, all.into());
+    schedule(
+        &mut seen,
+        &json!({"schedule": "@every 1m", "retention": "1h"}),
+    );
+    let pool = limits::pools(&seen).into_keys().next().unwrap();
+    assert_eq!(pool.annotation, "capacity.topolvm.io/00default");
+    // A point and a restore's clones take two bytes each.
+    for (free, displaced) in [(4, None), (3, Some("c")), (0, Some("c"))] {
+        seen.free.insert(pool.clone(), free);
+        seen.costs = limits::costs(&[&seen]).remove(0);
+        assert_eq!(written(&seen, 60).unwrap().displaces.as_deref(), displaced);
+    }
+    seen.points.push(point("e", 60, State::Taking));
+    seen.points[4].record.displaces = Some("c".into());
+    assert_eq!(listed(&seen, 61), ["a", "b", "c", "d"]);
+    seen.points[4].record.state = State::Ready;
+    assert_eq!(listed(&seen, 61), ["a", "b", "d", "e"]);
+    for it in &mut seen.points {
+        it.record.on_demand = true;
+    }
+    assert_eq!(
+        decide(&seen, at(61))
+            .report
+            .unwrap()
+            .failure
+            .unwrap()
+            .reason,
+        "TooManyPoints"
+    );
+}
+
+#[test]
+fn the_second_point_of_an_hour_is_thinned_out_unless_it_was_requested() {
+    for (on_demand, hours) in [(false, 6), (true, 720)] {
+        let mut seen = held(&json!({"creationTime": at(10), "readyToUse": true}));
+        let Step::RecordVm(_, recorded) = steps(&seen, 11).remove(0) else {
+            panic!("no record")
+        };
+        seen.points[0].vms.insert("db".into(), recorded);
+        seen.points[0].record.on_demand = on_demand;
+        seen.points.push(point("first", 1, State::Ready));
+        for it in &mut seen.points {
+            it.record.expires_at = at(10 + 720 * 3600);
+        }
+        schedule(
+            &mut seen,
+            &json!({"schedule": "@hourly", "retention": "720h", "thinning": {}}),
+        );
+        assert_eq!(
+            written(&seen, 12).unwrap().expires_at,
+            at(10 + hours * 3600)
+        );
+    }
+}
+
+#[test]
+fn a_failover_fails_a_point_on_demand_but_not_the_schedule() {
+    let mut seen = standby(1, Vec::new());
+    annotate_mirror(&mut seen, REQUEST, "now");
+    let record = written(&seen, 10).unwrap();
+    seen.points.push(Stored {
+        record,
+        ..point("now", 10, State::Taking)
+    });
+    annotate_mirror(&mut seen, crate::activity::FAILOVER, "go");
+    seen.points[0].record = written(&seen, 11).unwrap();
+    let decision = decide(&seen, at(12));
+    assert_eq!(
+        decision.later.requested_point.unwrap().phase,
+        RequestPhase::Failed
+    );
+    assert_eq!(decision.report.unwrap().failure, None);
 }

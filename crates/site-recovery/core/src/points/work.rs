@@ -1,16 +1,23 @@
 //! What a site reads and writes for the points of one group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use farshore_common::extension::Extended;
 use farshore_common::kind::{CONFIG_MAP, Kind};
-use farshore_common::object::{is_deleted, name, namespace};
+use farshore_common::meta;
+use farshore_common::object::{is_deleted, is_owned_by, name, namespace, owners, uid};
+use farshore_common::points::Point;
 use farshore_common::snapshot::SNAPSHOT;
+use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::protection_group::PointsOnSite;
+use farshore_site_recovery_api::recovery_points::{GroupStatusExtension, PointCosts, REQUEST};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use jiff::Timestamp;
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::{Value, json};
 
+use super::queue::Demand;
 use super::record::{self, Record, State, VmRecord};
 use super::restorable::Obstacle;
 use crate::drbd::hold::HELD;
@@ -24,14 +31,102 @@ pub struct Observed {
     pub points: Vec<Stored>,
     /// While a point is taken: when the agent of each node has renewed its Lease. Read after the points.
     pub renewed: BTreeMap<String, Timestamp>,
-    /// The members' DRBDResources. While a point is taken they are read live, after the Leases.
+    /// The members' DRBDResources. Before a VM is recorded they are read live, after the Leases.
     pub resources: BTreeMap<VmRef, Arc<DRBDResource>>,
-    /// The group's mirror, read like them.
-    pub mirror: Arc<ProtectionGroup>,
-    /// While a point is taken: the cluster's StorageClasses.
-    pub storage_classes: Vec<StorageClass>,
-    /// And its VolumeSnapshotClasses.
-    pub snapshot_classes: Vec<Value>,
+    /// The group's mirror.
+    pub mirror: Arc<Extended<ProtectionGroup>>,
+    /// The cluster's classes.
+    pub classes: Arc<Classes>,
+    /// The free bytes of the group's pools, where the storage reports them.
+    pub free: BTreeMap<Pool, i64>,
+    /// On the standby: what a point costs, beside those of the site's other groups.
+    pub costs: Option<PointCosts>,
+}
+
+impl Observed {
+    /// Whether the group has replicas here, and none is Primary.
+    pub fn is_standby(&self) -> bool {
+        !self.resources.is_empty()
+            && self
+                .resources
+                .values()
+                .all(|it| it.spec.role != Role::Primary)
+    }
+
+    /// The name of the point on demand that this site is asked for.
+    pub fn requested(&self) -> Option<&str> {
+        let name = meta::annotation(&self.mirror.metadata, REQUEST);
+        (!name.is_empty() && self.is_standby()).then_some(name)
+    }
+}
+
+/// What a cluster has for snapshots.
+#[derive(Clone, Default)]
+pub struct Classes {
+    /// Its StorageClasses.
+    pub storage: Vec<StorageClass>,
+    /// Its VolumeSnapshotClasses.
+    pub snapshots: Vec<Value>,
+    /// Its VolumeGroupSnapshotClasses.
+    pub groups: Vec<Value>,
+    /// Their `apiVersion`, if there are any.
+    pub group_version: Option<&'static str>,
+}
+
+/// A pool on one node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Pool {
+    /// That node.
+    pub node: String,
+    /// Its annotation with the free bytes.
+    pub annotation: String,
+}
+
+/// What to do about the points of a group.
+#[derive(Debug, Default)]
+pub struct Decision {
+    /// The writes. One whose steps fail does not stop the others.
+    pub work: Vec<Work>,
+    /// What the group asks of the site's queue.
+    pub demand: Demand,
+    /// The VMs whose replication stays held.
+    pub holding: BTreeSet<VmRef>,
+    /// The usable points, oldest first.
+    pub points: Vec<Point>,
+    /// What else the mirror reports. None once nothing is stored.
+    pub report: Option<PointsOnSite>,
+    /// The later fields of its status.
+    pub later: GroupStatusExtension,
+    /// When a point is next due or expires.
+    pub next: Option<Timestamp>,
+}
+
+impl Decision {
+    /// Whether this time has come. Otherwise the site decides again then.
+    pub(super) fn has_come(&mut self, time: Timestamp, now: Timestamp) -> bool {
+        if time > now {
+            self.next = Some(self.next.map_or(time, |next| next.min(time)));
+        }
+        time <= now
+    }
+
+    pub(super) fn write(&mut self, step: Step) {
+        self.work.push(Work {
+            steps: Vec::new(),
+            then: Some(step),
+        });
+    }
+
+    /// The VMs that it records, each after its ConfigMap.
+    pub fn vm_records(&self) -> impl Iterator<Item = (&Value, &VmRef)> {
+        self.work
+            .iter()
+            .flat_map(|it| &it.steps)
+            .filter_map(|step| match step {
+                Step::RecordVm(object, it) => Some((object, &it.vm)),
+                _ => None,
+            })
+    }
 }
 
 /// A point. Its VMs and snapshots are read only while it is taken or deleted.
@@ -44,6 +139,10 @@ pub struct Stored {
     pub vms: BTreeMap<String, VmRecord>,
     /// Its VolumeSnapshots.
     pub snapshots: Vec<Value>,
+    /// Its VolumeGroupSnapshots.
+    pub groups: Vec<(Kind, Value)>,
+    /// Their members that do not have its label yet.
+    pub new_members: Vec<Value>,
     /// Once it is ready: how many of its disks can be cloned.
     pub usable: usize,
     /// And the VMs that cannot be restored in place now.
@@ -73,18 +172,32 @@ pub enum Step {
 pub struct Work {
     /// In any order.
     pub steps: Vec<Step>,
-    /// The write of its record, once all steps have succeeded.
+    /// The last write, once all steps have succeeded.
     pub then: Option<Step>,
 }
 
 impl Stored {
+    /// A point of which only the record was read.
+    pub fn new(object: Value, record: Record) -> Self {
+        Self {
+            object,
+            record,
+            vms: BTreeMap::new(),
+            snapshots: Vec::new(),
+            groups: Vec::new(),
+            new_members: Vec::new(),
+            usable: 0,
+            obstacles: BTreeMap::new(),
+        }
+    }
+
     /// Whether it is ready, and has any snapshot left.
     pub(super) fn is_listed(&self) -> bool {
         self.record.state == State::Ready && self.usable > 0 && !self.record.waived
     }
 
     /// Whether a part of it cannot be restored. This is never recorded, because a snapshot or a node may become ready again.
-    pub(super) fn has_lost_snapshots(&self) -> bool {
+    pub fn has_lost_snapshots(&self) -> bool {
         self.record.state == State::Ready
             && (self.usable < self.record.snapshots || !self.obstacles.is_empty())
     }
@@ -120,12 +233,26 @@ impl Stored {
     /// Deletes all VM records and snapshots but those of these VMs.
     pub(super) fn discard_all_but(&self, kept: &BTreeMap<&VmRef, &VmRecord>) -> Vec<Step> {
         let disks = kept.values().flat_map(|vm| &vm.disks);
-        let used = std::collections::BTreeSet::from_iter(disks.map(|disk| disk.snapshot.as_str()));
-        let unused = self
+        let used = BTreeSet::from_iter(disks.map(|disk| disk.snapshot.as_str()));
+        let (used, mut unused): (Vec<_>, Vec<_>) = self
             .snapshots
             .iter()
-            .filter(|s| !used.contains(name(*s)) && !is_deleted(*s));
-        let unused = unused.map(|s| Step::Delete(SNAPSHOT, namespace(s).into(), name(s).into()));
+            .partition(|it| used.contains(name(*it)));
+        // The members of a group can only be deleted with it.
+        unused.retain(|it| !is_owned_by(*it, "VolumeGroupSnapshot"));
+        let used_groups =
+            BTreeSet::from_iter(used.into_iter().flat_map(|it| owners(it)).map(|it| it.uid));
+        let groups = self
+            .groups
+            .iter()
+            .filter(|(_, it)| !used_groups.contains(uid(it)));
+        let unused = unused
+            .into_iter()
+            .map(|it| (SNAPSHOT, it))
+            .chain(groups.map(|(kind, it)| (*kind, it)));
+        let unused = unused.filter(|(_, it)| !is_deleted(*it));
+        let unused =
+            unused.map(|(kind, it)| Step::Delete(kind, namespace(it).into(), name(it).into()));
         let records = self.vms.iter().filter(|(_, it)| !kept.contains_key(&it.vm));
         records
             .map(|(id, _)| delete_record(id))

@@ -1,5 +1,6 @@
 //! ProtectionGroups.
 
+use farshore_runtime::frame::{Frame, Own};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_core::admission::protection_group::{Facts, judge};
 use farshore_site_recovery_core::admission::{Asked, Change, Verdict, points};
@@ -8,13 +9,23 @@ use kube::ResourceExt;
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict {
-    let (verdict, asked) = points::judge(asked);
+    let (groups, requests) = match points::changed(&asked) {
+        Some(_) => futures::future::join(cached(look), cached(look)).await,
+        None => (Vec::new(), Vec::new()),
+    };
+    let (verdict, asked) = points::judge(asked, &groups, &requests);
     if !verdict.is_allowed() {
         return verdict;
     }
     let mut rest = without_points(look, asked).await;
     rest.warnings.extend(verdict.warnings);
     rest
+}
+
+/// For warnings, which the group's condition repeats. So what cannot be read is left out.
+async fn cached<K: Own>(look: &Look) -> Vec<K> {
+    let hub = look.hub.with(Frame::cached);
+    hub.objects::<K>().list("").await.unwrap_or_default()
 }
 
 async fn without_points(look: &Look, asked: Asked<ProtectionGroup>) -> Verdict {

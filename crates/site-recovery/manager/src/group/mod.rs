@@ -7,6 +7,7 @@ use std::ops::BitOr;
 use std::time::Duration;
 
 use farshore_common::conditions::is_true;
+use farshore_common::extension::{Extended, merged};
 use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
@@ -26,7 +27,7 @@ const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(5));
 
 pub fn controller(hub: &Hub) -> Controller {
     let own = hub.clone();
-    let pace = move |group: &ProtectionGroup| {
+    let pace = move |group: &Extended<ProtectionGroup>| {
         let status = group.status.as_ref();
         let moves = status.is_some_and(|s| is_true(&s.conditions, FAILOVER_IN_PROGRESS));
         let lock = names::failover_lock(&group.name_any());
@@ -43,7 +44,7 @@ pub fn controller(hub: &Hub) -> Controller {
         .concurrency(4)
 }
 
-async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, ReconcileError> {
+async fn reconcile(hub: &Hub, group: Extended<ProtectionGroup>) -> Result<Requeue, ReconcileError> {
     // A site that has just become the hub has its mirrors here, until they are moved.
     if is_mirror(&group) {
         return Ok(Requeue::Change);
@@ -67,8 +68,13 @@ async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, Reconci
     let steps = decision.steps.iter().map(of_step);
     hub.rests_on(steps.fold(Evidence::NONE, BitOr::bitor)).await;
     let mut metadata = seen.group.metadata.clone();
+    let old = merged(&seen.group.status, &seen.extensions.stored);
     hub.beside(&seen.group)
-        .patch_status(&mut metadata, &seen.group.status, &decision.status)
+        .patch_status(
+            &mut metadata,
+            &old,
+            &merged(&decision.status, &decision.later),
+        )
         .await?;
     hub.publish(&seen.group, &decision.notes).await;
     // One cluster that does not take its step does not keep the other from taking its own.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::Seen;
+use farshore_common::{Seen, meta};
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::protection_group::{
     DesiredState, GroupMember, ProtectionGroupSpec,
@@ -19,6 +19,7 @@ use super::adoption::GROUP_UID;
 use super::members::Member;
 use super::{Hub, Step};
 use crate::activity::FAILOVER;
+use crate::points::request;
 use crate::{hub_copy, refs, vm};
 
 /// Seconds between polls of a group's replication.
@@ -105,7 +106,7 @@ impl<'a> Hub<'a> {
 
     fn zone_name(&self) -> &'a str {
         let zone = self.seen.zone.as_ref();
-        zone.map_or("", |z| farshore_common::meta::name(&z.metadata))
+        zone.map_or("", |z| meta::name(&z.metadata))
     }
 
     fn new_mirror(&self, members: &[GroupMember], state: DesiredState) -> ProtectionGroup {
@@ -124,8 +125,17 @@ impl<'a> Hub<'a> {
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
             (HUB_COPY, hub_copy::of_group(group, points.as_ref())),
         ];
+        let requested = self.decision.later.requested_point.as_ref();
+        let request = request::ANNOTATIONS.map(|key| match requested {
+            Some(it) if !it.has_ended() => (
+                key,
+                meta::entry(&group.metadata.annotations, key).map(String::from),
+            ),
+            _ => (key, None),
+        });
         let notes = notes
             .into_iter()
+            .chain(request)
             .filter_map(|(key, value)| Some((key.into(), value?)));
         mirror.metadata.annotations = Some(notes.collect());
         mirror
@@ -196,6 +206,8 @@ impl<'a> Hub<'a> {
         new.0.extend(labels);
         new.1.remove(FAILOVER);
         new.1.remove(HUB_COPY);
+        new.1
+            .retain(|key, _| !request::ANNOTATIONS.contains(&key.as_str()));
         new.1.extend(notes);
         vm::patch(&part(live, old), &part(&wanted, new))
     }

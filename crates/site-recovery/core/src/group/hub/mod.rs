@@ -26,7 +26,7 @@ use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupMember, ProtectionGroupStatus,
 };
-use farshore_site_recovery_api::recovery_points::PointSettings;
+use farshore_site_recovery_api::recovery_points::{GroupStatusExtension, PointSettings};
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
@@ -51,6 +51,9 @@ pub struct Observed {
     pub group: ProtectionGroup,
     /// Its `spec.recoveryPoints`.
     pub points: Option<PointSettings>,
+    /// The later fields of its status, and of its mirrors'.
+    #[serde(default)]
+    pub extensions: crate::points::report::Extensions,
     /// The zone of its namespace.
     pub zone: Option<ProtectionZone>,
     /// Its mirror on each workload cluster; read before the lock.
@@ -117,6 +120,9 @@ pub enum Step {
 pub struct Decision {
     /// The status, written before the steps.
     pub status: ProtectionGroupStatus,
+    /// Its later fields.
+    #[serde(skip)]
+    pub later: GroupStatusExtension,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// What to tell.
@@ -139,6 +145,12 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         lock: lock_holder(seen.lease.as_ref(), &seen.failovers, now).map(Lock::held_by),
         decision: Decision {
             status,
+            later: crate::points::report::extension(
+                &seen.group,
+                &seen.mirrors,
+                &seen.extensions,
+                now,
+            ),
             steps: Vec::new(),
             notes: Vec::new(),
             requeue: Some(SETTLED),
@@ -378,7 +390,14 @@ impl<'a> Hub<'a> {
         self.report_lost_nodes(&members);
         self.report_conditions(&members, &active);
         let (status, settings) = (&mut self.decision.status, seen.points.as_ref());
-        crate::points::report::update(status, &seen.group, settings, &seen.mirrors, self.now);
+        crate::points::report::update(
+            status,
+            &seen.group,
+            settings,
+            &self.decision.later,
+            &seen.mirrors,
+            self.now,
+        );
         if let Some(cluster) = later {
             self.report_overtaken(cluster);
         }

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use farshore_lab::objects::{Objects, condition, items, name_of, text};
 use farshore_lab::processes::account_token;
+use farshore_lab::simulators::group_snapshots;
 use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
 use farshore_site_recovery_api::meta::images::WORKLOAD_MANAGER;
+use farshore_site_recovery_api::recovery_points::REQUEST;
 use farshore_site_recovery_core::points::record::{self, VmRecord};
 use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
@@ -45,6 +47,23 @@ async fn point(lab: &SiteRecoveryLab, site: &str, reason: &str) -> String {
         find(group).is_some()
     });
     find(&groups.until("shop", POLL, &exists).await.unwrap()).unwrap()
+}
+
+/// Asks for a point now, and returns the result.
+async fn request(lab: &SiteRecoveryLab, name: &str) -> Value {
+    let groups = user(lab).hub("ProtectionGroup");
+    groups
+        .patch(
+            "shop",
+            json!({"metadata": {"annotations": {REQUEST: name}}}),
+        )
+        .await
+        .unwrap();
+    let has_ended = |group: &Value| {
+        let answer = &group["status"]["requestedPoint"];
+        answer["name"] == name && ["Ready", "Failed"].contains(&text(&answer["phase"]))
+    };
+    groups.until("shop", POLL, &has_ended).await.unwrap()["status"]["requestedPoint"].take()
 }
 
 async fn snapshots(lab: &SiteRecoveryLab, site: &str, point: &str) -> Vec<Value> {
@@ -216,9 +235,66 @@ async fn points_that_are_invalid_refused_or_late_are_reported() {
     points::allow(&lab).await.unwrap();
     reports(&lab, "ReplicationHeld").await;
     sample(&lab, "hub", MANAGER, &format!("{failing} 0")).await;
+    let group = user(&lab).hub("ProtectionGroup").get("shop").await.unwrap();
+    assert!(text(&condition(&group, "RecoveryPointsLimited")["message"]).contains("2880 points"));
     lab.set_site("west", false).await.unwrap();
     reports(&lab, "PointLate").await;
     point(&lab, "west", "Scheduled").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strict_vm_gets_a_point_on_demand_from_a_group_snapshot_which_only_its_record_frees() {
+    let (lab, _) = lab_with_vm(2).await;
+    let strict = json!({"spec": {"strict": true}});
+    user(&lab)
+        .hub("DRBDReplicationPolicy")
+        .patch("metro-default", strict)
+        .await
+        .unwrap();
+    request_says(&lab, "db01", ("Strict", "True"), "").await;
+    assert!(text(&request(&lab, "early").await["message"]).contains("zone-points-access.yaml"));
+    points::allow(&lab).await.unwrap();
+    let west = &lab.cluster("west").sim;
+    group_snapshots::start(west).await.unwrap();
+    let answer = request(&lab, "update").await;
+    assert_eq!(answer["phase"], "Ready", "{answer}");
+
+    let contents = lab
+        .objects("west", "VolumeSnapshotContent", "")
+        .list("")
+        .await
+        .unwrap();
+    let stored = || {
+        contents
+            .iter()
+            .filter_map(|it| {
+                west.storage
+                    .volume("west", text(&it["status"]["snapshotHandle"]))
+            })
+            .count()
+    };
+    let groups = lab.objects("west", "VolumeGroupSnapshot", "shop");
+    groups
+        .delete(name_of(&groups.list("").await.unwrap()[0]))
+        .await
+        .unwrap();
+    pass(10).await;
+    assert_eq!(
+        (stored(), point(&lab, "west", "Scheduled").await.as_str()),
+        (2, "update")
+    );
+    let records = lab.objects("west", "ConfigMap", record::NAMESPACE);
+    records.delete(&record::id("shop", "update")).await.unwrap();
+    pass(10).await;
+    assert_eq!(stored(), 0);
+    // The group still has the annotation, and the point is not taken again.
+    assert!(
+        records
+            .list(&record::of_group("shop"))
+            .await
+            .unwrap()
+            .is_empty()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -236,4 +312,20 @@ async fn the_points_of_a_deleted_group_expire_but_for_the_last_also_after_a_rest
     assert!(snapshots(&lab, "west", &first).await.is_empty());
     let left = lab.objects("west", "VolumeSnapshot", "shop");
     assert_eq!(left.list(record::POINT).await.unwrap().len(), 3);
+}
+
+mod production {
+    use farshore_site_recovery_lab::bench::points::run;
+    use farshore_site_recovery_lab::bench::scale::Scale;
+
+    #[tokio::test(start_paused = true)]
+    #[ignore = "long, so the gate runs it apart: cargo xtask verify production"]
+    async fn groups_on_one_schedule_keep_the_snapshot_controller_busy_and_are_held_briefly() {
+        let [held, grouped] = run(Scale { vms: 12, groups: 3 }).await.unwrap();
+        println!("{held}\n{grouped}");
+        // Virtual time, so the same in every run.
+        assert!(held.took <= held.floor.mul_f64(1.3));
+        assert!((1..20).contains(&held.longest_hold.as_secs()));
+        assert!(grouped.longest_hold.is_zero());
+    }
 }
