@@ -36,13 +36,17 @@ kubectl -n dr-metro patch pg/shop --type merge -p '{"spec":{"recoveryPoints":{"s
 /// This page shares the lab, so that it needs none of its own.
 fn points_are_deleted_by_hand(terminal: &Terminal) {
     terminal.does("kubectl -n dr-metro wait pg/shop --for=jsonpath='{.status.recoveryPoints[0].name}' --timeout=5m");
-    let snapshots = || terminal.does("kubectl --context west get volumesnapshots -A -o name");
-    let before = snapshots();
-    let mut page = Reader::of(terminal, &["docs/operations/delete-points.md"]);
+    let before = terminal.does("kubectl --context west get volumesnapshotcontents -o name");
+    let mut page = Reader::of(
+        terminal,
+        &["docs/operations/delete-points.md#Delete recovery points"],
+    );
     page.follow("delete", &[]);
     page.finish();
-    let after = snapshots();
-    assert!(!before.lines().any(|it| after.contains(it)), "{after}");
+    let before = before.replace('\n', " ");
+    terminal.does(&format!(
+        "kubectl --context west wait --for=delete --timeout=5m {before}"
+    ));
 }
 
 /// Every value of every Secret of the lab, encoded and not, and every token; each with where it is from.

@@ -1,11 +1,17 @@
 //! Whole test failovers against a cluster that does what it is told, and against ones that do not.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_common::points::{Point, PointReason};
 use farshore_common::{Seen, conditions};
+use farshore_site_recovery_api::restore::POINT;
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
+use farshore_site_recovery_core::points::contents::Contents;
+use farshore_site_recovery_core::points::record::VERIFIED;
+use farshore_site_recovery_core::points::restorable::Site;
 use farshore_site_recovery_core::test_failover::objects::{
     self, CLAIM, CONTENT, INSTANCE, JOB, KINDS, NAMESPACE, SNAPSHOT, TestObjects, VM, text,
 };
@@ -1027,4 +1033,68 @@ fn a_large_group_is_held_a_few_vms_at_a_time_for_as_long_as_snapshots_are_cut() 
     }
     assert_eq!((world.phase(), world.torn), (TestPhase::Provisioning, 0));
     assert_eq!(world.objects(SNAPSHOT).len(), 64);
+}
+
+#[test]
+fn a_test_clones_the_recorded_snapshots_and_verifies_only_a_point_that_a_restore_accepts() {
+    // In the second case, the VMs' claims were replaced after the point.
+    for (claims_from, is_verified) in [(-60, true), (60, false)] {
+        let mut world = World::new(json!({}));
+        world.seen.test.metadata.annotations = Some([(POINT.into(), "noon".into())].into());
+        let status = world
+            .seen
+            .group
+            .as_mut()
+            .unwrap()
+            .status
+            .get_or_insert_default();
+        status.recovery_points = vec![Point::new(
+            "noon",
+            world.now,
+            PointReason::Scheduled,
+            "west",
+        )];
+        let node = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+        let mut point = Contents {
+            config_map: json!({}),
+            vms: BTreeMap::new(),
+            damaged: BTreeSet::new(),
+            claims: BTreeMap::new(),
+            site: Site {
+                nodes: vec![Arc::new(from(node))],
+                classes: ["fast".into()].into(),
+            },
+        };
+        let data = json!({
+            "source": {"snapshot": {"content": "c", "uid": "u", "driver": "csi", "handle": "recorded"}},
+            "volume": "pv", "bytes": 1, "location": {"storageClass": "fast"}, "takenAt": world.now,
+        });
+        for (vm, resource) in &world.resources {
+            let mut disks = Vec::new();
+            for volume in &resource.spec.volumes {
+                disks.push(
+                    json!({"volume": volume, "options": {}, "snapshot": "deleted", "data": data}),
+                );
+                let claim = from(json!({"creationTimestamp": group::at(claims_from)}));
+                point.claims.insert(
+                    format!("shop/{}", volume.pvc_name),
+                    vec![Seen::Present(claim)],
+                );
+            }
+            point.vms.insert(
+                vm.clone(),
+                from(json!({"vm": vm, "manifest": standby(vm), "disks": disks})),
+            );
+        }
+        world.look();
+        world.seen.target.rewind_to("noon", Seen::Present(point));
+        world.until(TestPhase::Running);
+        let handles = world
+            .objects(CONTENT)
+            .into_iter()
+            .map(|it| text(it, "/spec/source/snapshotHandle"));
+        assert_eq!(Vec::from_iter(handles), ["recorded"; 4]);
+        let marks = |step: &Step| matches!(step, Step::AnnotatePoint { patch, .. } if patch["metadata"]["annotations"][VERIFIED].is_string());
+        assert_eq!(world.steps.iter().any(marks), is_verified);
+    }
 }
