@@ -193,7 +193,7 @@ fn manifest(object: &Value) -> Value {
 }
 
 fn roles(status: &Value) -> Value {
-    const KEPT: [&str; 10] = [
+    const KEPT: [&str; 11] = [
         "primaryCluster",
         "secondaryCluster",
         "standbyLock",
@@ -201,6 +201,7 @@ fn roles(status: &Value) -> Value {
         "scopeHash",
         "scopeChangeTime",
         "recoveryPoints",
+        "lostRecoveryPoints",
         "recoveryPointsSince",
         "recoveryPointClaims",
         "restoringPoint",

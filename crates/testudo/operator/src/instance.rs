@@ -17,13 +17,14 @@ use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
-use farshore_testudo_core::instance::{Action, Observed, Syncs, decide};
+use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, lost_points};
 use farshore_testudo_core::sync::downtime::Contention;
 use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::application::{self, Depth};
 use crate::context::{labelled, owned_by};
@@ -48,6 +49,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
         let forced = in_use::is_forced(&instance.metadata);
         if !busy || forced {
             if meta::has_finalizer(&instance.metadata, finalizers::INSTANCE) {
+                cx.stores().listed.remove(&instance.name_any());
                 let note = discarded(&before, true);
                 cx.publish(&instance, note.as_slice()).await;
             }
@@ -64,9 +66,22 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     ))
     .await?;
     let requests = Box::pin(points::requests(cx, &before)).await?;
+    let (name, mut listing) = (seen.instance.name_any(), None);
+    if queue::next(&seen.operations).is_none() {
+        listing = tokio::select! {
+            biased;
+            listing = Box::pin(points::list_backups(cx, &name, &stored)) => listing,
+            urgent = Box::pin(until_urgent(cx, &seen.instance)) => urgent.map(|()| None)?,
+        };
+    }
     let mut decision = decide(&seen, cx.now());
     decision.notes.extend(discarded(&before, false));
     let mut later = stored.clone();
+    if let Some(listing) = &listing {
+        decision
+            .notes
+            .extend(lost_points::sort_out(&mut later, listing));
+    }
     let status = with_points(
         &seen,
         &before,
@@ -84,6 +99,12 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     later.progress = decision.progress;
     cx.write_extended_status(&mut instance, &status, &stored, &later)
         .await?;
+    if listing.is_some() {
+        cx.stores().listed.insert(name, Instant::now());
+    } else if requests.restoring.is_some() {
+        // If this restore fails for a missing backup, the user chooses the next point from the list at once.
+        cx.stores().listed.remove(&name);
+    }
     cx.publish(&instance, &decision.notes).await;
     for action in decision.actions {
         match action {

@@ -1,15 +1,25 @@
-//! Reads the fields of recovery points.
+//! Reads the fields of recovery points, and lists their backups.
+
+use std::time::Duration;
 
 use farshore_common::extension::Extended;
+use farshore_testudo_api::extension::InstanceStatusExtension;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::points::InstancePoints;
-use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation, StorageRepository};
+use farshore_testudo_core::instance::lost_points::{Listing, Place, places};
 use farshore_testudo_core::instance::points::Requests;
 use farshore_testudo_core::operation::has_begun_to_restore;
 use kube::ResourceExt;
+use tokio::time::timeout;
 
 use crate::context::labelled;
 use crate::{Context, Result};
+
+/// Time between two listings of an instance's backups.
+const LIST_EVERY: Duration = Duration::from_mins(5);
+/// Time for one of them.
+const LIST_LIMIT: Duration = Duration::from_secs(20);
 
 /// An instance, if it exists, and its points.
 pub(crate) async fn instance(
@@ -56,4 +66,43 @@ pub(crate) async fn requests(cx: &Context, of: &InstancePoints) -> Result<Reques
         }
     }
     Ok(all)
+}
+
+/// The keys of the points' backups, if a listing is due.
+pub(crate) async fn list_backups(
+    cx: &Context,
+    instance: &str,
+    status: &InstanceStatusExtension,
+) -> Option<Listing> {
+    let last = cx.stores().listed.get(instance).copied();
+    let places = places(status);
+    if places.is_empty() || last.is_some_and(|at| at.elapsed() < LIST_EVERY) {
+        return None;
+    }
+    let (cx, mut listing) = (cx.unwatched(), Listing::new());
+    for place in places {
+        if let Ok(Some(keys)) = timeout(LIST_LIMIT, keys(&cx, &place)).await {
+            listing.insert(place, keys.into_iter().collect());
+        }
+    }
+    Some(listing)
+}
+
+/// None if the bucket cannot be read, which its StorageRepository reports.
+async fn keys(cx: &Context, place: &Place) -> Option<Vec<String>> {
+    let repository = cx
+        .hub::<StorageRepository>()
+        .require(&place.repository)
+        .await
+        .ok()?;
+    if !repository.is_available() {
+        return None;
+    }
+    cx.store(&repository)
+        .await
+        .ok()?
+        .bucket
+        .keys(&place.prefix)
+        .await
+        .ok()
 }

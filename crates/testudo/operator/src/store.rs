@@ -25,6 +25,8 @@ pub(crate) struct Stores {
     pub open: BTreeMap<String, Arc<Store>>,
     /// When its usage was last counted.
     pub counted: BTreeMap<String, Instant>,
+    /// By instance: when the backups of its points were last listed.
+    pub listed: BTreeMap<String, Instant>,
 }
 
 /// The secrets of a StorageRepository.

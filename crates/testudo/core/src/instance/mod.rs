@@ -9,6 +9,7 @@
 //! instance leaves `Failed` and `ConfigError` by itself when the cause is gone.
 
 mod drift;
+pub mod lost_points;
 pub mod overlap;
 pub mod points;
 pub mod recoverable;

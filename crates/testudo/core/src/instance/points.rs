@@ -23,6 +23,7 @@ use farshore_testudo_api::sync::{Cause, Run};
 use jiff::{SignedDuration, Timestamp};
 
 use super::Observed;
+use super::lost_points::all_points;
 use crate::app_backup::manifests::list_command;
 use crate::schedule::{RETENTION_TOO_SHORT, Schedule};
 use crate::sync::points::goes_with;
@@ -53,7 +54,14 @@ pub fn with_points(
     later: &mut InstanceStatusExtension,
     now: Timestamp,
 ) -> DisasterInstanceStatus {
-    let (mut all, mut since) = (before.status.recovery_points.clone(), None);
+    let (mut all, mut since) = (all_points(later), None);
+    let lost = BTreeSet::from_iter(
+        later
+            .lost_recovery_points
+            .iter()
+            .map(|it| it.summary.name.clone()),
+    );
+    let is_lost = |point: &KeptPoint| lost.contains(&point.summary.name);
     // A sync that is deleted takes its backups along.
     if seen.syncs.both().any(|sync| !sync.exists) {
         all.clear();
@@ -86,13 +94,19 @@ pub fn with_points(
         }
         let rule = farshore_testudo_api::points::retention(settings, thinning).ok();
         let retention = settings.retention.as_deref();
-        let summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
         // A retention that cannot be read expires nothing.
-        kept.extend(retained(
-            &summaries,
-            rule.unwrap_or(Retention::plain(SignedDuration::MAX)),
-        ));
-        let (why, message) = health(seen, &status, all.is_empty());
+        let in_force = rule.unwrap_or(Retention::plain(SignedDuration::MAX));
+        let mut summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
+        kept.extend(retained(&summaries, in_force));
+        // A lost point must not take the place of one that can be restored.
+        summaries.retain(|it| !lost.contains(&it.name));
+        kept.extend(retained(&summaries, in_force));
+        let (why, message) = health(
+            seen,
+            &status,
+            all.is_empty(),
+            all.last().is_some_and(is_lost),
+        );
         let mut report = readiness::Report::new(&mut status.conditions, &before.metadata, now);
         report.set(
             RECOVERY_POINTS_CURRENT,
@@ -126,7 +140,8 @@ pub fn with_points(
         &mut all,
         &seen.syncs.data.status.volumes,
     );
-    (later.recovery_points, later.recovery_points_since) = (all, since);
+    (later.lost_recovery_points, later.recovery_points) = all.into_iter().partition(is_lost);
+    later.recovery_points_since = since;
     status
 }
 
@@ -354,6 +369,7 @@ fn health(
     seen: &Observed,
     status: &DisasterInstanceStatus,
     has_none: bool,
+    is_newest_lost: bool,
 ) -> (&'static str, String) {
     let syncs = &seen.syncs;
     if status.standby_lock.is_some() || syncs.both().any(|sync| sync.paused) {
@@ -367,6 +383,9 @@ fn health(
             reason::POINT_FAILED,
             format!("The recovery points are out of date: {sync} failed. Run: {command}"),
         )
+    } else if is_newest_lost {
+        let message = "The backups of the newest recovery point are missing from the bucket. To take a new point, create a synconce operation.";
+        (reason::POINT_LOST, message.into())
     } else if has_none {
         let message = "The first recovery point needs a new run of both syncs. To sync now, create a synconce operation.";
         (reason::NO_POINT_YET, message.into())

@@ -5,7 +5,7 @@
 use farshore_testudo_api::app_backup::BackupState;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
 use farshore_testudo_api::operation::DisasterOperation;
-use farshore_testudo_api::points::InstancePoints;
+use farshore_testudo_api::points::{InstancePoints, KeptPoint};
 use farshore_testudo_api::sync::{Cause, Run, SyncStatus};
 
 use super::{Decision, Observed, Pass};
@@ -20,7 +20,7 @@ pub(super) const TTL: &str = "87600h";
 pub struct Points {
     /// Whether new backups may become points.
     pub are_kept: bool,
-    /// The backups of the points.
+    /// The backups of the points, and what is left of the lost ones.
     pub backups: Vec<String>,
     /// Whether a restore operation has locked the standby.
     pub is_restoring: bool,
@@ -39,6 +39,7 @@ impl Points {
     pub fn of(
         part: Part,
         all: &InstancePoints,
+        lost: &[KeptPoint],
         restore: Option<(&DisasterOperation, &str)>,
     ) -> Self {
         let wanted = restore.and_then(|(operation, point)| {
@@ -48,7 +49,7 @@ impl Points {
                 ..all.testable(point).ok()?.run(part, target)
             })
         });
-        let points = all.status.recovery_points.iter();
+        let points = all.status.recovery_points.iter().chain(lost);
         Self {
             are_kept: all.spec.recovery_points.is_some(),
             backups: points

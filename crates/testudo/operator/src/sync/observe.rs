@@ -8,6 +8,7 @@ use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
 use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::{Cause, DataSync, reason};
 use farshore_testudo_api::{
     AppBackup, AppRestore, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
@@ -20,19 +21,26 @@ use farshore_testudo_core::sync::points::{Points, next_point};
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
 
-use crate::{Context, Result, points};
+use crate::{Context, Result};
 
 pub(super) async fn observe(
     cx: &Context,
     sync: AnySync,
     extension: SyncStatusExtension,
 ) -> Result<Observed> {
-    let (instance, kept) = points::instance(cx, Some(&sync.instance)).await?;
+    let found = cx
+        .hub::<Extended<DisasterInstance>>()
+        .get(&sync.instance)
+        .await?;
+    let kept = found.as_ref().map(InstancePoints::from).unwrap_or_default();
+    let (instance, lost) = found
+        .map(|it| (it.object, it.extension.status.lost_recovery_points))
+        .unzip();
     let holder = lock_holder(cx, instance.as_ref()).await?;
     let restore =
         (holder.as_ref()).and_then(|it| Some((&it.object, it.extension.spec.point.as_deref()?)));
     let mut observed = Observed {
-        points: Points::of(sync.part, &kept, restore),
+        points: Points::of(sync.part, &kept, &lost.unwrap_or_default(), restore),
         sync,
         extension,
         progress: None,

@@ -202,6 +202,9 @@ async fn a_point_that_cannot_be_restored_costs_no_downtime_and_the_standby_catch
     assert_eq!(user.places("shop"), ["east"]);
     protected_on(&user, "east").await?;
     has_later_objects(&user, "west", true).await?;
+    let is_lost = |it: &Value| it["lostRecoveryPoints"][0]["name"] == point["name"];
+    let status = user.until(INSTANCE, "shop", is_lost).await?;
+    assert!(items(&status["recoveryPoints"]).all(|it| it["name"] != point["name"]));
     Box::pin(a_partial_point_needs_consent(&user)).await
 }
 
