@@ -2,6 +2,7 @@
 
 use farshore_common::admission::{Change, Reason, Refusal};
 use farshore_common::{Seen, meta, spelling};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
 use farshore_plan_api::{ABORTED_BY, AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
@@ -92,9 +93,9 @@ fn annotate(object: &ObjectMeta, key: &str, value: &str) -> Option<Value> {
     (before.unwrap_or_default() != value).then(|| add("/metadata/annotations", json!(annotations)))
 }
 
-/// The webhook of runs: [`run()`], and the rule that needs a clock.
+/// The webhook of runs: [`run()`], and the rules that need a clock or the later fields.
 pub fn run_at(
-    change: &Change<RecoveryRun>,
+    change: &Change<Extended<RecoveryRun>>,
     user: &User,
     operator: &str,
     facts: &Facts,
@@ -107,7 +108,26 @@ pub fn run_at(
         let before = new.spec.before.as_ref().map(|time| time.0);
         points::require_past(before, now).map_err(|why| invalid(&why.field, why.why))?;
     }
-    run(change, user, operator, facts)
+    let field = "spec.skipUndoPoint";
+    let released = match change {
+        Change::Delete { .. } => return Ok(Vec::new()),
+        Change::Create { new }
+            if new.extension.spec.skip_undo_point && new.spec.mode != Mode::Restore =>
+        {
+            return Err(invalid(field, "needs the mode Restore"));
+        }
+        Change::Update { old, new } if old.extension.spec != new.extension.spec => {
+            return Err(invalid(field, "cannot change. Create a new run"));
+        }
+        Change::Create { new } => Change::Create {
+            new: new.object.clone(),
+        },
+        Change::Update { old, new } => Change::Update {
+            old: old.object.clone(),
+            new: new.object.clone(),
+        },
+    };
+    run(&released, user, operator, facts)
 }
 
 /// Records who creates, approves or aborts a run, and keeps the record from being changed. `operator` is the operator's user name.

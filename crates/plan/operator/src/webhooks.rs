@@ -1,6 +1,7 @@
 //! The admission webhooks of plans and runs.
 
 use farshore_common::admission::{Asked, Verdict};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::run::User;
 use farshore_plan_api::{OPERATOR, RecoveryPlan, RecoveryRun};
 use farshore_plan_core::Facts;
@@ -24,12 +25,15 @@ pub fn all(frame: &Frame) -> Webhooks {
                 admission::plan(&asked.change, user, facts)
             })
         })
-        .mutating("/recoveryruns", move |asked: Asked<RecoveryRun>, user| {
-            let (operator, now) = (operator.clone(), for_runs.now());
-            admit(for_runs.clone(), user, None, move |user, facts| {
-                admission::run_at(&asked.change, user, &operator, facts, now)
-            })
-        })
+        .mutating(
+            "/recoveryruns",
+            move |asked: Asked<Extended<RecoveryRun>>, user| {
+                let (operator, now) = (operator.clone(), for_runs.now());
+                admit(for_runs.clone(), user, None, move |user, facts| {
+                    admission::run_at(&asked.change, user, &operator, facts, now)
+                })
+            },
+        )
 }
 
 async fn admit(

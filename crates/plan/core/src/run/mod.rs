@@ -53,7 +53,7 @@ pub struct Decision {
 
 /// One decision about a run that has begun.
 struct Round<'a> {
-    run: &'a RecoveryRun,
+    run: &'a Extended<RecoveryRun>,
     scope: Scope<'a>,
     /// Why the last decision's commands failed.
     last_error: Option<&'a Cause>,

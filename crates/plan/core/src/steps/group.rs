@@ -1,23 +1,26 @@
 //! A ProtectionGroup of Site Recovery.
 
+use farshore_common::extension::Extended;
 use farshore_common::hold::HELD;
 use farshore_common::{Seen, conditions, meta};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_site_recovery_api::conditions::{failover, group, resource, test};
-use farshore_site_recovery_api::failover_request::{FailoverState, plan};
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState, plan};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::restore_request::reasons::VM_GONE;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover, restore};
 use serde_json::{Value, json};
 
 use super::point::verify;
 use super::request::{
-    Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote, runs,
-    with_command,
+    Context, Finding, Halt, Outcome, Running, Scope, condition, listed, no_loss, passed, quote,
+    runs, with_command,
 };
+use super::restore::Stop;
 use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
 use crate::graph::is_workload;
 use crate::timeout;
@@ -86,8 +89,42 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
     findings
 }
 
+/// Fails a restore of a group with a VM that neither site has. The plan's request can only replace disks.
+pub(super) fn gone_vms(scope: &Scope, step: &Step) -> Option<Finding> {
+    let at = step.protection_group.as_ref()?;
+    let key = Key::of(GROUP, at);
+    let status = scope.find::<ProtectionGroup>(&key).ok()?.status?;
+    if scope.mode != Mode::Restore
+        || conditions::get(&status.conditions, group::MEMBERS_PROTECTED)?.reason != VM_GONE
+    {
+        return None;
+    }
+    let ObjectRef { namespace, name } = at;
+    let command = match scope.point(step) {
+        Some(point) => format!("restore pg/{name} --point {} --wait", point.name),
+        None => format!("points pg/{name}"),
+    };
+    let message = format!(
+        "A VM of {} is gone on both sites, and a plan does not recreate VMs. Restore the group by itself, then run the plan again. Run: kubectl dr -n {namespace} {command}",
+        key.object()
+    );
+    Some(("Point", CheckResult::Failed, message))
+}
+
+/// Names the members that have joined the group since its point.
+fn later_members(scope: &Scope, at: &ObjectRef, point: &str) -> Option<Finding> {
+    let group: Extended<ProtectionGroup> = scope.find(&Key::of(GROUP, at)).ok()?;
+    let vms = &group.extension.status.details(point)?.lacks;
+    let label = match scope.mode {
+        Mode::Test => format!("Not in point {point}, and not tested"),
+        _ => format!("Not in point {point}, and restarted with their present data"),
+    };
+    let message = listed(&label, &Vec::from_iter(vms.iter().map(ToString::to_string)))?;
+    Some(("Point", CheckResult::Warning, message))
+}
+
 pub(super) fn point_checks(scope: &Scope, at: &ObjectRef, point: &str) -> Vec<Finding> {
-    let mut findings = vec![passed("Point")];
+    let mut findings = vec![later_members(scope, at, point).unwrap_or_else(|| passed("Point"))];
     if scope.mode == Mode::Restore {
         findings.push(runs(running(scope, at, true)));
         findings.extend(scope.is_last_check.then(|| dry_run(scope, at, Some(point))));
@@ -100,6 +137,9 @@ fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
     let mut request = cx.manifest(key, task, spec);
     if let Some(point) = cx.scope.point(cx.step) {
         request["metadata"]["annotations"][restore::POINT] = point.name.as_str().into();
+    }
+    if cx.run.extension.spec.skip_undo_point {
+        request["metadata"]["annotations"][restore::SKIP_UNDO_POINT] = "true".into();
     }
     request
 }
@@ -120,6 +160,11 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
         return match meta::annotation(&group.metadata, annotations::INTERRUPTED) {
             "" => Ok(Some(format!(
                 "{object} stays stopped, as its spec.desiredState asks."
+            ))),
+            // A restore starts such a group.
+            _ if scope.mode == Mode::Restore => Ok(None),
+            "restore" => Err(Halt::Fail(format!(
+                "{object} is stopped, because its restore has not finished. Restore a point, then run the plan again. Run: kubectl dr -n {namespace} points pg/{name}"
             ))),
             _ => Err(Halt::Fail(format!(
                 "{object} is stopped, because the hub was lost during its failover. Start it, then run the plan again. Run: pgctl -n {namespace} group start {name} --wait"
@@ -295,9 +340,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             Ok(message)
         }
         _ => {
-            let is_held = conditions::is_true(&status.conditions, HELD);
-            cx.steer_request(&key, &request.metadata, task.action, is_held)?;
-            match task.action == Action::Stop && is_held {
+            let stop = stop_progress(&status);
+            cx.steer_request(&key, &request.metadata, task.action, stop)?;
+            match task.action == Action::Stop && stop == Stop::Held {
                 true => Ok(format!(
                     "The VMs on {} have stopped.",
                     source(&cx.scope, at)
@@ -305,6 +350,15 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
                 false => Err(Halt::Wait(message)),
             }
         }
+    }
+}
+
+fn stop_progress(status: &FailoverRequestStatus) -> Stop {
+    use FailoverState::{Pending, RunningPreHooks, Validating};
+    match status.state {
+        _ if conditions::is_true(&status.conditions, HELD) => Stop::Held,
+        None | Some(Pending | Validating | RunningPreHooks) => Stop::NotBegun,
+        Some(_) => Stop::Begun,
     }
 }
 
@@ -322,8 +376,8 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
             Ok(format!("The group is on {}.", source(&cx.scope, at)))
         }
         _ => {
-            let is_held = conditions::is_true(&status.conditions, HELD);
-            cx.steer_request(&key, &request.metadata, Action::Rollback, is_held)?;
+            let stop = stop_progress(&status);
+            cx.steer_request(&key, &request.metadata, Action::Rollback, stop)?;
             Err(Halt::Wait(message))
         }
     }

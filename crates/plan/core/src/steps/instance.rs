@@ -23,6 +23,7 @@ use super::request::{
     Context, Finding, Halt, Outcome, Running, Scope, condition, no_loss, passed, quote,
     with_command,
 };
+use super::restore::Stop;
 use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
 use crate::timeout;
 
@@ -243,7 +244,10 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
         }
         if let Some(point) = point {
-            let spec = with_timeout(cx, points::restore_spec(&at.name, &point.name));
+            let mut spec = with_timeout(cx, points::restore_spec(&at.name, &point.name));
+            if cx.run.extension.spec.skip_undo_point {
+                spec["skipFinalSync"] = true.into();
+            }
             let mut restore = cx.manifest(&key, task, spec);
             points::name_point(&mut restore, &point.name);
             return Ok(restore);
@@ -254,12 +258,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     })?;
     let status = operation.status.clone().unwrap_or_default();
     if !operation.has_ended() {
-        let is_held = conditions::is_true(&status.conditions, HELD);
-        if is_held || task.action == Action::Start {
-            cx.forbid_rollback(&key, &operation.metadata);
-        }
-        cx.steer_request(&key, &operation.metadata, task.action, is_held)?;
-        if task.action == Action::Stop && is_held {
+        let stop = stop_progress(&status);
+        cx.steer_request(&key, &operation.metadata, task.action, stop)?;
+        if task.action == Action::Stop && stop == Stop::Held {
             let source = cx.scope.source();
             let synced = if cx.scope.mode.is_planned() {
                 ", and is synced"
@@ -285,6 +286,18 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         false => began.loss_since(status.recovery_point.map(|point| point.0)),
     });
     Ok(message)
+}
+
+fn stop_progress(status: &DisasterOperationStatus) -> Stop {
+    let mut steps = status.steps.iter();
+    if conditions::is_true(&status.conditions, HELD) {
+        Stop::Held
+    } else if steps.any(|step| step.name == StepName::ScaleDownSource && step.start_time.is_some())
+    {
+        Stop::Begun
+    } else {
+        Stop::NotBegun
+    }
 }
 
 /// After ransomware, that backup uploads every byte. It must neither keep later steps down nor time this one out.
@@ -333,8 +346,12 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
         Ok(message) => Err(Halt::Fail(message)),
         other => {
             if !operation.has_ended() {
-                let is_held = conditions::is_true(&status.conditions, HELD);
-                cx.steer_request(&key, &operation.metadata, Action::Rollback, is_held)?;
+                cx.steer_request(
+                    &key,
+                    &operation.metadata,
+                    Action::Rollback,
+                    stop_progress(&status),
+                )?;
             }
             other
         }

@@ -25,6 +25,9 @@ fn needs_point(scope: &Scope, step: &Step) -> bool {
 
 /// The workload's present health does not count: it may be what the run is to fix.
 fn point_checks(scope: &Scope, step: &Step) -> Vec<request::Finding> {
+    if let Some(finding) = group::gone_vms(scope, step) {
+        return vec![finding];
+    }
     let point = match point::usable(scope, step) {
         Ok(point) => &point.name,
         Err(finding) => return vec![finding],

@@ -5,6 +5,7 @@ use farshore_common::kind::Kind;
 use farshore_common::problem::split_command;
 use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_common::{Cause, Problem, Seen, conditions, words};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::{Action, DataLoss, State, StepPoint, Task};
 use farshore_plan_api::{RUN, RecoveryRun};
@@ -72,7 +73,7 @@ pub(crate) type Running = Outcome<Option<String>>;
 /// An action of a step at work.
 pub(crate) struct Context<'a> {
     pub scope: Scope<'a>,
-    pub run: &'a RecoveryRun,
+    pub run: &'a Extended<RecoveryRun>,
     pub step: &'a Step,
     pub commands: &'a mut Vec<Command>,
     /// Why the last decision's commands failed.
@@ -374,7 +375,7 @@ impl Context<'_> {
         self.annotate(key, request, HOLD_UNTIL, value);
     }
 
-    pub fn annotate(&mut self, key: &Key, request: &ObjectMeta, name: &str, value: Value) {
+    fn annotate(&mut self, key: &Key, request: &ObjectMeta, name: &str, value: Value) {
         let patch = json!({ "metadata": { "uid": request.uid, "annotations": { name: value } } });
         self.commands.push(Command::Patch(key.clone(), patch));
     }

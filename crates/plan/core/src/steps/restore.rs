@@ -1,21 +1,33 @@
 //! Keeps the damaged workloads stopped once a run has begun to restore another: they would spread the damage to it.
 //!
-//! Their requests stay held for good, so neither the end of the run nor the loss of the operator restarts them.
+//! Their requests stay held for good, so neither the end of the run nor the loss of the operator restarts them. Nor does
+//! an engine whose own restore fails.
 
 use farshore_common::hold::{HOLD_UNTIL, Hold, NO_ROLLBACK, forbids_rollback};
-use farshore_common::meta;
+use farshore_common::{meta, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, Task};
 use farshore_testudo_api::operation::OperationState;
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
+use serde_json::json;
 
 use super::request::{Context, Halt, Outcome};
 use super::work;
-use crate::facts::Key;
+use crate::facts::{Command, Key};
 
 /// A hold must have a time.
 const NEVER: &str = "9999-01-01T00:00:00Z";
+
+/// How far a request has come with the stop of its workload.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stop {
+    NotBegun,
+    Begun,
+    /// The workload has stopped, and waits for the release.
+    Held,
+}
 
 /// A FailoverRequest or a DisasterOperation.
 #[derive(Deserialize)]
@@ -69,24 +81,33 @@ impl Context<'_> {
             })
     }
 
-    /// Steers the hold of a request that has not ended. `is_held` is whether its workload has stopped and waits. The rollback
-    /// of one that must stay stopped is skipped.
-    pub fn steer_request(
+    /// Steers a request that has not ended. The rollback of a workload that must stay stopped is skipped.
+    pub(super) fn steer_request(
         &mut self,
         key: &Key,
         request: &ObjectMeta,
         action: Action,
-        is_held: bool,
+        stop: Stop,
     ) -> Outcome<()> {
-        let stays_stopped = is_held
-            && action != Action::Start
-            && matches!(Hold::of(request, self.scope.now), Hold::Until(_))
-            && self.restores_another();
-        if !stays_stopped {
+        let hold = Hold::of(request, self.scope.now);
+        if hold == Hold::Expired || !self.restores_another() {
             self.steer_hold(key, request, action);
-        } else if meta::annotation(request, HOLD_UNTIL) != NEVER {
-            self.annotate(key, request, HOLD_UNTIL, NEVER.into());
-        } else if action == Action::Rollback {
+            return Ok(());
+        }
+        if action == Action::Rollback && stop == Stop::NotBegun && hold != Hold::Released {
+            self.cancel_before_stop(key, request);
+            return Ok(());
+        }
+        let until = if action == Action::Start || hold == Hold::Released {
+            None
+        } else {
+            Some(NEVER)
+        };
+        if !forbids_rollback(request) || meta::entry(&request.annotations, HOLD_UNTIL) != until {
+            let wanted = json!({ NO_ROLLBACK: "true", HOLD_UNTIL: until });
+            let patch = json!({ "metadata": { "uid": request.uid, "annotations": wanted } });
+            self.commands.push(Command::Patch(key.clone(), patch));
+        } else if action == Action::Rollback && stop == Stop::Held && until.is_some() {
             return Err(Halt::Skip(format!(
                 "It stays stopped, because its present data could damage what is restored. To start that data regardless, set the annotation below to a past time. To restore its point, remove it. Run: kubectl -n {} annotate {} {} {HOLD_UNTIL}-",
                 key.namespace, key.kind.plural, key.name
@@ -95,10 +116,10 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Keeps Testudo from restarting the source if the point does not start.
-    pub fn forbid_rollback(&mut self, key: &Key, operation: &ObjectMeta) {
-        if !forbids_rollback(operation) && self.restores_another() {
-            self.annotate(key, operation, NO_ROLLBACK, "true".into());
-        }
+    /// An abort stops no workload that still runs. The write fails if the engine has begun the stop since it was read.
+    fn cancel_before_stop(&mut self, key: &Key, request: &ObjectMeta) {
+        let expired = json!({ HOLD_UNTIL: words::moment(Timestamp::UNIX_EPOCH) });
+        let patch = json!({ "metadata": { "resourceVersion": request.resource_version, "annotations": expired } });
+        self.commands.push(Command::Patch(key.clone(), patch));
     }
 }

@@ -3,12 +3,12 @@
 use farshore_common::admission::Change;
 use farshore_common::hold::{HOLD_UNTIL, NO_ROLLBACK};
 use farshore_common::verdict::VERDICT;
-use farshore_plan_api::plan::Mode;
+use farshore_plan_api::plan::{CheckResult, Mode};
 use farshore_plan_api::run::{State, User};
 use farshore_plan_api::{AUTHOR, RecoveryRun};
 use farshore_plan_core::preview::preview;
 use farshore_plan_core::{Command, Settings, admission, readiness};
-use farshore_site_recovery_api::restore::POINT;
+use farshore_site_recovery_api::restore::{POINT, SKIP_UNDO_POINT};
 use serde_json::{Value, json};
 
 use crate::world::*;
@@ -210,6 +210,111 @@ fn the_rest_stays_stopped_unless_the_first_restore_was_rolled_back() {
         let year = if rolled_back { "1970" } else { "9999" };
         assert!(annotation(&world, HOLD_UNTIL).contains(year));
         assert_eq!(world.record().contains("Left stopped: web."), !rolled_back);
+    }
+}
+
+fn of_failover(world: &World, annotation: &str) -> String {
+    world.only("FailoverRequest")["metadata"]["annotations"][annotation].to_string()
+}
+
+#[test]
+fn a_group_may_not_roll_back_once_another_workload_is_restored() {
+    let mut world = with_points([step("web", &[], web()), step("db", &["web"], db())]);
+    start(&mut world, "Restore");
+    report(&mut world, "FailoverRequest", "Held");
+    assert_eq!(of_failover(&world, NO_ROLLBACK), "null");
+    report(&mut world, "DisasterOperation", "Held");
+    world.patch_all(
+        "DisasterOperation",
+        "",
+        json!({ "status": { "state": "Completed" } }),
+    );
+    world.pass(1);
+    assert_eq!(of_failover(&world, HOLD_UNTIL), "null");
+    assert!(of_failover(&world, NO_ROLLBACK).contains("true"));
+}
+
+#[test]
+fn an_abort_finishes_the_stop_of_an_independent_workload_but_begins_none() {
+    for (state, year) in [("Validating", "1970"), ("StoppingOnSource", "9999")] {
+        let mut world = with_points([step("web", &[], web()), step("db", &[], db())]);
+        start(&mut world, "Restore");
+        world.patch_all(
+            "FailoverRequest",
+            "",
+            json!({ "status": { "state": state } }),
+        );
+        report(&mut world, "DisasterOperation", "Held");
+        world.abort();
+        assert!(of_failover(&world, HOLD_UNTIL).contains(year), "{state}");
+        assert_eq!(world.task("rollback/db").state, State::Running);
+        report(&mut world, "FailoverRequest", "Held");
+        assert_eq!(
+            world.task("rollback/db").state == State::Skipped,
+            year == "9999"
+        );
+    }
+}
+
+#[test]
+fn a_run_waives_the_undo_points_of_both_engines_from_its_creation_or_not_at_all() {
+    for waives in [false, true] {
+        let mut world = with_points([step("web", &[], web()), step("db", &[], db())]);
+        world.start_with(json!({ "mode": "Restore", "before": BEFORE, "skipUndoPoint": waives }));
+        assert_eq!(
+            of_failover(&world, SKIP_UNDO_POINT).contains("true"),
+            waives
+        );
+        assert_eq!(
+            world.only("DisasterOperation")["spec"]["skipFinalSync"] == true,
+            waives
+        );
+
+        let old = world.run.unwrap();
+        let mut new = old.clone();
+        new.extension.spec.skip_undo_point = !waives;
+        let change = Change::Update { old, new };
+        let admitted = admission::run_at(
+            &change,
+            &User::default(),
+            "operator",
+            &Default::default(),
+            world.now,
+        );
+        assert_eq!(
+            admitted.unwrap_err().field.as_deref(),
+            Some("spec.skipUndoPoint")
+        );
+    }
+}
+
+#[test]
+fn the_check_names_a_vm_that_joined_later_and_the_command_for_one_that_is_gone() {
+    let joined = json!({ "pointDetails": [{ "points": ["p20"], "lacks": [{ "namespace": "shop", "name": "new" }] }] });
+    let gone = json!({ "conditions": [condition("MembersProtected", "False", "VMGone")] });
+    for (status, result, words) in [
+        (joined, CheckResult::Warning, "present data: shop/new"),
+        (
+            gone,
+            CheckResult::Failed,
+            "restore pg/db --point p20 --wait",
+        ),
+    ] {
+        let mut world = with_points([step("db", &[], db())]);
+        world.put(GROUP, json!({ "status": status }));
+        start(&mut world, "Restore");
+        assert_eq!(world.writes.is_empty(), result == CheckResult::Failed);
+        let check = world
+            .run
+            .unwrap()
+            .object
+            .status
+            .unwrap()
+            .checks
+            .unwrap()
+            .remove(0);
+        assert_eq!(check.result, result);
+        assert!(json!(check).to_string().contains(words), "{check:?}");
     }
 }
 

@@ -498,9 +498,11 @@ fn step_failed(
         return;
     }
     out.end_step(StepState::Failed, why, now);
+    // A stop that fails may have stopped some of the pods. The check of the standby comes before that.
+    let was_stopping = step == StepName::ScaleDownSource && reason != reason::STANDBY_INCOMPLETE;
     let stays_stopped = seen.point.is_some()
         && hold::forbids_rollback(&seen.operation.metadata)
-        && scaling::source_was_stopped(&out.status)
+        && (was_stopping || scaling::source_was_stopped(&out.status))
         && reason != hold::HOLD_EXPIRED;
     if seen.operation.spec.operation_type == OperationType::Failover
         && can_roll_back(&out.status, step)

@@ -338,7 +338,12 @@ impl Hub<'_> {
             "Not every member is Protected: {}. Run: kubectl -n {namespace} get protectionrequests",
             message::by_cause(behind)
         );
-        let reason = if are_drained {
+        let reason = if members
+            .iter()
+            .any(|m| m.request.is_some_and(|it| it.is_vm_gone()))
+        {
+            farshore_site_recovery_api::restore_request::reasons::VM_GONE
+        } else if are_drained {
             resource::NODE_DRAINED
         } else {
             "NotProtected"
