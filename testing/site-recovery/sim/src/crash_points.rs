@@ -74,6 +74,7 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
             events,
             faults: vec![],
         },
+        restore: None,
         incident: None,
         proof: false,
         unprotection: None,

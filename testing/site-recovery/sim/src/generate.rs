@@ -13,7 +13,7 @@ use farshore_simulation::faults::random_wire_fault;
 
 use crate::schedule::{
     AfterUnprotection, Checkpoint, Event, EventKind, Group, Hook, Incident, Obstacle, Phase,
-    Schedule, Unprotection, Variant,
+    RESTORE_REQUEST, Restore, Schedule, Unprotection, Variant,
 };
 
 const PROCESSES: [&str; 4] = [
@@ -49,6 +49,9 @@ const INCIDENTS: [Incident; 6] = [
 const SEEDS_PER_CHECKPOINT: u64 = 1000;
 /// The same for checkpoints that are reached with faults. One seed in ten has such a checkpoint.
 const SEEDS_PER_FAULTY_CHECKPOINT: u64 = 40;
+
+/// One of so many seeds in a row has a restore. It is not drawn, so that a short range of seeds has one too.
+const RESTORE_EVERY: u64 = 7;
 
 /// The schedule of a seed.
 pub fn schedule(seed: u64) -> Schedule {
@@ -140,8 +143,40 @@ fn without_a_lost_site(seed: u64) -> Schedule {
         },
         seed,
         drill,
+        restore: (seed % RESTORE_EVERY == 1).then(|| restore(seed, nodes)),
         proof: Rng::new(seed, "proof").chance(10),
         unprotection: unprotection(seed, nodes),
+    }
+}
+
+fn restore(seed: u64, nodes: usize) -> Restore {
+    let rng = &mut Rng::new(seed, "restore");
+    let mut meanwhile = Phase::default();
+    for _ in 0..rng.between(1, 4) {
+        let at = rng.between(0, 12_000);
+        add_fault(rng, nodes, at, Duration::from_secs(90), &mut meanwhile);
+    }
+    if rng.chance(20) {
+        let name = RESTORE_REQUEST.into();
+        let what = if rng.chance(50) {
+            EventKind::Abort { name }
+        } else {
+            EventKind::Delete { name }
+        };
+        meanwhile.events.push(Event {
+            at_ms: rng.between(0, 12_000),
+            what,
+        });
+    }
+    meanwhile.events.sort_by_key(|e| e.at_ms);
+    let namespace_deleted = (seed / RESTORE_EVERY) % 3 == 1;
+    Restore {
+        namespace_deleted,
+        in_place: rng.chance(30),
+        first_vm_only: rng.chance(40) && !namespace_deleted,
+        skip_undo_point: rng.chance(30),
+        other_site_lost_ms: rng.chance(20).then(|| rng.between(30_000, 150_000)),
+        meanwhile,
     }
 }
 

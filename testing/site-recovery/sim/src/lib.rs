@@ -19,6 +19,7 @@ impl Simulation for SiteRecovery {
     const STORY: &str = "site-recovery";
     const KEY_CHANGES: &[&str] = &[
         "FailoverRequest",
+        "RestoreRequest",
         "ProtectionGroup",
         "ProtectionRequest",
         "DRBDResource",

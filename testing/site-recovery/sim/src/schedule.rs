@@ -21,7 +21,10 @@ pub struct Schedule {
     pub seed: u64,
     /// Once everything is protected; times count from then.
     pub drill: Phase,
-    /// What happens to the first group when the zone is healthy again.
+    /// A restore of the first group when the zone is healthy again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Restore>,
+    /// What happens to the first group after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incident: Option<Incident>,
     /// Whether each group is moved once more, without any fault, when everything has healed.
@@ -29,6 +32,27 @@ pub struct Schedule {
     /// What becomes of the protection after that.
     #[serde(rename = "farewell", default, skip_serializing_if = "Option::is_none")]
     pub unprotection: Option<Unprotection>,
+}
+
+/// The name of a [`Restore`]'s request.
+pub const RESTORE_REQUEST: &str = "restore";
+
+/// A group gets a recovery point, is damaged, and goes back to the point.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Restore {
+    /// Whether its namespace is deleted on both sites, so that a RestoreRequest must recreate the VMs.
+    pub namespace_deleted: bool,
+    /// Whether it first fails over to the point's site.
+    pub in_place: bool,
+    /// Whether its other VMs keep their data.
+    pub first_vm_only: bool,
+    /// Whether the undo point is waived.
+    pub skip_undo_point: bool,
+    /// For how long the other site is lost. The restore is then unplanned.
+    pub other_site_lost_ms: Option<u64>,
+    /// What goes wrong; times count from the request.
+    pub meanwhile: Phase,
 }
 
 /// Something that happens to a healthy zone with no other fault, so that the zone has no excuse.
@@ -581,6 +605,7 @@ impl Schedule {
         let unprotection = self.unprotection.as_mut().map(|f| &mut f.meanwhile);
         [&mut self.checkpoint.setup, &mut self.drill]
             .into_iter()
+            .chain(self.restore.as_mut().map(|it| &mut it.meanwhile))
             .chain(unprotection)
     }
 }
@@ -606,7 +631,8 @@ impl AnySchedule for Schedule {
 
     fn size(&self) -> usize {
         let unprotection = self.unprotection.as_ref().map_or(0, |f| f.meanwhile.len());
-        self.checkpoint.setup.len() + self.drill.len() + unprotection
+        let restore = self.restore.as_ref().map_or(0, |it| it.meanwhile.len());
+        self.checkpoint.setup.len() + self.drill.len() + restore + unprotection
     }
 
     fn without(&self, mut at: usize) -> Self {

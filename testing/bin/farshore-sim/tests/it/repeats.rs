@@ -19,7 +19,8 @@ fn assert_same(one: &Outcome, two: &Outcome) {
 #[needs(linux)]
 #[test]
 fn a_seed_gives_one_log_whatever_was_forked_from_its_checkpoint_before() {
-    let schedule = SiteRecovery::generate(1);
+    let mut schedule = SiteRecovery::generate(1);
+    schedule.restore = None;
     let mut before = schedule.clone();
     before.seed = 2;
     before.drill.events.truncate(1);
@@ -44,6 +45,7 @@ fn a_seed_gives_one_log_whatever_was_forked_from_its_checkpoint_before() {
 fn a_single_seed_is_run_twice_as_well() {
     let mut schedule = SiteRecovery::generate(1);
     schedule.drill.events.clear();
+    schedule.restore = None;
     schedule.proof = false;
     schedule.unprotection = None;
     let runner = Runner::<SiteRecovery> {

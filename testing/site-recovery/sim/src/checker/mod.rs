@@ -10,6 +10,7 @@ mod model;
 mod ownership;
 mod recoverable;
 mod replicas;
+mod restores;
 mod split_brain;
 mod starts;
 
@@ -34,6 +35,7 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use self::model::{ZoneModel, has_condition};
+pub use self::restores::{Mark, Restoring};
 use crate::schedule::{Checkpoint, Group};
 
 /// Time for a rollback, after the timeout: a minute, and the guests' grace period.
@@ -116,6 +118,10 @@ struct Inner {
     off: BTreeSet<String>,
     /// Objects that a user deletes: cluster, `namespace/name`.
     deleted_by_user: BTreeSet<(String, String)>,
+    /// The restore that is under way.
+    restoring: Option<Restoring>,
+    /// Its VMs that have run on the point.
+    restored: BTreeSet<String>,
     /// Violations of the guests that were told already.
     told: usize,
     violations: Vec<Violation>,
@@ -182,6 +188,8 @@ impl Checker {
             unrecoverable: BTreeMap::new(),
             off: checkpoint.groups.iter().flat_map(off).collect(),
             deleted_by_user: BTreeSet::new(),
+            restoring: None,
+            restored: BTreeSet::new(),
             told: 0,
             violations: Vec::new(),
         })))
@@ -234,11 +242,12 @@ impl Checker {
         );
     }
 
-    /// The zone is at rest: compares the VMs with what their owner has chosen.
+    /// The zone is at rest: compares the VMs with what their owner has chosen, and their replicas with each other.
     pub fn at_rest(&self) {
         let mut inner = self.lock();
         inner.vms_are_as_chosen();
         inner.edits_are_shared();
+        inner.in_sync_is_equal();
         inner.moves.clear();
     }
 
@@ -288,6 +297,7 @@ impl Checker {
         inner.off_stays_off();
         inner.protected_is_recoverable();
         inner.replicas_match_their_status();
+        inner.restore_is_safe();
     }
 
     /// Something that was found otherwise.
@@ -306,11 +316,13 @@ impl Checker {
         self.lock().violations.clone()
     }
 
-    /// Failovers that have not ended, in words.
+    /// Failovers and restores that have not ended, in words.
     pub fn open(&self) -> Vec<String> {
         let inner = self.lock();
         let open = inner.model.all("hub", "FailoverRequest");
+        let restores = inner.model.all("hub", "RestoreRequest");
         open.filter(|f| !ended(f))
+            .chain(restores.filter(|it| it["status"]["completionTime"].is_null()))
             .map(|f| {
                 format!(
                     "{} ({}): {}",
@@ -423,7 +435,10 @@ impl Inner {
             "StoppingOnSource" | "RemovingTaints" | "PromotingTarget" | "StartingOnTarget"
         );
         let [old, new] = [before, after].map(|it| text(it, "/status/deadline"));
-        if is_down && new > old && text(after, "/spec/failoverType") == "planned" {
+        // Once a restore replaces disks it cannot roll back, and each of its steps has the whole timeout.
+        let [was, is] =
+            [before, after].map(|it| farshore_lab::objects::condition(it, "PointRestored"));
+        if is_down && new > old && was == is && text(after, "/spec/failoverType") == "planned" {
             let what = format!(
                 "the deadline of {} moves from {old} to {new} in {state}",
                 key(after)
@@ -473,6 +488,10 @@ impl Inner {
             ("hub", "FailoverRequest", Some(before)) => {
                 self.deadline_stays(before, object);
                 self.completes_on_target(before, object);
+                self.completes_with_the_point(before, object);
+            }
+            ("hub", "RestoreRequest", Some(before)) => {
+                self.completes_with_the_point(before, object)
             }
             ("hub", "ProtectionGroup", before) => {
                 let stopped = |o| text(o, "/spec/desiredState") == "stopped";
@@ -533,6 +552,7 @@ impl Inner {
             || of_a_test(commit.object)
             || self.given_up.contains(&given_up)
             || self.is_recreated_by_move(cluster, commit.object)
+            || self.is_deleted_in_restore(cluster, commit.object)
             || is_left(commit.object)
             || self.is_unused_metadata(cluster, commit.object)
         {

@@ -4,12 +4,13 @@ use farshore_simulation::model::{Model, text};
 use serde_json::Value;
 
 /// Kinds that are kept.
-const KINDS: [&str; 13] = [
+const KINDS: [&str; 14] = [
     "ProtectionGroup",
     "ProtectionRequest",
     "ReplicationGroupStatus",
     "DRBDResource",
     "FailoverRequest",
+    "RestoreRequest",
     "Lease",
     "PersistentVolumeClaim",
     "TestFailover",

@@ -1,11 +1,13 @@
 //! Checks the reported state of replicas against the bytes on their disks.
 
+use std::collections::BTreeSet;
+
 use farshore_lab::objects::items;
 use farshore_lab::storage::{DISK_IMAGE, Volume};
-use farshore_lab::topology::peer_of;
+use farshore_lab::topology::{SITES, peer_of};
 use farshore_simulation::model::{key, text};
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_lab::guest::Verdict;
+use farshore_site_recovery_lab::guest::{RING_BLOCKS, Verdict};
 use farshore_site_recovery_lab::persistent_state;
 use farshore_site_recovery_lab::user::Vm;
 use jiff::SignedDuration;
@@ -132,6 +134,47 @@ impl Inner {
         }
     }
 
+    /// Whether a site reports that both replicas of each of a VM's disks are up to date.
+    pub(super) fn reports_in_sync(&self, vm: &Vm, cluster: &str) -> bool {
+        let is_in_sync = |it: &Value| {
+            it["diskState"] == "UpToDate"
+                && it["peerDiskState"] == "UpToDate"
+                && it["replicationState"] == "Established"
+        };
+        self.model
+            .resource(cluster, &vm.namespace, &vm.name)
+            .is_some_and(|resource| {
+                let volumes = items(&resource["status"]["volumes"]).as_slice();
+                !volumes.is_empty() && volumes.iter().all(is_in_sync)
+            })
+    }
+
+    /// Invariant 17, at rest: replicas that are reported in sync are equal, but for the guest's one write in flight.
+    pub(super) fn in_sync_is_equal(&mut self) {
+        for (key, (_, vm)) in self.vms.clone() {
+            if !SITES.iter().any(|site| self.reports_in_sync(&vm, site)) {
+                continue;
+            }
+            for disk in self.disks(&key, &vm) {
+                let [Some((east, blocks)), Some((west, _))] =
+                    SITES.map(|site| self.replica(&vm, &disk, site))
+                else {
+                    continue;
+                };
+                let mut differing = BTreeSet::from_iter(
+                    [east.written(0, blocks), west.written(0, blocks)].concat(),
+                );
+                differing.retain(|block| east.read(*block) != west.read(*block));
+                if differing.len() > 1 || differing.last() >= Some(&RING_BLOCKS) {
+                    let what = format!(
+                        "disk {disk} of {key} is reported in sync, but its replicas differ in the blocks {differing:?}"
+                    );
+                    self.broken("in-sync-is-equal", &what);
+                }
+            }
+        }
+    }
+
     /// The disks of a VM that the guest has written to or will; each has the name of its claim.
     fn disks(&self, key: &str, vm: &Vm) -> Vec<String> {
         let has_state = self
@@ -146,7 +189,7 @@ impl Inner {
     }
 
     /// The bytes of a disk on a cluster, and how many blocks of them the guest sees.
-    fn replica(&self, vm: &Vm, disk: &str, cluster: &str) -> Option<(Volume, u64)> {
+    pub(super) fn replica(&self, vm: &Vm, disk: &str, cluster: &str) -> Option<(Volume, u64)> {
         let is_state = disk == persistent_state::DISK;
         let claim = if is_state {
             let resource = self.model.resource(cluster, &vm.namespace, &vm.name)?;

@@ -2,7 +2,7 @@
 
 use farshore_simulation::simulation::profile_of;
 
-use crate::schedule::{EventKind, Schedule};
+use crate::schedule::{EventKind, Phase, Schedule};
 
 /// All disks together. The link takes a little longer for them than the default timeout of a failover.
 const TOTAL_MIB: u32 = 40 << 10;
@@ -28,16 +28,23 @@ pub(super) fn apply(mut schedule: Schedule) -> Schedule {
             stops.push(event.at_ms + STOPPED_MS);
         }
     }
-    // Without this delay, every fault would be over before the first guest has shut down.
     let shutdown_ms = zone.profile.figures().vm_stop.as_millis() as u64;
+    delay_past_stops(drill, &stops, shutdown_ms);
+    if let Some(restore) = &mut schedule.restore {
+        delay_past_stops(&mut restore.meanwhile, &[STOPPED_MS], shutdown_ms);
+    }
+    schedule
+}
+
+/// Without this delay, every fault would be over before the first guest has shut down.
+fn delay_past_stops(phase: &mut Phase, stops: &[u64], shutdown_ms: u64) {
     let delay =
         |at_ms: u64| shutdown_ms * stops.iter().filter(|stop| **stop < at_ms).count() as u64;
-    for event in &mut drill.events {
+    for event in &mut phase.events {
         event.at_ms += delay(event.at_ms);
     }
-    for fault in &mut drill.faults {
+    for fault in &mut phase.faults {
         fault.to_ms += delay(fault.from_ms);
         fault.from_ms += delay(fault.from_ms);
     }
-    schedule
 }

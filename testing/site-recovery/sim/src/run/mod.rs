@@ -5,6 +5,7 @@ mod events;
 mod everyday;
 mod incidents;
 mod recovery;
+mod restore;
 mod unprotection;
 
 use std::fmt::Display;
@@ -27,7 +28,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::checker::Checker;
-use crate::schedule::{Checkpoint, Group, Schedule, Variant};
+use crate::schedule::{Checkpoint, Group, Phase, Schedule, Variant};
 
 /// Name of the zone.
 const ZONE: &str = "metro";
@@ -59,6 +60,7 @@ const FIELDS: Fields = &[
     ("FailoverRequest", "/spec/targetCluster /status/state /status/message"),
     ("ProtectionGroup", "/spec/desiredState /status/currentState /status/activeCluster"),
     ("ProtectionRequest", "/spec/sourceCluster /status/phase"),
+    ("RestoreRequest", "/status/phase /status/message"),
     ("TestFailover", "/status/phase"),
     ("DRBDResource", "/spec/nodeName /spec/role /spec/roleEpoch /status/role /status/roleEpoch /status/connectionState /status/diskState /status/message"),
     ("VirtualMachine", "/spec/runStrategy /status/printableStatus"),
@@ -151,19 +153,16 @@ impl SiteRecoveryRun<'_> {
 
     /// From then on to the end.
     async fn run_schedule(&self, schedule: &Schedule) -> Result<(), Broken> {
-        let (begun, drill) = (Instant::now(), &schedule.drill);
-        self.lab.faults().set(schedule.seed, &drill.faults);
-        let now = self.lab.clock.now();
-        let at = |ms: u64| now + jiff::SignedDuration::from_millis(ms as i64);
-        let hindered = drill.hinders_hub().into_iter();
-        self.checker
-            .hindered(hindered.map(|(from, to)| (at(from), at(to))).collect());
-        self.run_phase(drill, begun).await;
+        let drill = &schedule.drill;
+        self.disturb(schedule.seed, drill).await;
         self.heal(drill).await;
         self.recover().await?;
         self.finish_tasks(drill).await?;
         self.quiet().await?;
         self.checker.at_rest();
+        if let Some(restore) = &schedule.restore {
+            Box::pin(self.restore(schedule.seed, restore)).await?;
+        }
         self.checker.calm(true);
         if let Some(incident) = schedule.incident {
             self.incident(incident).await?;
@@ -177,6 +176,17 @@ impl SiteRecoveryRun<'_> {
             Some(unprotection) => self.unprotection(schedule.seed, unprotection).await,
             None => Ok(()),
         }
+    }
+
+    /// Runs a phase from now, and tells the checker when it hinders the hub.
+    async fn disturb(&self, seed: u64, phase: &Phase) {
+        self.lab.faults().set(seed, &phase.faults);
+        let now = self.lab.clock.now();
+        let at = |ms: u64| now + jiff::SignedDuration::from_millis(ms as i64);
+        let hindered = phase.hinders_hub().into_iter();
+        self.checker
+            .hindered(hindered.map(|(from, to)| (at(from), at(to))).collect());
+        self.run_phase(phase, Instant::now()).await;
     }
 
     /// Waits until `look` is true.

@@ -24,7 +24,7 @@ const BUDGET: Duration = Duration::from_secs(300);
 pub struct Fixture {
     pub checker: Checker,
     guests: Guests,
-    storage: Storage,
+    pub storage: Storage,
     clock: Clock,
     newest: BTreeMap<String, Value>,
 }

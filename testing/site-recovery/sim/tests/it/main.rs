@@ -5,4 +5,5 @@
 mod checker;
 mod everyday;
 mod production;
+mod restores;
 mod shrinking;
