@@ -14,13 +14,16 @@ use farshore_testudo_core::operation::plan;
 
 use super::SYNC_STATES;
 use super::schedule::Action::{
-    self, Drill, Force, Intrude, Lossless, Operate, Protect, Recover, StartStandby,
+    self, Damage, Drill, Force, Intrude, Lossless, Operate, Protect, Recover, Restore, StartStandby,
 };
 use super::schedule::Place::{Hub, Primary, Secondary, Store};
 use super::schedule::{Checkpoint, Fault, FaultKind, Schedule, Step, VeleroFault};
 
 /// So many seeds in a row share a checkpoint.
 const SEEDS_PER_CHECKPOINT: u64 = 10;
+
+/// One of so many seeds in a row ends with a restore. It is not drawn, so that a short range of seeds has one too.
+const RESTORE_EVERY: u64 = 7;
 
 const VELERO_FAULTS: [VeleroFault; 11] = [
     VeleroFault::BackupFails,
@@ -53,6 +56,9 @@ pub fn schedule(seed: u64) -> Schedule {
         steps.extend(episode(rng));
     }
     vary(&mut steps, &mut Rng::new(seed, "variants"));
+    if seed % RESTORE_EVERY == RESTORE_EVERY - 1 {
+        steps.extend([Damage.into(), restore(&mut Rng::new(seed, "restore"))]);
+    }
     let rng = &mut Rng::new(seed, "faults");
     for step in &mut steps {
         let states = states(step.action);
@@ -66,6 +72,21 @@ pub fn schedule(seed: u64) -> Schedule {
         seed,
         enumerated: false,
         steps,
+    }
+}
+
+/// A restore with at least one fault.
+fn restore(rng: &mut Rng) -> Step {
+    let force = rng.chance(25);
+    let action = Restore { force };
+    let first = if force {
+        Fault::new(None, 0, FaultKind::Lost(Primary))
+    } else {
+        fault(rng, &states(action))
+    };
+    Step {
+        action,
+        faults: vec![first],
     }
 }
 
@@ -161,12 +182,18 @@ fn episode(rng: &mut Rng) -> Vec<Step> {
 /// The states that an action goes through; none if it is left alone.
 fn states(action: Action) -> Vec<String> {
     let (steps, sync): (_, &[&str]) = match action {
-        StartStandby | Intrude | Recover => return Vec::new(),
+        StartStandby | Intrude | Recover | Damage => return Vec::new(),
         Protect => (&[][..], &SYNC_STATES),
         // It takes no backup.
         Drill => (plan(OperationType::Drill), &SYNC_STATES[3..]),
         Operate(kind @ Undo) | Force(kind) => (plan(kind), &[]),
         Operate(kind) => (plan(kind), &SYNC_STATES),
+        Restore { .. } => {
+            let mut all = states(Lossless);
+            all.retain(|state| state != "FinalSync");
+            all.extend(["RestoreResource".into(), "RestoreData".into()]);
+            return all;
+        }
         Lossless => return [states(Operate(Failover)), vec!["Sync".into()]].concat(),
     };
     let steps = steps.iter().map(ToString::to_string);

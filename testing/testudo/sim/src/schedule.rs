@@ -64,6 +64,13 @@ pub enum Action {
     /// Deletes a ConfigMap of the application, while another tool puts its own of that name, and a label of the namespace, on
     /// the standby.
     Intrude,
+    /// Takes a recovery point, and then damages every volume on both sites.
+    Damage,
+    /// Restores that point.
+    Restore {
+        /// Whether the source may be lost.
+        force: bool,
+    },
     /// Follows the runbook until the application is protected.
     Recover,
 }

@@ -17,7 +17,7 @@ impl Checker {
         class.is_none()
     }
 
-    /// Follows a failover that is neither forced nor the continuation of another.
+    /// Follows a failover or restore that is neither forced nor the continuation of another.
     pub(super) fn planned_failover(
         &mut self,
         before: &Value,
@@ -52,7 +52,7 @@ impl Checker {
         let workloads = self.workloads(source, SHOP);
         invariant!(
             excused
-                || !reached("FinalSync", "Completed")
+                || !(reached("FinalSync", "Completed") || reached("RestoreData", "Completed"))
                 || workloads.iter().all(|w| w["spec"]["replicas"] != 0),
             "check-first",
             "{name} has failed and left the application stopped on {source}"

@@ -168,7 +168,12 @@ impl Checker {
         };
         let restore = restore_of(run);
         let first = self.recorded.insert(restore.clone());
-        if run["status"] != "Completed" {
+        // The undo point is backed up right after the point was restored, and goes to no cluster.
+        let is_undo_point = run["restoreName"].is_null()
+            && old
+                .last()
+                .is_some_and(|it| text(&it["manual"]).starts_with("restore-"));
+        if run["status"] != "Completed" || is_undo_point {
             return Ok(());
         }
         let (target, backup) = (text(&run["targetCluster"]), text(&run["backupName"]));
@@ -214,12 +219,11 @@ impl Checker {
         let (name, spec, status) = (name_of(operation), &operation["spec"], &operation["status"]);
         let turned = |field: &str, to: &str| status[field] == to && before[field] != to;
         let (start, left, fenced) = match text(&spec["operationType"]) {
-            "failover" => ("ScaleUpTarget", "sourceCluster", "SourceFenced"),
+            "failover" | "restore" => ("ScaleUpTarget", "sourceCluster", "SourceFenced"),
             "undo" => ("ScaleUpSource", "targetCluster", "TargetFenced"),
             _ => return Ok(()),
         };
-        if spec["operationType"] == "failover" && spec["force"] != true && status["resumed"] != true
-        {
+        if spec["operationType"] != "undo" && spec["force"] != true && status["resumed"] != true {
             self.planned_failover(before, operation)?;
         }
         let instance = self.status("DisasterInstance", SHOP).clone();

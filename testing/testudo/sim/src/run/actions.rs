@@ -30,21 +30,23 @@ impl TestudoRun {
             Action::Force(kind) => self.operate(kind, &["force"]).await,
             Action::Lossless => self.lossless().await,
             Action::Intrude => self.intrude().await.map(|()| self.instance()),
+            Action::Damage => Box::pin(self.damage(seed)).await,
+            Action::Restore { force } => self.restore(force).await,
             Action::Drill => self.drill().await,
             Action::StartStandby => self.start_standby().await,
             Action::Recover => self.recover(seed).await.map(|()| self.instance()),
         }
     }
 
-    fn name(&self, prefix: &str) -> String {
+    pub(super) fn name(&self, prefix: &str) -> String {
         format!("{prefix}-{}", self.created.fetch_add(1, Ordering::Relaxed))
     }
 
-    async fn create(&self, kind: &str, name: &str, spec: Value) -> Result<(), Broken> {
+    pub(super) async fn create(&self, kind: &str, name: &str, spec: Value) -> Result<(), Broken> {
         retry(|| self.user.create(kind, name, spec.clone())).await
     }
 
-    async fn ended(&self, kind: &str, name: &str) -> Result<Value, Broken> {
+    pub(super) async fn ended(&self, kind: &str, name: &str) -> Result<Value, Broken> {
         let ended = || {
             matches!(
                 state_of(self.checker().status(kind, name)),

@@ -3,10 +3,11 @@
 mod actions;
 mod faults;
 mod recovery;
+mod restore;
 mod standby;
 
 use std::sync::atomic::AtomicU32;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use farshore_lab::objects::{items, text};
@@ -39,6 +40,7 @@ struct TestudoRun {
     violation: FirstViolation,
     /// Counts the objects that users create.
     created: AtomicU32,
+    point: OnceLock<restore::Point>,
 }
 
 /// The fields that the log shows of each kind.
@@ -81,6 +83,7 @@ impl TestudoRun {
             trace: trace.clone(),
             violation: FirstViolation::new(trace.clone()),
             created: AtomicU32::new(1),
+            point: OnceLock::new(),
         });
         let observer = run.clone();
         run.trace.observe(&run.user.lab, move |cluster, commit| {
@@ -130,6 +133,7 @@ impl TestudoRun {
             self.user
                 .check_invariants()
                 .map_err(|how| ("oracle", how.to_string()))?;
+            self.runs_on_one_state()?;
             invariant!(
                 self.violation.is_none() && Instant::now() < limit,
                 "converges",

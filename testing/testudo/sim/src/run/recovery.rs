@@ -7,7 +7,7 @@ use farshore_lab::topology::peer_of;
 use farshore_simulation::outcome::Broken;
 use farshore_simulation::steps::retry;
 use farshore_testudo_api::operation::OperationType::{
-    self, Cancel, DrillCleanup, Failover, Reprotect, Resume, SyncOnce, Undo,
+    self, Cancel, DrillCleanup, Failover, Reprotect, Reset, Resume, SyncOnce, Undo,
 };
 use farshore_testudo_lab::{SITES, state_of};
 
@@ -85,7 +85,12 @@ impl TestudoRun {
             let Some(help) = self.advice(seed) else {
                 return self.checker().all_is_recorded();
             };
-            last = self.operate(help, &[]).await?["message"].to_string();
+            let ended = if help == Failover && self.may_restore_again() {
+                self.restore(false).await?
+            } else {
+                self.operate(help, &[]).await?
+            };
+            last = ended["message"].to_string();
         }
         Err(("converges", format!("the runbook does not help: {last}")))
     }
@@ -116,6 +121,9 @@ impl TestudoRun {
         match text(&instance["standbyLock"]) {
             "Failover" | "Undo" if seed.is_multiple_of(2) => Some(Cancel),
             "Failover" if self.standby_was_refused() => Some(Cancel),
+            "Failover" if instance["restoringPoint"].is_string() && !self.may_restore_again() => {
+                Some(Reset)
+            }
             "Failover" => Some(Failover),
             "Undo" => Some(Undo),
             "FormerPrimary" => Some(Reprotect),
@@ -125,6 +133,12 @@ impl TestudoRun {
             }
             _ => (instance["fsmState"] == "Paused").then_some(Resume),
         }
+    }
+
+    /// Whether a restore has stopped halfway, and has not started the application on its point.
+    fn may_restore_again(&self) -> bool {
+        let standby = peer_of(self.primary());
+        self.instance()["restoringPoint"].is_string() && self.checker().is_stopped(standby)
     }
 
     fn failed_clean_up(&self) -> Option<String> {
