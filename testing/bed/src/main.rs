@@ -73,6 +73,9 @@ enum Command {
         /// Run Site Recovery's story with Linux and PostgreSQL under KubeVirt in place of the main one
         #[arg(long, group = "story")]
         libvirt: bool,
+        /// Run Site Recovery's story of a Linux VM that is restored after its namespace was deleted in place of the main one
+        #[arg(long, group = "story")]
+        deleted_namespace: bool,
         /// Run Site Recovery's story of drains and a retired node in place of the main one
         #[arg(long, group = "story")]
         maintenance: bool,
@@ -167,6 +170,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             points,
             storage,
             libvirt,
+            deleted_namespace,
             maintenance,
             applications,
             benchmark,
@@ -180,6 +184,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (points, Variant::Points),
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
+                (deleted_namespace, Variant::DeletedNamespace),
                 (maintenance, Variant::Maintenance),
                 (applications, Variant::Applications),
                 (benchmark, Variant::Benchmark),
@@ -188,9 +193,10 @@ async fn run(command: Command) -> anyhow::Result<()> {
             .find_map(|(chosen, variant)| chosen.then_some(variant))
             .unwrap_or(Variant::Main);
             let steps = stories::steps(build.engine, variant, from.as_deref())?;
-            // Testudo's points need no other bed than its main story.
+            // These stories run on the bed of another.
             let variant = match (build.engine, variant) {
                 (Engine::Testudo, Variant::Points) => Variant::Main,
+                (_, Variant::DeletedNamespace) => Variant::Libvirt,
                 _ => variant,
             };
             test(build, variant, steps, keep, from).await

@@ -139,6 +139,12 @@ pub(super) const PARTS: &[Part] = &[
         bed(shell, "site-recovery --libvirt")
     })
     .peer("FARSHORE_PEERS/virt-launcher"),
+    Part::new(
+        "bed/deleted-namespace",
+        "the restore of that VM after its namespace was deleted",
+        |shell| bed(shell, "site-recovery --deleted-namespace"),
+    )
+    .peer("FARSHORE_PEERS/virt-launcher"),
     Part::new("bed/maintenance", "drains and a retired node", |shell| {
         bed(shell, "site-recovery --maintenance")
     }),

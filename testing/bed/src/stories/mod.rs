@@ -23,6 +23,7 @@ pub enum Variant {
     Points,
     Storage,
     Libvirt,
+    DeletedNamespace,
     Maintenance,
     Applications,
     Benchmark,
@@ -43,13 +44,16 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
             | Variant::Upgrade
             | Variant::Storage
             | Variant::Libvirt
+            | Variant::DeletedNamespace
             | Variant::Maintenance,
         ) => {
             bail!("only Site Recovery has that story")
         }
         (Engine::Testudo, Variant::Applications) => names(applications::Step::value_variants()),
         (_, Variant::Applications) => bail!("--applications: only Testudo has that story"),
-        (Engine::SiteRecovery, Variant::Libvirt) => names(libvirt::Step::value_variants()),
+        (Engine::SiteRecovery, Variant::Libvirt | Variant::DeletedNamespace) => {
+            names(libvirt::steps(variant))
+        }
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
         (Engine::Testudo, _) => names(testudo::steps(false)),

@@ -4,9 +4,10 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
 use super::user::{ZONE, command, output, policy, reported, show};
-use super::{BOTH, checks, leftovers, linux, manual, specs};
+use super::{BOTH, checks, deleted_namespace, leftovers, linux, manual, specs};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{now, progress, until};
+use crate::stories::Variant;
 use crate::stories::database::ledger::{self, Ledger};
 use crate::stories::database::{Database, SHOP, client};
 use crate::{clusters, layout};
@@ -24,6 +25,26 @@ pub enum Step {
     Resync,
     Failback,
     Unprotect,
+    TakePoint,
+    DeleteNamespace,
+    Restore,
+    Restored,
+}
+
+pub fn steps(variant: Variant) -> &'static [Step] {
+    use Step::*;
+    match variant {
+        Variant::DeletedNamespace => &[
+            StartVm,
+            Install,
+            Protect,
+            TakePoint,
+            DeleteNamespace,
+            Restore,
+            Restored,
+        ],
+        _ => &Step::value_variants()[..TakePoint as usize],
+    }
 }
 
 pub async fn take(step: Step) -> anyhow::Result<()> {
@@ -31,6 +52,10 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
     match step {
         Step::StartVm => return start().await,
         Step::Install => return install().await,
+        Step::TakePoint => return deleted_namespace::take_point().await,
+        Step::DeleteNamespace => return deleted_namespace::delete().await,
+        Step::Restore => return deleted_namespace::restore().await,
+        Step::Restored => return deleted_namespace::check().await,
         Step::Protect => {
             let options = "--group shop --online --copy-dependencies";
             show(&format!("kubectl dr protect shop/db01 {options} {WAIT}")).await?;

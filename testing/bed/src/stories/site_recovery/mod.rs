@@ -1,6 +1,7 @@
 //! Site Recovery's story, as a user would type it.
 
 mod checks;
+mod deleted_namespace;
 mod disks;
 mod leftovers;
 pub mod libvirt;

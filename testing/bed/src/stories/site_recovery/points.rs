@@ -33,13 +33,9 @@ pub async fn protect() -> anyhow::Result<()> {
 
 pub async fn restore() -> anyhow::Result<()> {
     let (least, instances) = (counts(|disk| disk.acknowledged)?, checks::instances()?);
-    let settings = r#"{"recoveryPoints":{"schedule":"@every 4m","retention":"48h"}}"#;
-    patch(GROUP, settings).await?;
-    reported(GROUP, "RecoveryPointsCurrent", Some(true), &[]).await?;
+    show("kubectl dr points pg/shop --now").await?;
     // One more write may be on the disk, and not yet in the ledger.
     let most = counts(|disk| disk.acknowledged + 1)?;
-    // A further point would hold replication while the replicas are checked.
-    patch(GROUP, r#"{"recoveryPoints":null}"#).await?;
     // A hold that has failed may have left a point with the reason BeforeResync.
     let scheduled = r#"jsonpath='{.status.recoveryPoints[?(@.reason=="Scheduled")].name}'"#;
     let points = output(&format!("{KUBECTL} get {GROUP} -o {scheduled}")).await?;
@@ -55,7 +51,9 @@ pub async fn restore() -> anyhow::Result<()> {
     .await?;
     checks::same_instances(&instances)?;
 
+    let mut replaced = Vec::new();
     for (disk, blocks) in DISKS.into_iter().zip(least) {
+        replaced.push(disk.backing(West).await?);
         ledger::expect_restore(&disk.name(), blocks)?;
     }
     show(&format!("{restore} --yes --wait --timeout 30m")).await?;
@@ -78,6 +76,25 @@ pub async fn restore() -> anyhow::Result<()> {
     progress(&format!(
         "  ok  the disks have every block from before the point and none from after it, and are from one moment: {found:?}"
     ));
+    for (disk, old) in DISKS.into_iter().zip(&replaced) {
+        ensure!(
+            disk.backing(West).await?.device != old.device,
+            "{} is still on its old volume",
+            disk.name()
+        );
+    }
+    // No pod mounts the file system of the other disk.
+    let kept = DISKS[0].count(&replaced[0]).await?;
+    ensure!(kept > most[0], "the undo point has only {kept} blocks");
+    progress(&format!(
+        "  ok  the VM runs on clones, and its replaced volume keeps {kept} blocks"
+    ));
+    resynced().await
+}
+
+/// East gets the point in the background.
+async fn resynced() -> anyhow::Result<()> {
+    command("kubectl dr wait pg/shop --for protected --timeout 30m").await?;
     for (at, disk) in DISKS.into_iter().enumerate() {
         let replica = disk.count(&disk.backing(East).await?).await?;
         // The guest may still be booting, and have written nothing.
