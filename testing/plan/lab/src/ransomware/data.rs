@@ -112,12 +112,7 @@ pub async fn snapshots(lab: &CombinedLab, point: &str) -> Result<(Disks, Vec<(St
 
 /// Whether both have the same disks, byte for byte.
 pub fn are_equal(one: &Disks, other: &Disks) -> bool {
-    // A restore may write zeros where the point was never written.
-    let read = |disk: &Volume, block: u64| {
-        disk.read(block)
-            .filter(|it| it.iter().any(|byte| *byte != 0))
-    };
     let mut pairs = one.values().zip(other.values());
     one.keys().eq(other.keys())
-        && pairs.all(|(a, b)| (0..a.blocks()).all(|block| read(a, block) == read(b, block)))
+        && pairs.all(|(a, b)| (0..a.blocks()).all(|block| a.read(block) == b.read(block)))
 }

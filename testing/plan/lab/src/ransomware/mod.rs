@@ -295,9 +295,10 @@ impl<'a> Story<'a> {
     /// The disks on west just before the VM runs there, and whether the application on east has stopped by then.
     async fn start_on_west(&self) -> Result<(Disks, bool)> {
         let guests = &self.lab.site_recovery_user()?.lab.guests;
-        let replicas = data::replicas(self.lab, "west").await?;
         let mut before = Disks::new();
         loop {
+            // The restore gives each claim another volume, and the claim is missing in between.
+            let replicas = data::replicas(self.lab, "west").await.unwrap_or_default();
             let now = Disks::from_iter(
                 replicas
                     .iter()
@@ -347,6 +348,8 @@ impl<'a> Story<'a> {
             "The application started on exactly the files of its point.",
         );
 
+        // East gets the restored disks in the background.
+        vms.protected(&vm()).await?;
         vms.group_ready(GROUP).await?;
         let instances = apps.hub("DisasterInstance");
         eventually("the instance to be protected on east", || async {
@@ -364,7 +367,7 @@ impl<'a> Story<'a> {
             data::damage(self.lab, "west").await?,
             data::damage(self.lab, "east").await?,
         ];
-        let text = "The shop is protected again, and neither site has any of the damage.";
+        let text = "The shop is protected again, and only its undo points have any of the damage.";
         self.check("data", damage.concat() == [false; 8], text);
         Ok(())
     }
