@@ -1,14 +1,17 @@
 //! What the sites keep of the hub's objects, so that a lost hub can be rebuilt from either. None of it is a credential.
 //!
 //! Each copy is an annotation of an object that the site has anyway, and holds only what that object does not show. None
-//! has a role or an active cluster, so a failover writes none.
+//! has a role or an active cluster, so a failover writes none. A restore does: see [`OpenRestore`].
 
 use std::collections::BTreeMap;
 
 use farshore_common::hub::{Body, Hub, Slot, only};
+use farshore_common::{conditions, meta};
+use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
 use farshore_site_recovery_api::recovery_points::PointSettings;
+use farshore_site_recovery_api::restore::POINT_RESTORED;
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -56,6 +59,54 @@ impl ZoneCopy {
     }
 }
 
+/// A restore that has not ended. Without it, a rebuilt hub would take a stopped group for a failover's, and start the damage.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct OpenRestore {
+    /// The point.
+    pub point: String,
+    /// The cluster that holds it.
+    pub site: String,
+    /// The VMs that were chosen. Empty for all.
+    pub vms: Vec<VmRef>,
+    /// Whether it was forced.
+    pub force: bool,
+    /// Whether the undo point was waived.
+    pub skip_undo_point: bool,
+    /// Whether the disks hold the point already.
+    pub is_restored: bool,
+}
+
+impl OpenRestore {
+    /// None for a failover.
+    pub fn from_request(request: &FailoverRequest) -> Option<Self> {
+        let status = request.status.as_ref();
+        Some(Self {
+            point: request.point()?.into(),
+            site: request.spec.target_cluster.clone(),
+            vms: request.restored_vms().ok()?,
+            force: request.spec.force,
+            skip_undo_point: request.skips_undo_point(),
+            is_restored: status
+                .is_some_and(|it| conditions::is_true(&it.conditions, POINT_RESTORED)),
+        })
+    }
+
+    /// The one in a mirror's copy.
+    pub fn from_mirror(mirror: &ProtectionGroup) -> Option<Self> {
+        Self::deserialize(&read(&mirror.metadata)?["restore"]).ok()
+    }
+
+    /// Adds it to the copy of a group.
+    pub fn add_to(&self, copy: Option<&str>) -> String {
+        let mut all: Map<String, Value> = copy
+            .and_then(|it| serde_json::from_str(it).ok())
+            .unwrap_or_default();
+        all.insert("restore".into(), json!(self));
+        Value::Object(all).to_string()
+    }
+}
+
 /// The copy of a request, for its DRBDResources. None if it has nothing but defaults.
 pub fn of_request(request: &ProtectionRequest) -> Option<String> {
     let mut spec = fields(json!(request.spec));
@@ -79,6 +130,10 @@ pub fn of_group(group: &ProtectionGroup, points: Option<&PointSettings>) -> Opti
         json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points}),
     );
     spec.retain(|_, value| !value.is_null() && *value != "running");
+    // Its owner has not stopped such a group. A rebuilt hub finds it interrupted again.
+    if meta::annotation(&group.metadata, INTERRUPTED) == "restore" {
+        spec.remove("desiredState");
+    }
     let whole = text(copy(&group.metadata, spec.clone()))?;
     if whole.len() <= LIMIT {
         return Some(whole);

@@ -12,7 +12,7 @@ use farshore_site_recovery_api::{DRBDResource, GROUP, ProtectionGroup, VmRef, na
 use serde_json::{Value, json};
 
 use crate::drbd::node::was_up_to_date;
-use crate::hub_copy::{self, HOOKS_OMITTED, ZoneCopy};
+use crate::hub_copy::{self, HOOKS_OMITTED, OpenRestore, ZoneCopy};
 use crate::zone::hand_over::Record;
 
 /// What was read on one site.
@@ -37,8 +37,10 @@ pub struct Group {
     pub active: String,
     /// Whether a failover had moved only some of them.
     pub is_split: bool,
-    /// Whether a failover had stopped it, and not started it again. Its manifest says `stopped`.
+    /// Whether a failover or restore had stopped it, and not started it again. Its manifest says `stopped`.
     pub is_interrupted: bool,
+    /// The restore that must be repeated.
+    pub restore: Option<OpenRestore>,
 }
 
 /// The hub's objects.
@@ -292,17 +294,39 @@ fn groups(
             meta::name(&mirror.metadata) == *name
                 && mirror.spec.desired_state == DesiredState::Stopped
         });
-        // The new hub would not adopt a stopped mirror for a running group.
-        if is_stopped && group.manifest["spec"]["desiredState"] != "stopped" {
-            group.is_interrupted = true;
-            group.manifest["spec"]["desiredState"] = "stopped".into();
-            group.manifest["metadata"]["annotations"][annotations::INTERRUPTED] = "true".into();
-            warnings.push(format!(
-                "A failover of ProtectionGroup {name} was interrupted. Its VMs stay stopped until you start them."
-            ));
-        }
+        warnings.extend(keep_stopped(name, group, is_stopped, lost));
     }
     all.into_values().collect()
+}
+
+/// Keeps a group stopped whose failover or restore was interrupted, and returns the warning. The new hub would not adopt a
+/// stopped mirror for a running group.
+fn keep_stopped(
+    name: &str,
+    group: &mut Group,
+    is_stopped: bool,
+    lost: Option<&str>,
+) -> Option<String> {
+    let is_stranded = lost == Some(group.active.as_str());
+    // Such a group runs on its point, and another restore would discard what it has written since.
+    group
+        .restore
+        .take_if(|it| it.is_restored && !is_stopped && !is_stranded);
+    // A failover away from the lost site must not start the damaged data either.
+    let must_stop = is_stopped || (is_stranded && group.restore.is_some());
+    if !must_stop || group.manifest["spec"]["desiredState"] == "stopped" {
+        return None;
+    }
+    let (value, what, until) = match group.restore {
+        Some(_) => ("restore", "restore", "restore them again"),
+        None => ("true", "failover", "start them"),
+    };
+    group.is_interrupted = true;
+    group.manifest["spec"]["desiredState"] = "stopped".into();
+    group.manifest["metadata"]["annotations"][annotations::INTERRUPTED] = value.into();
+    Some(format!(
+        "A {what} of ProtectionGroup {name} was interrupted. Its VMs stay stopped until you {until}."
+    ))
 }
 
 fn group(
@@ -329,11 +353,14 @@ fn group(
         holders.extend(request["spec"]["sourceCluster"].as_str().map(str::to_owned));
         vms.push(vm);
     }
+    let restore = OpenRestore::from_mirror(mirror);
+    let is_left = |holder: &&String| restore.as_ref().is_some_and(|it| it.site != **holder);
     // A group has one source. A request that names another cluster than its replicas do changes no role, and an
     // unplanned failover away from that cluster completes the move.
     let active = holders
         .iter()
         .find(|holder| Some(holder.as_str()) == lost)
+        .or_else(|| holders.iter().find(is_left))
         .or(holders.first())?;
     for request in requests
         .iter_mut()
@@ -360,6 +387,7 @@ fn group(
         manifest: manifest(zone, "ProtectionGroup", name, &copy, spec),
         is_split: holders.iter().any(|holder| holder != active),
         is_interrupted: false,
+        restore,
         active: active.clone(),
     })
 }

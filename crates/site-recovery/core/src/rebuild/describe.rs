@@ -2,10 +2,13 @@
 
 use farshore_common::hub::rebuild::{Command, Rebuild};
 use farshore_common::object::{items, name};
+use farshore_common::text::shell;
 use farshore_common::words;
+use farshore_site_recovery_api::names;
 use serde_json::Value;
 
-use crate::recovery::Rebuilt;
+use crate::hub_copy::OpenRestore;
+use crate::recovery::{Group, Rebuilt};
 
 /// `host` is the index of the site that becomes the hub.
 pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuild) {
@@ -45,6 +48,10 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
             items(&spec["members"]).count().to_string(),
             (hooks[0] + hooks[1]).to_string(),
         ]);
+        if let Some(restore) = &group.restore {
+            plan.next.push(finish_restore(rebuilt, group, restore));
+            continue;
+        }
         let to = plan.clusters.iter().find(|it| *it != from);
         if let Some(to) = to.filter(|_| group.is_split) {
             let command =
@@ -62,6 +69,44 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
             ));
         }
     }
+}
+
+/// The command that repeats a restore with its options, and the sentence before it.
+fn finish_restore(
+    rebuilt: &Rebuilt,
+    group: &Group,
+    restore: &OpenRestore,
+) -> (String, Option<Command>) {
+    let (name, point, site) = (name(&group.manifest), &restore.point, &restore.site);
+    let mut command = format!(
+        "dr restore pg/{name} -n {} --point {}",
+        names::zone_namespace(&rebuilt.name),
+        shell(point)
+    );
+    for vm in &restore.vms {
+        command += &format!(" --vm {}", shell(&vm.to_string()));
+    }
+    let is_unplanned = group.is_split || rebuilt.lost.as_ref().is_some_and(|it| it != site);
+    let flags = [
+        (is_unplanned, " --type unplanned"),
+        (restore.force, " --force"),
+        (restore.skip_undo_point, " --skip-undo-point"),
+        (true, " --wait"),
+    ];
+    command.extend(
+        flags
+            .into_iter()
+            .filter_map(|(is_set, flag)| is_set.then_some(flag)),
+    );
+    let how = match &rebuilt.lost {
+        Some(lost) if lost == site => format!(
+            "That point is on {site}. Choose one on the other site, or wait for {site}. To finish it then"
+        ),
+        Some(lost) => format!("Make sure that {lost} is down. To finish the restore"),
+        None => "To finish it".into(),
+    };
+    let text = format!("The restore of group {name} to point {point} has not ended. {how}");
+    (text, Some(Command::Kubectl(command)))
 }
 
 /// The images that the values set for the manager and the sites, in place of those from the controller's registry.

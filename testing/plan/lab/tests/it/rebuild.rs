@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use farshore_api::ramen::hub_copy::{COPY, HubCopy};
 use farshore_api::testudo::hub_copy::{EPOCH, INDEX, SAVED_AT};
+use farshore_api::zone_settings::annotations::HUB_COPY;
 use farshore_common::Seen;
 use farshore_common::hub::rebuild::{Facts, Place, Planner, Query, Rebuild, Site, Situation, Step};
 use farshore_lab::objects::{items, label, name_of, namespace_of, text};
@@ -450,4 +451,38 @@ fn an_unfinished_restore_of_testudo_is_not_taken_for_a_failover() {
         manifest(&plan, "DataSync")["status"]["torn"]["backupName"],
         "data"
     );
+}
+
+#[test]
+fn an_unfinished_restore_of_vms_is_repeated_unless_they_run_on_their_point() {
+    let both = &["east", "west"][..];
+    for (sites, state, is_restored, flags) in [
+        (both, "stopped", false, Some("")),
+        (both, "stopped", true, Some("")),
+        (both, "running", false, Some("")),
+        (both, "running", true, None),
+        (&["west"][..], "running", false, Some(" --type unplanned")),
+    ] {
+        let mut world = world("ready");
+        let vms = json!([{ "namespace": "a", "name": "b" }]);
+        let copy = json!({ "restore": { "point": "good", "site": "west", "vms": vms, "isRestored": is_restored } });
+        for site in both {
+            world.first(site, "ProtectionGroup")["metadata"]["annotations"][HUB_COPY] =
+                copy.to_string().into();
+        }
+        world.first("east", "ProtectionGroup")["spec"]["desiredState"] = state.into();
+        let plan = world.plan(ZONE, sites);
+        let next = format!("{:?}", plan.next);
+        assert!(
+            plan.stranded.is_empty() && !next.contains("group start"),
+            "{next}"
+        );
+        match flags {
+            Some(flags) => assert!(
+                next.contains(&format!("--point good --vm a/b{flags} --wait")),
+                "{next}"
+            ),
+            None => assert!(!next.contains("--point"), "{next}"),
+        }
+    }
 }

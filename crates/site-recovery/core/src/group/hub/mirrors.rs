@@ -16,9 +16,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::adoption::GROUP_UID;
-use super::members::Member;
+use super::members::{Member, lock_holder};
 use super::{Hub, Step};
 use crate::activity::FAILOVER;
+use crate::hub_copy::OpenRestore;
 use crate::points::request;
 use crate::{hub_copy, refs, vm};
 
@@ -123,7 +124,10 @@ impl<'a> Hub<'a> {
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
-            (HUB_COPY, hub_copy::of_group(group, points.as_ref())),
+            (
+                HUB_COPY,
+                self.with_restore(hub_copy::of_group(group, points.as_ref())),
+            ),
         ];
         let requested = self.decision.later.requested_point.as_ref();
         let request = request::ANNOTATIONS.map(|key| match requested {
@@ -139,6 +143,23 @@ impl<'a> Hub<'a> {
             .filter_map(|(key, value)| Some((key.into(), value?)));
         mirror.metadata.annotations = Some(notes.collect());
         mirror
+    }
+
+    /// Adds the restore that holds the lock to the group's copy. One that has left the group stopped stays there.
+    fn with_restore(&self, copy: Option<String>) -> Option<String> {
+        let seen = self.seen;
+        let mut restore = lock_holder(seen.lease.as_ref(), &seen.failovers, self.now)
+            .and_then(OpenRestore::from_request);
+        if restore.is_none()
+            && meta::annotation(&seen.group.metadata, annotations::INTERRUPTED) == "restore"
+        {
+            restore = seen
+                .mirrors
+                .values()
+                .filter_map(Seen::present)
+                .find_map(OpenRestore::from_mirror);
+        }
+        restore.map(|it| it.add_to(copy.as_deref())).or(copy)
     }
 
     /// What the mirrors are written for: see [`annotations::ROLE_EPOCH`].

@@ -1,14 +1,17 @@
 //! The hub is lost together with a site, and may come back. `pgctl recover` itself is tested with the manual's page.
 
-use farshore_lab::objects::condition;
+use farshore_common::hold::{HELD, HOLD_UNTIL};
+use farshore_lab::objects::{condition, name_of};
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::recovery_points::REQUEST;
+use farshore_site_recovery_api::restore::POINT;
 use farshore_site_recovery_api::zone_settings::annotations::{CLAIM_EPOCH, HUB_COPY};
 use farshore_site_recovery_core::recovery::{self, Rebuilt};
 use farshore_site_recovery_core::zone::hand_over::Record;
-use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
+use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -59,7 +62,12 @@ async fn rebuild_hub(lab: &SiteRecoveryLab, from: &str, vms: &[Vm]) {
     let deployments = user(lab).hub("Deployment");
     deployments.delete("manager-control-plane").await.unwrap();
     let requests = vms.iter().map(|vm| ("ProtectionRequest", vm.name.as_str()));
-    for (kind, name) in requests.chain([("ProtectionGroup", "shop"), ("ProtectionZone", ZONE)]) {
+    let failovers = user(lab).hub("FailoverRequest").list("").await.unwrap();
+    let failovers = failovers.iter().map(|it| ("FailoverRequest", name_of(it)));
+    for (kind, name) in failovers
+        .chain(requests)
+        .chain([("ProtectionGroup", "shop"), ("ProtectionZone", ZONE)])
+    {
         let (objects, release) = (
             user(lab).hub(kind),
             json!({"metadata": {"finalizers": null}}),
@@ -296,8 +304,8 @@ async fn the_mirrors_of_a_site_that_was_cut_off_do_not_count_in_either_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_group_that_a_failover_had_stopped_is_rebuilt_as_stopped() {
-    let (lab, _) = lab_with_vm(1).await;
+async fn a_group_that_a_failover_or_a_restore_had_stopped_is_rebuilt_as_stopped() {
+    let (lab, vms) = lab_with_unguarded_vm().await;
     let mut sites = [read(&lab, "east").await, read(&lab, "west").await];
     let at_rest = recovery::rebuild(&sites).unwrap();
     assert!(!at_rest.stops && !at_rest.groups[0].is_interrupted);
@@ -307,6 +315,53 @@ async fn a_group_that_a_failover_had_stopped_is_rebuilt_as_stopped() {
     let group = recovery::rebuild(&sites).unwrap().groups.remove(0);
     assert!(group.is_interrupted);
     assert_eq!(group.manifest["spec"]["desiredState"], "stopped");
+    Box::pin(a_rebuilt_hub_finishes_a_restore(&lab, &vms[0]))
+        .await
+        .unwrap();
+}
+
+async fn a_rebuilt_hub_finishes_a_restore(lab: &SiteRecoveryLab, vm: &Vm) -> anyhow::Result<()> {
+    let user = user(lab);
+    points::allow(lab).await?;
+    let groups = user.hub("ProtectionGroup");
+    groups
+        .patch(
+            "shop",
+            json!({"metadata": {"annotations": {REQUEST: "good"}}}),
+        )
+        .await?;
+    eventually("the point", || async {
+        Ok(groups.get("shop").await?["status"]["recoveryPoints"]
+            .get(0)
+            .cloned())
+    })
+    .await?;
+    // The guest never writes to this block.
+    let disk = async || user.disk("west", "shop", &vm.disks[0].0).await;
+    let last = disk().await?.blocks() - 1;
+    disk().await?.write(last, "damage".into());
+
+    let mut restore = user.failover_manifest("back", "shop", "west");
+    restore["metadata"]["annotations"] = json!({POINT: "good", HOLD_UNTIL: "9999-01-01T00:00:00Z"});
+    user.apply("hub", &restore).await?;
+    let requests = user.hub("FailoverRequest");
+    eventually("the stop", || async {
+        Ok((condition(&requests.get("back").await?, HELD)["status"] == "True").then_some(()))
+    })
+    .await?;
+    let group = rebuilt_from(lab, "west").await.groups.remove(0);
+    assert!(group.is_interrupted);
+    assert_eq!(group.restore.unwrap().point, "good");
+    lab.set_site("east", false).await?;
+    rebuild_hub(lab, "west", std::slice::from_ref(vm)).await;
+
+    restore["metadata"]["annotations"] = json!({POINT: "good"});
+    restore["spec"]["failoverType"] = "unplanned".into();
+    user.apply("hub", &restore).await?;
+    let ended = user.failover_ended("back").await?;
+    assert_eq!(lab.guests.places(&vm.key()), ["west"], "{:?}", ended.status);
+    assert_eq!(disk().await?.read(last), None);
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
