@@ -193,7 +193,7 @@ impl Swap<'_> {
             cluster: self.resource.spec.cluster.clone(),
             disks: order.all_disks,
             partial: order.is_partial,
-            retention: settings.map_or(UNDO_RETENTION, |it| it.retention),
+            retention: settings.map_or(UNDO_RETENTION, |it| it.retention.length()),
             waived: !order.keeps_disks,
             now: self.now,
         }

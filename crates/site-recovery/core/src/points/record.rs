@@ -25,8 +25,6 @@ use crate::placement::HOSTNAME;
 pub const NAMESPACE: &str = "site-recovery-points";
 /// Label of a point's VM records, Secrets, VolumeSnapshots, contents and claims: its [`id`].
 pub const POINT: &str = "siterecovery.trilio.io/recovery-point";
-/// Annotation of a mirror: the name of a point that its site is to take now, before a restore.
-pub const TAKE: &str = "siterecovery.trilio.io/take-point";
 /// Annotation of a point's contents and claims: their VM, as `namespace/name`.
 pub const OF_VM: &str = "siterecovery.trilio.io/point-of-vm";
 /// Annotation of a point's ConfigMap: when a test last verified it.
