@@ -8,6 +8,10 @@ use farshore_common::meta;
 pub use farshore_common::snapshot::is_named_after;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
+/// The label by which local volumes and pinned VMs name their node.
+pub const HOSTNAME: &str = "kubernetes.io/hostname";
+/// Annotation of a claim: the node for which its volume is provisioned.
+pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
 /// Annotation of a static PersistentVolume: with `true`, it may become a replica or hold DRBD's metadata.
 pub const OVERWRITE: &str = "siterecovery.trilio.io/overwrite";
 /// Annotation of a PersistentVolume: the UID of the claim that a restore has given it to.

@@ -16,8 +16,7 @@ use super::record::{Data, Disk, NAMESPACE, Snapshot, Source};
 use super::restorable::{self, Obstacle};
 use super::storage::{Content, Volume};
 use super::{rebind, reclaim};
-use crate::binding;
-use crate::placement::SELECTED_NODE;
+use crate::binding::{self, SELECTED_NODE};
 
 /// Label of the objects of a clone: a hash of its name. The zone's credential may list VolumeSnapshots, but not get them.
 const CLONE: &str = "siterecovery.trilio.io/clone";

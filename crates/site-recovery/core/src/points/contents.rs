@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::rebind;
 use super::record::{Disk, VmRecord};
 use super::restorable::{self, Obstacle, Site};
+use crate::binding::HOSTNAME;
 use crate::drbd::options::Origin;
-use crate::placement::HOSTNAME;
 
 /// Annotation of a PVC: the name of a point that may overwrite it with the disk whose place it has taken.
 pub const RESTORE_FROM: &str = "siterecovery.trilio.io/restore-from";

@@ -17,9 +17,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::binding::HOSTNAME;
 use crate::drbd::options::VolumeOptions;
 use crate::hub_copy;
-use crate::placement::HOSTNAME;
 
 /// The namespace of the records. `charts/zone-points-access.yaml` creates and guards it.
 pub const NAMESPACE: &str = "site-recovery-points";

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use super::record::{self, Data, Disk, NAMESPACE, POINT, Source, VmRecord};
 use super::storage::{Content, Volume};
 use super::{dependencies, keeping, rebind};
+use crate::binding::HOSTNAME;
 use crate::kinds::VM;
-use crate::placement::HOSTNAME;
 
 /// The name of a VM's ConfigMap in the point with this ID.
 pub(super) fn id(point: &str, resource: &DRBDResource) -> String {
