@@ -129,6 +129,8 @@ impl Resources {
     fn take(&mut self, source: &Source, listed: kube::Result<Listed>) -> kube::Result<()> {
         let (objects, only_in) = match listed {
             Ok(listed) => listed,
+            // The roles and bundles of release 0.2.0 lack this kind, and no workload's state depends on it.
+            Err(kube::Error::Api(_)) if source.resource.kind == "RestoreRequest" => return Ok(()),
             Err(error) if has_code(&error, 403) => {
                 self.miss(source, "you lack the permission".into(), true);
                 return Ok(());

@@ -1,4 +1,5 @@
 //! The requests that the CLIs and the console make, with the permissions of their user.
 
 pub mod plans;
+pub mod points;
 pub mod rest;

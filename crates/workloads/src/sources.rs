@@ -9,7 +9,7 @@ use farshore_api::testudo::{
 };
 use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
-    TestFailover,
+    RestoreRequest, TestFailover,
 };
 use farshore_common::object::{path, text};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
@@ -69,6 +69,7 @@ impl Engine {
                 namespaced::<ReplicationGroupStatus>(),
                 namespaced::<FailoverRequest>(),
                 namespaced::<TestFailover>(),
+                namespaced::<RestoreRequest>(),
             ],
             Self::Testudo => vec![
                 namespaced::<DisasterInstance>(),
@@ -168,6 +169,9 @@ impl Source {
 
     /// Whether the pages do without it, as they must for the many who may not read it.
     pub fn is_optional(&self) -> bool {
-        matches!(&*self.resource.kind, "Cluster" | "DisasterGroup")
+        matches!(
+            &*self.resource.kind,
+            "Cluster" | "DisasterGroup" | "RestoreRequest"
+        )
     }
 }

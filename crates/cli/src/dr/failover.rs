@@ -292,6 +292,7 @@ impl Request<'_> {
             mode,
             to: to.map(Into::into),
             before: None,
+            skip_undo_point: false,
             reason: self.start.options.reason.clone(),
             dry_run: self.dry_run,
             confirmation: self.start.confirmation,

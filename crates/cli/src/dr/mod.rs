@@ -91,6 +91,10 @@ kubectl dr test pg/shop --cleanup --wait
 kubectl dr test di/shop --before 2h --wait
 kubectl dr points pg/shop
 kubectl dr points plan/shop -o wide
+kubectl dr points pg/shop --every 1h --keep 30d
+kubectl dr points plan/shop --now
+kubectl dr restore pg/shop --before 2h --vm shop/db01 --wait
+kubectl dr restore pg/shop --before 2h --vm shop/db01 --as db01-copy --wait
 kubectl dr restore pg/shop --point west-20260301-090000 --wait
 kubectl dr restore plan/shop --before 2026-03-01T09:30:00Z --dry-run
 kubectl dr explain shop
@@ -148,9 +152,9 @@ enum Command {
     Failback(WithArgs<failover::Failback>),
     /// Start a test copy on the standby cluster; production keeps running
     Test(WithArgs<test_failover::Test>),
-    /// List the recovery points of a workload or a plan, the newest first
+    /// List the recovery points of a workload or a plan, set their schedule, or take one now
     Points(WithArgs<points::Points>),
-    /// Take a workload or a plan back to a recovery point
+    /// Take a workload or a plan back to a recovery point, or recreate a VM from one
     Restore(WithArgs<restore::Restore>),
     /// Find the root cause of a problem
     Explain(WithArgs<explain::Explain>),

@@ -25,13 +25,14 @@ pub enum Kind {
     ProtectionRequest,
     FailoverRequest,
     TestFailover,
+    RestoreRequest,
     DisasterOperation,
     DisasterDrill,
     RecoveryRun,
 }
 
 /// The words for each kind, in the order of [`Kind`]: ours first, the plural last.
-const WORDS: [(Kind, &[&str]); 11] = [
+const WORDS: [(Kind, &[&str]); 12] = [
     (Kind::RecoveryPlan, &["plan", "recoveryplans"]),
     (Kind::ProtectionGroup, &["pg", "protectiongroups"]),
     (Kind::DisasterGroup, &["dg", "disastergroups"]),
@@ -43,6 +44,7 @@ const WORDS: [(Kind, &[&str]); 11] = [
     ),
     (Kind::FailoverRequest, &["fr", "failoverrequests"]),
     (Kind::TestFailover, &["tf", "testfailovers"]),
+    (Kind::RestoreRequest, &["rr", "restorerequests"]),
     (Kind::DisasterOperation, &["do", "disasteroperations"]),
     (Kind::DisasterDrill, &["drill", "disasterdrills"]),
     (Kind::RecoveryRun, &["run", "recoveryruns"]),
@@ -76,9 +78,8 @@ impl Kind {
     pub fn engine(self) -> Engine {
         use Kind::*;
         match self {
-            ProtectionGroup | ProtectionRequest | FailoverRequest | TestFailover => {
-                Engine::SiteRecovery
-            }
+            ProtectionGroup | ProtectionRequest | FailoverRequest | TestFailover
+            | RestoreRequest => Engine::SiteRecovery,
             DisasterGroup | DisasterInstance | DisasterOperation | DisasterDrill => Engine::Testudo,
             Drpc => Engine::Ramen,
             RecoveryPlan | RecoveryRun => Engine::Plans,
@@ -162,6 +163,20 @@ impl Object {
             last_test: subject.last_test.clone(),
             pair: subject.pair.clone(),
             ..Self::new(kind, &subject.namespace, &subject.name, &subject.verdict)
+        }
+    }
+
+    /// A group of which only recovery points are left.
+    pub fn deleted_group(namespace: &str, name: &str, pair: &str) -> Self {
+        Self {
+            reference: format!("pg/{namespace}/{name}"),
+            pair: pair.into(),
+            ..Self::new(
+                Kind::ProtectionGroup,
+                namespace,
+                name,
+                &Health::Warning.is("Deleted"),
+            )
         }
     }
 

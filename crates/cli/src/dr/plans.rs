@@ -124,8 +124,15 @@ pub async fn propose(
     let (mode, now) = (mode(start), host::clock().now());
     match pgctl::plans::decide(hub, |facts| preview(plan, mode, target, None, facts, now)).await {
         Ok(found) => {
-            match pgctl::run::admitted(hub, plan, &found, None, start.options.reason.as_deref())
-                .await
+            match pgctl::run::admitted(
+                hub,
+                plan,
+                &found,
+                None,
+                false,
+                start.options.reason.as_deref(),
+            )
+            .await
             {
                 Ok(run) => proposal.writes.push(Write::Create(json!(run))),
                 Err(error) => proposal

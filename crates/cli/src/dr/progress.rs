@@ -1,14 +1,15 @@
 //! Where a request to an engine stands, and waiting for its end.
 
-use farshore_api::FailoverRequest;
 use farshore_api::failover_request::FailoverState;
 use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
 use farshore_api::ramen::drpc::Stage;
 use farshore_api::ramen::{Action, DRPlacementControl};
+use farshore_api::restore_request::RestorePhase;
 use farshore_api::testudo::drill::{DrillState, reason::CLEANUP_FAILED};
 use farshore_api::testudo::instance::FsmState;
 use farshore_api::testudo::operation::OperationState;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_api::{FailoverRequest, RestoreRequest};
 use farshore_common::object::{self, text};
 use farshore_common::{conditions, words};
 use farshore_plan_api::RecoveryRun;
@@ -20,8 +21,8 @@ use serde_json::Value;
 use super::object::Kind;
 use crate::pgctl::failover_status;
 use crate::pgctl::session::Hub;
-use crate::rest;
 use crate::wait::{self, Limit, Line, Progress, line};
+use crate::{output, rest};
 
 /// Requests to the hub at a time.
 pub const CONCURRENCY: usize = 8;
@@ -67,6 +68,7 @@ fn standing(manifest: &Value) -> anyhow::Result<Standing> {
     let own = manifest.clone();
     Ok(match Kind::parse(text(&manifest["kind"])) {
         Some(Kind::FailoverRequest) => of_request(rest::typed(own)?),
+        Some(Kind::RestoreRequest) => of_restore(rest::typed(own)?),
         Some(Kind::DisasterOperation) => of_operation(rest::typed(own)?),
         Some(Kind::DisasterDrill) => of_drill(rest::typed(own)?),
         Some(Kind::DisasterInstance) => of_instance(rest::typed(own)?),
@@ -89,6 +91,15 @@ fn of_request(request: FailoverRequest) -> Standing {
     let end = failover_status::has_ended(&request).then_some(state == FailoverState::Completed);
     let state = failover_status::shown_state(&request);
     Standing::new(state, request.status.and_then(|s| s.message), end)
+}
+
+fn of_restore(request: RestoreRequest) -> Standing {
+    let status = request.status.unwrap_or_default();
+    let phase = status.phase.unwrap_or(RestorePhase::Pending);
+    let end = phase
+        .has_ended()
+        .then_some(phase == RestorePhase::Completed);
+    Standing::new(phase, status.message, end)
 }
 
 fn of_operation(operation: DisasterOperation) -> Standing {
@@ -217,6 +228,11 @@ pub async fn follow(hub: &Hub, objects: &[Value], limit: Limit, again: &str) -> 
     let items = Vec::from_iter(all.iter().map(|(object, ..)| object));
     let text = wait::text(all.iter().map(|(_, line, _)| line.clone()));
     hub.print_all(&items, &text)?;
+    for restore in items.iter().filter(|it| it["kind"] == "RestoreRequest") {
+        for warning in object::items(&restore["status"]["warnings"]) {
+            output::note(&hub.in_context(&format!("warning: {}", object::text(warning))));
+        }
+    }
     let failed = all.iter().filter(|(_, _, end)| *end == Some(false));
     match Vec::from_iter(failed.map(|(object, ..)| object)).as_slice() {
         [] => Ok(()),

@@ -16,6 +16,9 @@ use crate::pgctl::options::WaitOptions;
 use crate::pgctl::session::Hub;
 use crate::rest;
 
+/// The field manager of our writes.
+pub const MANAGER: &str = "kubectl-dr";
+
 #[derive(Debug, Default, Serialize)]
 pub struct Proposal {
     /// The reference of what it changes.
@@ -68,7 +71,7 @@ impl Write {
     async fn send(&self, hub: &Hub, query: &str) -> kube::Result<Value> {
         let (client, query) = (
             &hub.cluster.client,
-            format!("?fieldManager=kubectl-dr{query}"),
+            format!("?fieldManager={MANAGER}{query}"),
         );
         match self {
             Self::Create(new) => {
@@ -166,29 +169,46 @@ pub struct Submission {
     pub skips_blocked: bool,
 }
 
-pub async fn submit(hub: &Hub, proposals: &[Proposal], how: Submission) -> anyhow::Result<()> {
+/// Fails if any of them is blocked.
+fn refused(proposals: &[Proposal], outcome: &str) -> anyhow::Result<()> {
+    let blocked = Vec::from_iter(proposals.iter().filter(|it| !it.blockers.is_empty()));
+    if blocked.is_empty() {
+        return Ok(());
+    }
+    let names = words::list_by(&blocked, |proposal| proposal.workload.clone());
+    Err(Exit::Refused.because(format!(
+        "refused for {names}; see the preview above. {outcome}"
+    )))
+}
+
+/// Shows the proposals, and fails if they may not be submitted.
+pub fn preview(
+    hub: &Hub,
+    proposals: &[Proposal],
+    dry_run: bool,
+    skips_blocked: bool,
+) -> anyhow::Result<()> {
     let text = Vec::from_iter(proposals.iter().map(Proposal::text)).join("\n\n");
-    let (ready, blocked): (Vec<_>, Vec<_>) = proposals.iter().partition(|p| p.blockers.is_empty());
-    let refused = |outcome: &str| match blocked.as_slice() {
-        [] => Ok(()),
-        _ => {
-            let names = words::list_by(&blocked, |proposal| proposal.workload.clone());
-            Err(Exit::Refused.because(format!(
-                "refused for {names}; see the preview above. {outcome}"
-            )))
-        }
-    };
-    if how.dry_run {
+    if dry_run {
         hub.print(
             &json!({ "plans": proposals }),
             &format!("{text}\nNothing was changed."),
         )?;
-        return refused("This was a dry run");
+        return refused(proposals, "This was a dry run");
     }
     output::note(&hub.in_context(&format!("Hub {}\n{text}", hub.cluster.server())));
-    if ready.is_empty() || !how.skips_blocked {
-        refused("Nothing was changed")?;
+    if skips_blocked && proposals.iter().any(|it| it.blockers.is_empty()) {
+        return Ok(());
     }
+    refused(proposals, "Nothing was changed")
+}
+
+pub async fn submit(hub: &Hub, proposals: &[Proposal], how: Submission) -> anyhow::Result<()> {
+    preview(hub, proposals, how.dry_run, how.skips_blocked)?;
+    if how.dry_run {
+        return Ok(());
+    }
+    let ready = Vec::from_iter(proposals.iter().filter(|it| it.blockers.is_empty()));
     if let Some(question) = &how.question {
         how.confirmation.ask(question)?;
     }
@@ -224,7 +244,7 @@ pub async fn submit(hub: &Hub, proposals: &[Proposal], how: Submission) -> anyho
     for (words, purpose) in ready.iter().filter_map(|proposal| proposal.next.as_ref()) {
         output::note(&format!("{purpose} Run: {}", hub.command(words)));
     }
-    refused("The others were requested")
+    refused(proposals, "The others were requested")
 }
 
 async fn report(

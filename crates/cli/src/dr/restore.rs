@@ -1,16 +1,19 @@
-//! `kubectl dr restore`: makes a recovery point production.
+//! `kubectl dr restore`: makes a recovery point production, or creates VMs from it.
 
+use farshore_api::VmRef;
 use farshore_api::failover_request::FailoverType;
+use farshore_api::restore_request::CopyTarget;
+use farshore_common::words;
 use farshore_plan_api::plan::Mode;
 use farshore_runtime::dry_run;
 use farshore_workloads::assess::restore::assess;
-use farshore_workloads::points;
+use farshore_workloads::points::{self, Way};
 
 use super::context::Context;
 use super::name::Name;
 use super::object::{Kind, Object};
 use super::plans;
-use super::points::{PointOptions, describe};
+use super::points::{PointOptions, describe, subject};
 use super::proposal::{Proposal, Submission, Write, generated, submit};
 use crate::exit::Exit;
 use crate::output::Confirmation;
@@ -21,18 +24,24 @@ use crate::rest;
 
 #[derive(clap::Args)]
 pub struct Restore {
-    /// A group, an instance or a plan
+    /// A group (also a deleted one), an instance or a plan
     #[arg(value_name = "NAME")]
     name: Name,
     #[command(flatten)]
     selection: PointOptions,
+    /// Restore only this VM of the group, also if it was deleted; can be repeated
+    #[arg(long = "vm", alias = "vms", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = points::parse_vm)]
+    vms: Vec<VmRef>,
+    /// Create a copy of one VM under this name; production keeps running
+    #[arg(long = "as", value_name = "[NAMESPACE/]NAME", value_parser = points::parse_copy, conflicts_with = "skip_undo_point")]
+    copy: Option<CopyTarget>,
     /// `planned` needs both sites; `unplanned` needs only the point's
     #[arg(long = "type", value_name = "TYPE", value_parser = failover::kind(), default_value = "planned")]
     kind: FailoverType,
-    /// Override the safety check, and let VMs, disks and PVCs that the point lacks keep their data
+    /// Override the safety check, and let what the point lacks keep its data; a deleted VM may get a new TPM
     #[arg(long)]
     force: bool,
-    /// Testudo: do not back up the present state; the old site keeps it until you reprotect
+    /// Keep no point that undoes this: VMs lose their present disks, and Testudo's old site is not backed up
     #[arg(long)]
     skip_undo_point: bool,
     /// Site Recovery and plans: the reason, recorded for audits
@@ -53,12 +62,12 @@ pub struct Restore {
 impl Restore {
     pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         let (hub, inventory) = (&cx.hub, cx.read().await?);
-        let object = inventory.find_among(&self.name, |kind| kind < Kind::ProtectionRequest)?;
+        let object = &subject::find(cx, &inventory, &self.name).await?;
         if object.kind == Kind::RecoveryPlan {
             return self.run_plan(hub, object).await;
         }
         let name = &object.reference;
-        let Some((workload, point)) = self.selection.select(hub, object).await? else {
+        let Some((workload, point)) = self.selection.select(hub, object, &self.vms).await? else {
             let why = "select a recovery point with --point or --before";
             return Err(hub.error(Exit::Usage, why, &format!("points {name}")));
         };
@@ -68,9 +77,15 @@ impl Restore {
             force: self.force,
             skip_undo_point: self.skip_undo_point,
             reason: self.reason.as_deref(),
+            vms: &self.vms,
+            copy: self.copy.as_ref(),
         };
-        let request =
-            workload.restore(asked, generated(&object.namespace, &object.name, "restore"));
+        let way = farshore_client::points::way(&hub.cluster.client, &workload, asked).await?;
+        let request = workload.restore(
+            asked,
+            way,
+            generated(&object.namespace, &object.name, "restore"),
+        );
         let request = request.map_err(|why| Exit::Usage.because(why))?;
         let lines = dry_run::warnings(
             &hub.cluster.client,
@@ -81,11 +96,12 @@ impl Restore {
         let found = assess(
             &workload,
             asked,
+            way,
             &lines,
             &inventory.board.unusable(&object.pair),
         );
 
-        let title = format!("Restore {name} on {} to {}", point.site, describe(&point));
+        let (title, question) = wording(name, asked, way);
         let mut proposal = Proposal::new(name, title);
         proposal.steps.clone_from(&found.steps);
         proposal.add(name, &found);
@@ -93,15 +109,14 @@ impl Restore {
             proposal.warnings.append(&mut proposal.blockers);
         }
         proposal.writes.push(Write::Create(request));
-        let undo = "If there is a new point with the reason BeforeRestore, it undoes this.";
-        proposal.next = (self.waiting.wait && !self.skip_undo_point)
-            .then(|| (format!("points {name}"), undo.into()));
-        plans::warn_of_bypassed(&inventory, &[object], Mode::Restore);
+        if way == Way::Replace {
+            let undo = "If there is a new point with the reason BeforeRestore, it undoes this.";
+            proposal.next = (self.waiting.wait && !self.skip_undo_point)
+                .then(|| (format!("points {name}"), undo.into()));
+            plans::warn_of_bypassed(&inventory, &[object], Mode::Restore);
+        }
         let how = Submission {
-            question: Some(format!(
-                "Stop {name}, and replace its data with point {}?",
-                point.name
-            )),
+            question,
             confirmation: self.confirmation,
             waiting: self.waiting,
             dry_run: self.dry_run,
@@ -113,21 +128,55 @@ impl Restore {
     async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
         if self.kind != FailoverType::Planned
             || self.force
-            || self.skip_undo_point
+            || !self.vms.is_empty()
+            || self.copy.is_some()
             || self.skip_preview
         {
-            return Err(Exit::Usage.because("--type unplanned, --force, --skip-undo-point and --skip-preview apply only to the restore of one workload"));
+            return Err(Exit::Usage.because("--type unplanned, --force, --vm, --as and --skip-preview apply only to the restore of one workload"));
         }
         let start = run::Start {
             plan: plan.name.clone(),
             mode: run::Kind::Restore,
             to: None,
             before: self.selection.for_plan()?,
+            skip_undo_point: self.skip_undo_point,
             reason: self.reason,
             dry_run: self.dry_run,
             confirmation: self.confirmation,
             waiting: self.waiting,
         };
         start.run(&hub.within(&plan.namespace)).await
+    }
+}
+
+/// The title of the preview, and the question if anything is at risk.
+fn wording(name: &str, asked: points::Restore, way: Way) -> (String, Option<String>) {
+    let (site, point) = (&asked.point.site, describe(asked.point));
+    let (what, data) = match asked.vms {
+        [] => (name.into(), "its data".into()),
+        vms => {
+            let vms = words::list_by(vms, ToString::to_string);
+            (
+                format!("VM {vms} of {name}"),
+                format!("the data of VM {vms}"),
+            )
+        }
+    };
+    match (way, asked.copy) {
+        (Way::Replace, _) => (
+            format!("Restore {what} on {site} to {point}"),
+            Some(format!(
+                "Stop {name}, and replace {data} with point {}?",
+                asked.point.name
+            )),
+        ),
+        (Way::Create, Some(copy)) => (
+            format!("Copy {what} to {} on {site}, from {point}", copy.name),
+            None,
+        ),
+        (Way::Create, None) => (
+            format!("Recreate {what} on {site} from {point}"),
+            (!asked.planned || asked.force).then(|| format!("Start the deleted VMs on {site}?")),
+        ),
     }
 }

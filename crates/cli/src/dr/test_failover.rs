@@ -50,7 +50,7 @@ impl Test {
         let usage = |why: String| Err(Exit::Usage.because(why));
         let selected = match object.kind {
             Kind::RecoveryPlan => None,
-            _ => self.selection.select(hub, object).await?,
+            _ => self.selection.select(hub, object, &[]).await?,
         };
         let point = selected.as_ref().map(|(_, point)| point);
         let point_name = point.map(|point| point.name.as_str());
@@ -127,6 +127,7 @@ impl Test {
                     mode: run::Kind::Test,
                     to: object.standby_cluster.clone().filter(|_| before.is_none()),
                     before,
+                    skip_undo_point: false,
                     reason: None,
                     dry_run: self.dry_run,
                     confirmation,

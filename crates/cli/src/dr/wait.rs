@@ -1,5 +1,6 @@
 //! `kubectl dr wait`: for scripts, and to follow an operation again after Ctrl-C.
 
+use farshore_api::RestoreRequest;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_common::words;
@@ -202,6 +203,7 @@ async fn complete(
             let request = inventory.resource(operation).cloned()?;
             return failover_status::report(&cx.hub, request, waiting).await;
         }
+        Kind::RestoreRequest => json!(inventory.resource::<RestoreRequest>(operation)?),
         Kind::DisasterOperation => json!(inventory.resource::<DisasterOperation>(operation)?),
         Kind::DisasterDrill => json!(inventory.resource::<DisasterDrill>(operation)?),
         _ => json!(inventory.resource::<DRPlacementControl>(operation)?),

@@ -136,6 +136,7 @@ async fn zone(hub: &Reader<'_>, object: &Value, connector: &Connector) -> Zone {
     for kind in KINDS {
         read.extend(crs.copy_each(&url(OURS, kind)).await.map(|all| (kind, all)));
     }
+    crs.copy_served(&url(OURS, "restorerequests")).await;
     crs.copy_each(&url("/apis/drbd.io/v1alpha1", "drbdvolumes"))
         .await;
     let leases = hub.copy_each(&url(LEASES, "leases")).await;

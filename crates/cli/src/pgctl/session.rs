@@ -112,7 +112,11 @@ impl Hub {
     pub fn proposed(&self, command: &Command) -> String {
         match command {
             Command::Pgctl(words) => self.command(words),
-            Command::Kubectl(words) => format!("kubectl{} {words}", self.kubectl_flags()),
+            // kubectl takes no flag before a plugin's name.
+            Command::Kubectl(words) => match words.strip_prefix("dr ") {
+                Some(words) => self.dr_command(words),
+                None => format!("kubectl{} {words}", self.kubectl_flags()),
+            },
         }
     }
 

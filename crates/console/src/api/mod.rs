@@ -64,6 +64,10 @@ fn table() -> Endpoints {
     api.read("/points/{kind}/{namespace}/{name}", "List the recovery points of a workload, newest first", points::list);
     api.ask("/points/{kind}/{namespace}/{name}/plan", "Preview the restore of a recovery point", points::plan);
     api.change(Method::POST, "/points/{kind}/{namespace}/{name}/restore", "Restore a recovery point", points::restore);
+    api.change(Method::POST, "/points/{kind}/{namespace}/{name}", "Take a recovery point", points::take);
+    api.ask("/points/{kind}/{namespace}/{name}/schedule/plan", "Preview a schedule of recovery points", points::plan_schedule);
+    api.change(Method::PUT, "/points/{kind}/{namespace}/{name}/schedule", "Change the schedule of recovery points", points::set_schedule);
+    api.read("/zones/{zone}/deleted-groups", "List the names of the deleted groups that still have recovery points", points::deleted_groups);
 
     api.read("/zones", "List zones", read::zones);
     api.read("/zones/{zone}", "Get a zone", read::zone);

@@ -236,6 +236,7 @@ async fn request(call: &Call, recovery: &Recovery, reason: Option<String>) -> Re
                 mode: Mode::Unplanned,
                 target_cluster: target,
                 before: None,
+                skip_undo_point: None,
                 plan_generation: recovery.plan_generation.unwrap_or_default(),
                 reason,
             };

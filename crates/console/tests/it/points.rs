@@ -1,5 +1,6 @@
 //! Recovery points: their list, and the requests that test and restore one.
 
+use farshore_api::recovery_points::REQUEST_RETENTION;
 use farshore_api::restore::POINT;
 use serde_json::{Value, json};
 
@@ -78,6 +79,51 @@ async fn a_viewer_lists_points_and_an_operator_restores_one() {
     let operation = only(&setting, TESTUDO, "disasteroperations").await;
     assert_eq!(operation["spec"]["operationType"], "restore");
     assert_eq!(operation["spec"]["point"], "one");
+
+    let restore = format!("{GROUP}/restore");
+    let harmless = json!({"point": "one", "createOnly": true});
+    let accepted = post(&setting, &olga, &restore, harmless, 201).await;
+    only(&setting, SITE_RECOVERY, "restorerequests").await;
+    let operation = format!("/api/v1/operations/{}", accepted["id"].as_str().unwrap());
+    assert_eq!(
+        setting.get(&vera, &operation).await.json["title"],
+        "Restore"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schedule_is_previewed_and_then_set_by_a_user_who_may_edit_the_workload() {
+    let (setting, olga) = with_points().await;
+    let token = format!("Bearer {}", setting.server.admin_token());
+    let admin = Who::default().with("authorization", &token);
+    let asked = json!({"every": "1h", "keep": "30d"});
+    for path in [GROUP, "/api/v1/points/disasterinstances/default/shop"] {
+        let schedule = format!("{path}/schedule");
+        let plan = post(
+            &setting,
+            &admin,
+            &format!("{schedule}/plan"),
+            asked.clone(),
+            200,
+        )
+        .await;
+        assert!(plan["steps"].to_string().contains("76 points"), "{plan}");
+        for (who, code) in [(&olga, 403), (&admin, 202)] {
+            assert_eq!(
+                setting.ask(who, "PUT", &schedule, asked.clone()).await.code,
+                code
+            );
+            assert_eq!(
+                setting.get(who, path).await.json["schedule"].is_string(),
+                code == 202
+            );
+        }
+    }
+    let policy = only(&setting, TESTUDO, "disasterpolicies").await;
+    assert_eq!(policy["spec"]["schedule"], "@every 1h");
+    post(&setting, &admin, GROUP, json!({"keep": "3d"}), 201).await;
+    let group = only(&setting, SITE_RECOVERY, "protectiongroups").await;
+    assert_eq!(group["metadata"]["annotations"][REQUEST_RETENTION], "3d");
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,8 +188,7 @@ async fn the_run_of_a_plan_for_a_time_shows_its_points_and_keeps_that_time() {
     assert_eq!(found["points"]["db"]["name"], "one");
     assert_eq!(found["destructive"], true);
 
-    let run =
-        json!({"mode": "Restore", "before": TIME, "targetCluster": "west", "planGeneration": 1});
+    let run = json!({"mode": "Restore", "before": TIME, "targetCluster": "west", "planGeneration": 1, "skipUndoPoint": true});
     post(&setting, &olga, &format!("{PLAN}/runs"), run, 201).await;
     let run = only(
         &setting,
@@ -152,4 +197,5 @@ async fn the_run_of_a_plan_for_a_time_shows_its_points_and_keeps_that_time() {
     )
     .await;
     assert_eq!(run["spec"]["before"], TIME);
+    assert_eq!(run["spec"]["skipUndoPoint"], true);
 }

@@ -1,5 +1,7 @@
 //! The restore of a recovery point.
 
+use farshore_api::failover_request::plan::NO_RISK;
+use farshore_api::restore_request::{reasons, refusal};
 use farshore_api::testudo::points::Purpose;
 use farshore_common::points::PointReason;
 use farshore_common::words::moment;
@@ -8,28 +10,33 @@ use farshore_site_recovery_core::failover::plan::for_display;
 use super::Severity::{Refused, Stalls, Warning};
 use super::{Assessment, site_recovery, testudo};
 use crate::board::Unusable;
-use crate::points::{Instance, Restore, Workload};
+use crate::points::{Group, Instance, Restore, Way, Workload};
+
+/// The warning for a plan's restore that skips them.
+pub const NO_UNDO_POINTS: &str = "No undo points are kept. The present disks of VMs are deleted, and Testudo's instances have no standby until you reprotect them.";
 
 /// `lines` are the hub's warnings for a dry run of [`Workload::restore`].
 pub fn assess(
     workload: &Workload,
     asked: Restore,
+    way: Way,
     lines: &[String],
     unusable: &[Unusable],
 ) -> Assessment {
     let mut out = match workload {
+        Workload::ProtectionGroup(group) if way == Way::Create => of_new_vms(group, lines),
         Workload::ProtectionGroup(_) => of_group(asked, lines),
         Workload::DisasterInstance(instance) => of_instance(instance, asked),
-        Workload::Application {} => Assessment::default(),
+        Workload::Application => Assessment::default(),
     };
     let (point, time) = (asked.point, moment(asked.point.time.0));
     let other = unusable
         .iter()
         .map(|it| it.cluster.as_str())
         .find(|site| *site != point.site);
-    out.check_reachable(unusable, other, asked.planned);
-    out.destructive = true;
-    if out.data_at_risk.is_empty() {
+    out.check_reachable(unusable, other, asked.planned && asked.copy.is_none());
+    out.destructive = way == Way::Replace;
+    if out.destructive && out.data_at_risk.is_empty() {
         out.data_at_risk
             .push(format!("Production loses the writes after {time}."));
     }
@@ -45,8 +52,22 @@ pub fn assess(
             "No test has verified this point. It may hold the damage too.",
         );
     }
-    if !asked.planned {
+    if !asked.planned && asked.copy.is_none() {
         out.add(Warning, "If the other site is only disconnected, the workload may keep running there. Make sure that it is down.");
+    }
+    out
+}
+
+/// A RestoreRequest holds no lock, so it may wait, as it must for a namespace that is still being deleted.
+fn of_new_vms(group: &Group, lines: &[String]) -> Assessment {
+    if group.object.is_none() && refusal(lines) == Some(reasons::STILL_REPLICATED) {
+        let mut out = Assessment::default();
+        out.add(Refused, format!("The VMs are still protected, but their group was deleted. Create group {} again with them, and repeat this.", group.name));
+        return out;
+    }
+    let mut out = site_recovery::assess(lines);
+    for line in &mut out.data_at_risk {
+        *line = line.replacen(NO_RISK, "None", 1);
     }
     out
 }

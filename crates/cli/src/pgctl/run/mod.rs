@@ -4,11 +4,13 @@ pub mod report;
 
 use clap::{Subcommand, ValueEnum};
 use farshore_client::plans::check_admission;
+use farshore_common::extension::Extended;
 use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview;
+use farshore_workloads::assess::restore::NO_UNDO_POINTS;
 use farshore_workloads::board::runs::waiting_steps;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -82,6 +84,9 @@ pub struct Start {
     /// For a test or restore: start each workload from its newest recovery point before this time, or this long ago
     #[arg(long, value_name = "TIME", value_parser = time::past)]
     pub before: Option<Timestamp>,
+    /// For a restore: keep no point that undoes it
+    #[arg(long)]
+    pub skip_undo_point: bool,
     /// The reason, for the record
     #[arg(long)]
     pub reason: Option<String>,
@@ -162,12 +167,18 @@ impl Start {
             return Err(Exit::Usage
                 .because("a restore needs --before, and only a restore or a test takes it"));
         }
+        if self.skip_undo_point && mode != Mode::Restore {
+            return Err(Exit::Usage.because("only a restore takes --skip-undo-point"));
+        }
         let (to, now) = (self.to.as_deref(), host::clock().now());
         let preview = plans::decide(hub, |facts| {
             preview::preview(&plan, mode, to, before, facts, now)
         })
         .await;
-        let preview = preview.map_err(|why| Exit::Refused.because(why))?;
+        let mut preview = preview.map_err(|why| Exit::Refused.because(why))?;
+        if self.skip_undo_point {
+            preview.cautions.push(NO_UNDO_POINTS.into());
+        }
         let text = report::preview(&plan, &preview, hub.is_brief() && !self.dry_run);
         match self.dry_run {
             true => hub.print(&preview, &text)?,
@@ -178,7 +189,15 @@ impl Start {
             return Err(Exit::Refused.because(format!("the run would not start. {why}")));
         }
         let target = &preview.target_cluster;
-        let run = admitted(hub, &plan, &preview, before, self.reason.as_deref()).await?;
+        let run = admitted(
+            hub,
+            &plan,
+            &preview,
+            before,
+            self.skip_undo_point,
+            self.reason.as_deref(),
+        )
+        .await?;
         match mode {
             _ if self.dry_run => return Ok(()),
             Mode::Test => {}
@@ -192,7 +211,7 @@ impl Start {
                 .confirmation
                 .ask(&format!("Stop the workloads, and start them on {target}?"))?,
         }
-        changed(hub, hub.submit(&run).await?, self.waiting, "created").await
+        changed(hub, hub.submit(&run).await?.object, self.waiting, "created").await
     }
 }
 
@@ -202,8 +221,9 @@ pub async fn admitted(
     plan: &RecoveryPlan,
     preview: &preview::Preview,
     before: Option<Timestamp>,
+    skip_undo_point: bool,
     reason: Option<&str>,
-) -> kube::Result<RecoveryRun> {
+) -> kube::Result<Extended<RecoveryRun>> {
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let prefix: String = name.chars().take(40).collect();
     let prefix = format!(
@@ -214,6 +234,7 @@ pub async fn admitted(
     let spec = json!({
         "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
         "mode": preview.mode, "targetCluster": preview.target_cluster, "before": before, "reason": reason,
+        "skipUndoPoint": skip_undo_point,
     });
     let run = draft(namespace, json!({ "generateName": prefix }), spec)?;
     check_admission(&hub.cluster.client, &json!(run)).await?;

@@ -20,6 +20,7 @@ use crate::api::Call;
 use crate::api::plan::Plan;
 use crate::error::{ApiError, Result};
 
+use farshore_workloads::assess::restore::NO_UNDO_POINTS;
 use farshore_workloads::board::runs::RunStep;
 use farshore_workloads::response_types;
 
@@ -38,6 +39,8 @@ pub struct DryRunRequest {
     target_cluster: Option<String>,
     /// For a test or restore: each workload starts from its newest recovery point before this time.
     before: Option<Time>,
+    /// For a restore: keeps no points that undo it.
+    skip_undo_point: Option<bool>,
 }
 
 response_types! {
@@ -81,6 +84,9 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
         asked.before,
     )
     .await?;
+    if asked.skip_undo_point == Some(true) {
+        dry_run.cautions.push(NO_UNDO_POINTS.into());
+    }
     if dry_run.mode == Mode::Unplanned {
         let deadline = Instant::now() + ENGINE_TIMEOUT;
         let found = engine_checks::of(&call, &dry_run.target_cluster, deadline).await;
@@ -105,6 +111,7 @@ pub async fn without_engines(
         target_cluster: dry_run.target_cluster.clone(),
         plan_generation: dry_run.plan_generation,
         before,
+        skip_undo_point: None,
         reason: None,
     };
     if let Err(refusal) = run.check(call).await {

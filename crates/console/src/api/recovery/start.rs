@@ -22,6 +22,8 @@ pub struct NewRun {
     pub(in crate::api) target_cluster: String,
     /// For a test or restore: each workload starts from its newest recovery point before this time.
     pub(in crate::api) before: Option<Time>,
+    /// For a restore: keeps no points that undo it.
+    pub(in crate::api) skip_undo_point: Option<bool>,
     /// From the dry run. The request is refused if the plan has changed since.
     pub(in crate::api) plan_generation: i64,
     /// The reason, for the record.
@@ -37,6 +39,9 @@ impl NewRun {
         });
         if let Some(before) = &self.before {
             spec["before"] = json!(before);
+        }
+        if self.skip_undo_point == Some(true) {
+            spec["skipUndoPoint"] = json!(true);
         }
         spec
     }

@@ -4,7 +4,7 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
-use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover};
+use farshore_api::{FailoverRequest, ProtectionGroup, RestoreRequest, TestFailover};
 use farshore_common::object::{items, path, text};
 use http::StatusCode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -114,11 +114,12 @@ pub async fn find(call: &Call, plural: &str) -> Result<(Details, Value)> {
     match plural {
         "failoverrequests" => of::<FailoverRequest>(call).await,
         "testfailovers" => of::<TestFailover>(call).await,
+        "restorerequests" => of::<RestoreRequest>(call).await,
         "disasteroperations" => of::<DisasterOperation>(call).await,
         "disasterdrills" => of::<DisasterDrill>(call).await,
         "drplacementcontrols" => of::<DRPlacementControl>(call).await,
         _ => Err(ApiError::not_found(
-            "The kind must be failoverrequests, testfailovers, disasteroperations, disasterdrills or drplacementcontrols.",
+            "The kind must be failoverrequests, testfailovers, restorerequests, disasteroperations, disasterdrills or drplacementcontrols.",
         )),
     }
 }

@@ -2,6 +2,7 @@
 
 mod prediction;
 mod ramen;
+mod restore_request;
 mod site_recovery;
 mod testudo;
 
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
-use farshore_api::{FailoverRequest, TestFailover};
+use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Resource, ResourceExt};
 
@@ -26,6 +27,8 @@ pub const REQUESTED_GENERATION: &str = "farshore/requested-generation";
 pub const RECOVERY_POINT: &str = "farshore/recovery-point";
 /// Annotation of a test that the console has started: the fingerprint of its workload's spec, as JSON.
 pub const TESTED_SPEC: &str = "farshore/tested-spec";
+/// Annotation of a RestoreRequest: the reason that its user gave.
+pub const CHANGE_CAUSE: &str = "kubernetes.io/change-cause";
 
 response_types! {
     /// What an operation is for.
@@ -138,6 +141,7 @@ pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
     }
     let mut all: Vec<Operation> = of::<FailoverRequest>(objects)
         .chain(of::<TestFailover>(objects))
+        .chain(of::<RestoreRequest>(objects))
         .chain(of::<DisasterOperation>(objects))
         .chain(of::<DisasterDrill>(objects))
         .chain(of::<DRPlacementControl>(objects))

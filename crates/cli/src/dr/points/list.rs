@@ -1,0 +1,91 @@
+//! Prints the points of some workloads.
+
+use farshore_common::points::Point;
+use farshore_common::words::{self, moment};
+use farshore_workloads::points::{PointNote, RecoveryPoints};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::Serialize;
+use serde_json::json;
+
+use super::subject::read;
+use crate::dr::object::Object;
+use crate::dr::progress::CONCURRENCY;
+use crate::pgctl::session::Hub;
+use crate::table::{cell, table};
+use crate::time;
+
+#[derive(Serialize)]
+struct Listed<'a> {
+    reference: &'a str,
+    #[serde(flatten)]
+    found: RecoveryPoints,
+}
+
+pub async fn print(hub: &Hub, objects: &[Object]) -> anyhow::Result<()> {
+    let reads = stream::iter(objects).map(|object| async move {
+        anyhow::Ok(Listed {
+            reference: &object.reference,
+            found: read(hub, object).await?.points(),
+        })
+    });
+    let all: Vec<Listed> = reads.buffered(CONCURRENCY).try_collect().await?;
+    hub.print(&json!({ "workloads": all }), &text(&all, hub.is_brief()))
+}
+
+fn text(all: &[Listed], is_brief: bool) -> String {
+    if all.is_empty() {
+        return "No workloads were found.".into();
+    }
+    let (mut rows, mut lines) = (Vec::new(), Vec::new());
+    for Listed { reference, found } in all {
+        for PointNote { points, message } in &found.notes {
+            lines.push(format!("{reference} {}: {message}", words::list(points)));
+        }
+        rows.extend(
+            found
+                .points
+                .iter()
+                .map(|point| row(reference, point, found)),
+        );
+        let messages = found
+            .schedule
+            .iter()
+            .chain(&found.warnings)
+            .chain(&found.message);
+        lines.extend(messages.map(|message| format!("{reference}: {message}")));
+    }
+    if !rows.is_empty() {
+        let wide = if is_brief {
+            ""
+        } else {
+            " ONE-MOMENT COMPLETED"
+        };
+        let header = format!("WORKLOAD POINT TIME SITE REASON VERIFIED{wide}");
+        lines.insert(0, table(&header, rows));
+    }
+    lines.join("\n")
+}
+
+fn row(workload: &str, point: &Point, all: &RecoveryPoints) -> Vec<String> {
+    let reason = if all.on_demand.contains(&point.name) {
+        "OnDemand"
+    } else {
+        point.reason.as_str()
+    };
+    let partial = if point.partial { " (partial)" } else { "" };
+    vec![
+        workload.into(),
+        point.name.clone(),
+        moment(point.time.0),
+        point.site.clone(),
+        format!("{reason}{partial}"),
+        cell(
+            point
+                .verified_at
+                .as_ref()
+                .map(|at| format!("{} ago", time::age(at))),
+        ),
+        point.one_moment.to_string(),
+        moment(point.end()),
+    ]
+}

@@ -1,0 +1,68 @@
+//! RestoreRequests, which recreate deleted VMs or create a copy.
+
+use farshore_api::restore_request::RestorePhase::{
+    self, Cloning, Completed, Failed, Pending, Restoring, Starting,
+};
+use farshore_api::{ProtectionGroup, RestoreRequest};
+use farshore_common::words;
+use kube::ResourceExt;
+
+use super::{CHANGE_CAUSE, Details, Operation, OperationRecord, Sort, StepState, facts, untimed};
+use crate::board::Health;
+use crate::board::objects::{id, namespace_of};
+use crate::board::rows::Engine;
+
+const STEPS: [RestorePhase; 3] = [Cloning, Restoring, Starting];
+
+impl OperationRecord for RestoreRequest {
+    fn details(&self) -> Option<Details> {
+        let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
+        let (phase, names) = (
+            status.phase.unwrap_or(Pending),
+            STEPS.map(RestorePhase::as_str),
+        );
+        let (health, steps) = match (phase, STEPS.iter().position(|it| *it == phase)) {
+            (Completed, _) => (Health::Ok, untimed(&names, names.len(), StepState::Done)),
+            // The step that failed is not recorded.
+            (Failed, _) => (Health::Warning, Vec::new()),
+            (_, Some(at)) => (Health::Busy, untimed(&names, at, StepState::Running)),
+            (_, None) => (Health::Busy, untimed(&names, 0, StepState::Pending)),
+        };
+        let title = if spec.copy.is_some() {
+            "Copy"
+        } else {
+            "Restore"
+        };
+        let group = id::<ProtectionGroup>(namespace_of(self), &spec.protection_group_ref.name);
+        Some(Details {
+            predicted_from: None,
+            steps,
+            workloads: Vec::new(),
+            facts: facts([
+                ("Recovery point", Some(spec.point.clone())),
+                (
+                    "VMs",
+                    (!status.vms.is_empty())
+                        .then(|| words::list_by(&status.vms, |it| it.vm.to_string())),
+                ),
+                ("Protected in group", status.group),
+                ("Reason", self.annotations().get(CHANGE_CAUSE).cloned()),
+                (
+                    "Warnings",
+                    (!status.warnings.is_empty()).then(|| status.warnings.join("\n")),
+                ),
+            ]),
+            operation: Operation {
+                from_point: true,
+                target_cluster: Some(spec.target_cluster.clone()),
+                verdict: health.is(phase).because(status.message),
+                ended: phase.has_ended(),
+                start_time: status.start_time,
+                end_time: status.completion_time,
+                // It takes no lock and changes no roles, so it must not count as a running failover.
+                ..Operation::of(self, Engine::SiteRecovery, Sort::Other, title, group)
+            },
+            checks: status.conditions,
+        })
+    }
+}

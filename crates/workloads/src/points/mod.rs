@@ -1,0 +1,12 @@
+//! The recovery points of a workload of any engine, and the requests that keep, take and restore them. They are read when they
+//! are needed, and are not on the board, which is sent whole to every browser.
+
+mod list;
+pub mod now;
+mod restore;
+pub mod schedule;
+mod workload;
+
+pub use list::{PointNote, RecoveryPoints, Selection};
+pub use restore::{Restore, Way, parse_copy, parse_vm};
+pub use workload::{Group, Instance, Workload, path};

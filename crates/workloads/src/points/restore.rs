@@ -1,0 +1,181 @@
+//! The request that restores a point, and the choice between Site Recovery's two kinds.
+
+use farshore_api::failover_request::FailoverType;
+use farshore_api::failover_request::plan::WHOLE;
+use farshore_api::restore_request::{CopyTarget, RestoreRequestSpec, reasons, refusal};
+use farshore_api::testudo::DisasterOperation;
+use farshore_api::testudo::points::{POINT, restore_spec};
+use farshore_api::{FailoverRequest, ProtectionRequest, RestoreRequest, VmRef, restore};
+use farshore_common::meta;
+use farshore_common::points::Point;
+use farshore_common::text::is_name;
+use serde_json::{Value, json};
+
+use super::workload::{Group, Instance, RAMEN, Workload, manifest};
+use crate::board::operations::CHANGE_CAUSE;
+
+/// A restore, as the user has asked for it.
+#[derive(Clone, Copy)]
+pub struct Restore<'a> {
+    pub point: &'a Point,
+    /// Whether it needs both sites.
+    pub planned: bool,
+    /// Whether it overrides the checks of the target, and accepts a partial point.
+    pub force: bool,
+    pub skip_undo_point: bool,
+    /// Only Site Recovery has this field and the following.
+    pub reason: Option<&'a str>,
+    /// Empty for the whole group.
+    pub vms: &'a [VmRef],
+    pub copy: Option<&'a CopyTarget>,
+}
+
+/// How a point is restored.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Way {
+    /// Stops the workload, and replaces its data.
+    Replace,
+    /// Creates deleted VMs or a copy, and overwrites nothing.
+    Create,
+}
+
+/// Reads `NAMESPACE/NAME`.
+pub fn parse_vm(text: &str) -> Result<VmRef, String> {
+    match text.split_once('/') {
+        Some((namespace, name)) if is_name(namespace) && is_name(name) => {
+            Ok(VmRef::new(namespace, name))
+        }
+        _ => Err("expected NAMESPACE/NAME, such as shop/db01".into()),
+    }
+}
+
+/// Reads `NAME` or `NAMESPACE/NAME`.
+pub fn parse_copy(text: &str) -> Result<CopyTarget, String> {
+    match parse_vm(text) {
+        Ok(vm) => Ok(CopyTarget::new(&vm.name, Some(&vm.namespace))),
+        Err(_) if is_name(text) => Ok(CopyTarget::new(text, None)),
+        Err(_) => Err("expected NAME or NAMESPACE/NAME, such as db01-copy".into()),
+    }
+}
+
+impl Workload {
+    /// The manifest of the engine's request, or why the engine has no such request. `metadata` names it.
+    pub fn restore(
+        &self,
+        asked: Restore,
+        way: Way,
+        metadata: Value,
+    ) -> Result<Value, &'static str> {
+        match (self, way) {
+            (Self::ProtectionGroup(own), Way::Replace) => Ok(own.failover_request(asked, metadata)),
+            (Self::ProtectionGroup(own), Way::Create) => Ok(own.restore_request(asked, metadata)),
+            (Self::DisasterInstance(own), Way::Replace)
+                if asked.vms.is_empty() && asked.copy.is_none() =>
+            {
+                own.operation(asked, metadata)
+            }
+            (Self::DisasterInstance(_), _) => {
+                Err("Testudo restores a whole instance. For a copy, test the point.")
+            }
+            (Self::Application, _) => Err(RAMEN),
+        }
+    }
+}
+
+impl Group {
+    /// The RestoreRequest whose dry run shows whether the VMs are gone. None if only that kind can do what was asked.
+    ///
+    /// For a whole group it names the members. Otherwise a VM that was retired since the point would be recreated, and the
+    /// members would keep their damaged data.
+    pub fn probe(&self, asked: Restore, requests: &[ProtectionRequest]) -> Option<Value> {
+        if asked.copy.is_some() || self.object.is_none() {
+            return None;
+        }
+        let mut vms = asked.vms.to_vec();
+        if vms.is_empty() {
+            vms.extend(
+                requests
+                    .iter()
+                    .filter(|it| self.has_member(it))
+                    .map(ProtectionRequest::vm),
+            );
+            vms.retain(|vm| self.may_have(&asked.point.name, vm));
+        }
+        Some(self.restore_request(
+            Restore { vms: &vms, ..asked },
+            json!({ "generateName": "preview-" }),
+        ))
+    }
+
+    /// `lines` answer [`Self::probe`] from live reads of both sites. Without them, the hub's objects decide, which may lag.
+    pub fn way(&self, asked: Restore, requests: &[ProtectionRequest], lines: &[String]) -> Way {
+        let is_any_gone = if lines.iter().any(|it| it == WHOLE) {
+            refusal(lines) != Some(reasons::STILL_REPLICATED)
+        } else if asked.vms.is_empty() {
+            !self.orphaned.is_empty()
+                || requests
+                    .iter()
+                    .any(|it| it.is_vm_gone() && self.has_member(it))
+        } else {
+            let exists = |vm: &VmRef| requests.iter().any(|it| it.vm() == *vm && !it.is_vm_gone());
+            !asked.vms.iter().all(exists)
+        };
+        if is_any_gone {
+            Way::Create
+        } else {
+            Way::Replace
+        }
+    }
+
+    fn restore_request(&self, asked: Restore, mut metadata: Value) -> Value {
+        let mut spec = RestoreRequestSpec::new(&self.name, &asked.point.name, &asked.point.site);
+        spec.vms = asked.vms.to_vec();
+        spec.copy = asked.copy.cloned();
+        spec.unplanned = !asked.planned;
+        spec.allow_new_state = asked.force;
+        if let Some(reason) = asked.reason {
+            metadata["annotations"][CHANGE_CAUSE] = json!(reason);
+        }
+        manifest::<RestoreRequest>(&self.namespace, metadata, json!(spec))
+    }
+
+    fn failover_request(&self, asked: Restore, mut metadata: Value) -> Value {
+        let annotations = &mut metadata["annotations"];
+        annotations[restore::POINT] = json!(asked.point.name);
+        if !asked.vms.is_empty() {
+            let vms = Vec::from_iter(asked.vms.iter().map(ToString::to_string));
+            annotations[restore::RESTORE_VMS] = json!(vms.join(","));
+        }
+        if asked.skip_undo_point {
+            annotations[restore::SKIP_UNDO_POINT] = json!("true");
+        }
+        let kind = match asked.planned {
+            true => FailoverType::Planned,
+            false => FailoverType::Unplanned,
+        };
+        let spec = json!({
+            "protectionGroupRef": { "name": self.name }, "targetCluster": asked.point.site, "failoverType": kind,
+            "force": asked.force, "reason": asked.reason,
+        });
+        manifest::<FailoverRequest>(&self.namespace, metadata, spec)
+    }
+}
+
+impl Instance {
+    fn operation(&self, asked: Restore, mut metadata: Value) -> Result<Value, &'static str> {
+        if asked.reason.is_some() {
+            return Err("A restore of Testudo takes no reason.");
+        }
+        let (namespace, name) = meta::namespace_and_name(&self.object.metadata);
+        let mut spec = restore_spec(name, &asked.point.name);
+        spec["force"] = json!(!asked.planned);
+        if asked.force {
+            spec["allowIncompleteStandby"] = true.into();
+        }
+        if asked.skip_undo_point {
+            spec["skipFinalSync"] = true.into();
+        }
+        metadata["annotations"][POINT] = json!(asked.point.name);
+        Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
+    }
+}

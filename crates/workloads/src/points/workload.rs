@@ -1,0 +1,123 @@
+//! A workload's objects on the hub, read for its points.
+
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::recovery_points::PointDetails;
+use farshore_api::restore_request::OrphanedPoints;
+use farshore_api::testudo::DisasterInstance;
+use farshore_api::testudo::points::{InstancePoints, Purpose};
+use farshore_api::{ProtectionGroup, ProtectionRequest};
+use farshore_common::extension::Extended;
+use farshore_common::{meta, object};
+use kube::Resource;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+pub(super) const RAMEN: &str = "Ramen keeps no recovery points: its standby has no PVCs to take snapshots of. Use the storage system's own snapshots.";
+pub(super) const DELETED: &str = "The group was deleted, so it gets no new points.";
+
+#[derive(Deserialize)]
+#[serde(try_from = "Value")]
+pub enum Workload {
+    ProtectionGroup(Box<Group>),
+    DisasterInstance(Box<Instance>),
+    Application,
+}
+
+/// A group of VMs, which its points outlive.
+pub struct Group {
+    pub namespace: String,
+    pub name: String,
+    /// None if it was deleted.
+    pub object: Option<Extended<ProtectionGroup>>,
+    /// The zone lists the points of a group that was deleted, or has no protected member.
+    pub orphaned: Vec<OrphanedPoints>,
+}
+
+pub struct Instance {
+    pub object: Extended<DisasterInstance>,
+    pub(crate) points: InstancePoints,
+}
+
+impl TryFrom<Value> for Workload {
+    type Error = serde_json::Error;
+
+    fn try_from(found: Value) -> Result<Self, Self::Error> {
+        Ok(match object::text(&found["kind"]) {
+            "ProtectionGroup" => Self::ProtectionGroup(Box::new(Group {
+                namespace: object::namespace(&found).into(),
+                name: object::name(&found).into(),
+                object: Some(serde_json::from_value(found)?),
+                orphaned: Vec::new(),
+            })),
+            "DisasterInstance" => Self::DisasterInstance(Box::new(Instance {
+                points: Deserialize::deserialize(&found)?,
+                object: serde_json::from_value(found)?,
+            })),
+            "DRPlacementControl" => Self::Application,
+            other => {
+                return Err(serde::de::Error::custom(format!(
+                    "{other:?} is no workload"
+                )));
+            }
+        })
+    }
+}
+
+impl Group {
+    pub(super) fn all_details(&self) -> impl Iterator<Item = &PointDetails> {
+        self.object
+            .iter()
+            .flat_map(|it| &it.extension.status.point_details)
+    }
+
+    pub(super) fn details(&self, point: &str) -> Option<&PointDetails> {
+        self.object.as_ref()?.extension.status.details(point)
+    }
+
+    pub(super) fn has_member(&self, request: &ProtectionRequest) -> bool {
+        let (name, vm) = (meta::name(&request.metadata), request.vm());
+        let mut members = self.object.iter().flat_map(|it| &it.spec.members);
+        members.any(|it| {
+            it.protection_request_ref.as_deref() == Some(name) || it.vm_ref.as_ref() == Some(&vm)
+        })
+    }
+}
+
+impl Instance {
+    pub(crate) fn gaps(&self, point: &str) -> Vec<String> {
+        let claims = &self.object.extension.status.recovery_point_claims;
+        let found = self.points.usable(point, Purpose::Drill);
+        found.map(|it| it.gaps(claims)).unwrap_or_default()
+    }
+}
+
+/// The API path of the object with this id on the board. None unless it is a [`Workload`].
+pub fn path(id: &str) -> Option<String> {
+    fn of<K: Resource<DynamicType = ()>>(id: &str) -> Option<String> {
+        let (plural, rest) = id.split_once('/')?;
+        let (namespace, name) = rest.split_once('/')?;
+        (K::plural(&()) == plural).then(|| format!("{}/{name}", K::url_path(&(), Some(namespace))))
+    }
+    of::<ProtectionGroup>(id)
+        .or_else(|| of::<DisasterInstance>(id))
+        .or_else(|| of::<DRPlacementControl>(id))
+}
+
+pub(super) fn manifest<K: Resource<DynamicType = ()>>(
+    namespace: &str,
+    mut metadata: Value,
+    spec: Value,
+) -> Value {
+    metadata["namespace"] = json!(namespace);
+    json!({ "apiVersion": K::api_version(&()), "kind": K::kind(&()), "metadata": metadata, "spec": spec })
+}
+
+/// A merge patch of this very object, not of a later one of its name.
+pub(super) fn patch<K: Resource<DynamicType = ()>>(object: &K, spec: Value) -> Value {
+    let own = object.meta();
+    manifest::<K>(
+        meta::namespace(own),
+        json!({ "name": own.name, "uid": own.uid }),
+        spec,
+    )
+}
