@@ -99,7 +99,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
 /** Nothing that would change something can be clicked, and there are so many such buttons at least. */
 export async function isReadOnly(page: Page, buttons = 0) {
   const all = page.getByRole("button", {
-    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve|Restore)/,
+    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve|Restore|Keep|Take|Change the schedule)/,
   });
   await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
   for (const button of await all.all()) await expect(button).toBeDisabled();

@@ -1,4 +1,4 @@
-// Recovery points are tested and restored. The engines' scenarios check the data.
+// Recovery points are kept, tested and restored. The engines' scenarios check the data.
 
 import { expect, type Page } from "@playwright/test";
 import { confirm, go, isReadOnly, logIn, look, row, state, test } from "./browser";
@@ -29,10 +29,23 @@ test.beforeAll(async () => {
     sed 's/config: east-west,/& recoveryPoints: {},/' examples/plans/workloads-hub.yaml | kubectl apply -f -
     kubectl apply -f examples/plans/shop.yaml
     kubectl -n dr-plans wait rplan/shop --for=condition=Ready --timeout=5m
-    for site in east west; do kubectl --context $site apply -f charts/zone-points-access.yaml; done
-    kubectl -n dr-metro patch pg/database --type merge -p '{"spec":{"recoveryPoints":{"schedule":"@every 24h","retention":"48h"}}}'`);
+    for site in east west; do kubectl --context $site apply -f charts/zone-points-access.yaml; done`);
 });
 test.afterAll(() => lab.stop());
+
+test("points are turned on after a preview, and one is taken on demand", async ({ page }) => {
+  await logIn(page, lab);
+  await open(page, "database");
+  await page.getByRole("button", { name: "Keep points" }).click();
+  await expect(page.getByRole("dialog")).toContainText("one an hour for 2d, one a day for 30d");
+  await look(page, "point-schedule");
+  await page.getByLabel("Take a point every").fill("24h");
+  await confirm(page, "Save");
+  await expect(point(page)).toBeVisible();
+  await page.getByRole("button", { name: "Take a point" }).click();
+  await confirm(page, "Take the point");
+  await expect(point(page, "OnDemand")).toBeVisible();
+});
 
 test("a viewer sees the points, and can neither test nor restore them", async ({ page }) => {
   await logIn(page, lab, await lab.user("auditor", "farshore-console-viewer"));
@@ -68,7 +81,7 @@ test("a plan is tested for a time, and not restored while a workload has no poin
   await page.getByRole("radio", { name: "Test", exact: true }).check();
   await confirm(page, "Start the test");
   await expect(state(page)).toHaveText("Completed");
-  await expect(point(page, "db")).toContainText("west-");
+  await expect(point(page, "db")).toContainText(/now-|west-/);
 });
 
 test("a restore needs the workload's name, and leaves a point that undoes it", async ({ page }) => {
@@ -82,4 +95,26 @@ test("a restore needs the workload's name, and leaves a point that undoes it", a
     await open(page, name);
     await expect(point(page, "BeforeRestore")).toBeVisible();
   }
+});
+
+test("a copy of a VM needs no typed name", async ({ page }) => {
+  await logIn(page, lab);
+  await open(page, "database");
+  await point(page).getByRole("button", { name: "Restore" }).click();
+  await page.getByLabel("VM", { exact: true }).selectOption("database/db01");
+  await page.getByLabel("As a copy").check();
+  await confirm(page, "Create the copy");
+  await expect(state(page)).toHaveText("Completed");
+  await lab.run("kubectl --context west -n database delete vm db01-copy");
+});
+
+test("a deleted group comes back after its namespace was deleted on both sites", async ({ page }) => {
+  await lab.run(`
+    kubectl -n dr-metro delete pg/database
+    for site in east west; do kubectl --context $site delete namespace database; done`);
+  await logIn(page, lab);
+  await go(page, "Protection groups");
+  await point(page).getByRole("button", { name: "Restore" }).click();
+  await confirm(page, "Restore");
+  await expect(state(page)).toHaveText("Completed");
 });

@@ -15,3 +15,12 @@ export function usePoints(id: string) {
     refetchInterval: 10_000,
   });
 }
+
+/** The names of a zone's deleted groups that still have points. */
+export function useDeletedGroups(zone: string) {
+  return useQuery({
+    queryKey: ["deleted-groups", zone],
+    queryFn: () => answer(api.GET("/zones/{zone}/deleted-groups", { params: { path: { zone } } })),
+    refetchInterval: 10_000,
+  });
+}

@@ -1,27 +1,34 @@
-// Makes a recovery point production.
+// Makes a recovery point production, or creates VMs from it.
 
 import { useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { pointParams } from "../api/points";
 import { ofPoint } from "../obstacles";
-import { Field, Tick } from "../parts/Field";
+import { Field, Select, Tick } from "../parts/Field";
+import { nameOf, namespaceOf } from "../subjects";
 import { moment } from "../units";
 import { Opener, toOperation } from "./Dialog";
 import { PlanDialog } from "./PlanDialog";
 
 interface Props {
-  subject: Schema["Group"] | Schema["Instance"];
+  id: string;
+  /** Absent for a group that was deleted. */
+  subject?: Schema["Group"] | Schema["Instance"];
   point: Schema["Point"];
+  formerVms: string[];
 }
 
-export function RestoreButton({ subject, point }: Props) {
+const isGroup = (id: string) => id.startsWith("protectiongroups/");
+
+export function RestoreButton(props: Props) {
+  const [{ id, subject, point }, board] = [props, useBoard()];
   return (
     <Opener
       isSmall
-      needs={["members" in subject ? "failOver" : "operate", subject.namespace]}
-      unavailable={ofPoint(useBoard(), subject, point)}
-      dialog={<Restore subject={subject} point={point} />}
+      needs={[isGroup(id) ? "failOver" : "operate", namespaceOf(id)]}
+      unavailable={subject && ofPoint(board, subject, point)}
+      dialog={<Restore {...props} />}
       aria-label={`Restore: ${point.name}`}
     >
       Restore
@@ -29,32 +36,65 @@ export function RestoreButton({ subject, point }: Props) {
   );
 }
 
-function Restore({ subject, point }: Props) {
+const GROUP_HELP = {
+  force: "Override the safety check. What the point lacks keeps its present data. A deleted VM may get a new TPM.",
+  skip: "The replaced disks are deleted, so the restore cannot be undone.",
+};
+
+const INSTANCE_HELP = {
+  force: "Accept a partial point, a standby that may not start, and later objects that cannot be deleted.",
+  skip: "The old site is not backed up, and there is no standby until you reprotect.",
+};
+
+function Restore({ id, subject, point, formerVms }: Props) {
   const [unplanned, setUnplanned] = useState(false);
   const [force, setForce] = useState(false);
+  const [skipUndoPoint, setSkipUndoPoint] = useState(false);
+  const [vm, setVm] = useState("");
+  // An emptied name must not turn a copy into a restore of production, so only null means that there is no copy.
+  const [copy, setCopy] = useState<string | null>(null);
   const [reason, setReason] = useState("");
-  const params = pointParams(subject.id);
-  const body = { point: point.name, unplanned, force };
-  const request = { params, body: { ...body, reason: reason.trim() || null } };
-  const isGroup = "members" in subject;
+  const members = subject && "members" in subject ? subject.members.map((member) => member.vm) : [];
+  const vms = [...new Set([...members, ...formerVms])].map((name): [string, string] => [name, name]);
+  const help = isGroup(id) ? GROUP_HELP : INSTANCE_HELP;
+  const params = pointParams(id);
+  const body = { point: point.name, unplanned, force, skipUndoPoint, vms: vm ? [vm] : [], copy, createOnly: false };
+  const submit = (plan?: Schema["Plan"]) => {
+    const request = {
+      params,
+      body: { ...body, createOnly: plan?.destructive === false, reason: reason.trim() || null },
+    };
+    return answer(api.POST("/points/{kind}/{namespace}/{name}/restore", request)).then(toOperation);
+  };
   return (
     <PlanDialog
-      title={`Restore ${subject.name} to ${moment(point.time)}`}
-      verb="Restore"
-      name={subject.name}
-      terms={[subject.id, body]}
+      title={`Restore ${nameOf(id)} to ${moment(point.time)}`}
+      verb={copy === null ? "Restore" : "Create the copy"}
+      name={nameOf(id)}
+      terms={[id, body]}
       plan={(signal) => answer(api.POST("/points/{kind}/{namespace}/{name}/plan", { params, body, signal }))}
-      submit={() => answer(api.POST("/points/{kind}/{namespace}/{name}/restore", request)).then(toOperation)}
-      after={isGroup && <Field label="Reason" help="Optional." value={reason} onChange={setReason} />}
+      submit={submit}
+      after={isGroup(id) && <Field label="Reason" help="Optional." value={reason} onChange={setReason} />}
     >
-      <Tick label="Unplanned" help={`Needs only ${point.site}.`} value={unplanned} onChange={setUnplanned} />
-      {isGroup && (
-        <Tick
-          label="Force"
-          help="Override the safety check. VMs and disks that the point lacks keep their present data."
-          value={force}
-          onChange={setForce}
-        />
+      {isGroup(id) && (
+        <>
+          <Select label="VM" value={vm} onChange={setVm} options={[["", "The whole group"], ...vms]} />
+          <Tick
+            label="As a copy"
+            help="Creates a copy of one VM. Production keeps running."
+            value={copy !== null}
+            onChange={(ticked) => setCopy(ticked ? `${nameOf(vm || id)}-copy` : null)}
+          />
+        </>
+      )}
+      {copy === null ? (
+        <>
+          <Tick label="Unplanned" help={`Needs only ${point.site}.`} value={unplanned} onChange={setUnplanned} />
+          <Tick label="Force" help={help.force} value={force} onChange={setForce} />
+          <Tick label="Skip the undo point" help={help.skip} value={skipUndoPoint} onChange={setSkipUndoPoint} />
+        </>
+      ) : (
+        <Field label="Name of the copy" help="A name, or namespace/name." value={copy} onChange={setCopy} />
       )}
     </PlanDialog>
   );

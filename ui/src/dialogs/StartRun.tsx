@@ -5,7 +5,7 @@ import { skipToken, useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
 import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
-import { Choice, Field } from "../parts/Field";
+import { Choice, Field, Tick } from "../parts/Field";
 import { Failure, Message, Sentences } from "../parts/Message";
 import { Prediction } from "../parts/Prediction";
 import { Facts } from "../parts/Screen";
@@ -73,6 +73,7 @@ export function PointRunButton({ plan }: { plan: Plan }) {
 function PointRun({ plan }: { plan: Plan }) {
   const [mode, setMode] = useState<"Test" | "Restore">("Test");
   const [typed, setTyped] = useState("");
+  const [skip, setSkip] = useState(false);
   const read = () => answer(api.POST("/typed/time", { body: { text: typed } }));
   // It is read once, so that "2h ago" stays the time that the dry run has shown.
   const { data, error } = useQuery({
@@ -81,7 +82,7 @@ function PointRun({ plan }: { plan: Plan }) {
     gcTime: 0,
     staleTime: "static",
   });
-  const asked = data && { mode, targetCluster: null, before: data.time };
+  const asked = data && { mode, targetCluster: null, before: data.time, skipUndoPoint: skip && mode === "Restore" };
   const time = data ? moment(data.time) : "this time";
   return (
     <RunDialog plan={plan} mode={mode} asked={asked}>
@@ -98,6 +99,7 @@ function PointRun({ plan }: { plan: Plan }) {
         onChange={setMode}
         options={{ Test: ["Test", MODES.Test[1]], Restore: ["Restore", MODES.Restore[1]] }}
       />
+      {mode === "Restore" && <Tick label="Skip the undo points" value={skip} onChange={setSkip} />}
     </RunDialog>
   );
 }
@@ -116,7 +118,12 @@ function RunDialog({ plan, mode, asked, children }: RunDialogProps) {
   const { data, error, isLoading } = useDryRun(plan, asked);
   const dryRun = error ? undefined : data;
   const start = () => {
-    const run = { mode, before: asked?.before, targetCluster: dryRun?.targetCluster ?? "" };
+    const run = {
+      mode,
+      before: asked?.before,
+      skipUndoPoint: asked?.skipUndoPoint,
+      targetCluster: dryRun?.targetCluster ?? "",
+    };
     const body = { ...run, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
     return answer(api.POST("/plans/{namespace}/{name}/runs", { params, body })).then(toOperation);
   };

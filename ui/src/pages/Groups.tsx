@@ -11,7 +11,7 @@ import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
 import { OperationsOf } from "../tables/OperationList";
-import { Points } from "../tables/Points";
+import { Points, PointsOfDeletedGroups } from "../tables/Points";
 import { Readiness } from "../tables/Readiness";
 import { Named, Subjects, Summary } from "../tables/Subjects";
 import { bytes, duration } from "../units";
@@ -34,6 +34,9 @@ export function Groups() {
           more={{ "Last tested": (group) => <LastTest of={group} brief /> }}
         />
       </div>
+      {zones.map((zone) => (
+        <PointsOfDeletedGroups key={zone.id} zone={zone} />
+      ))}
     </Screen>
   );
 }

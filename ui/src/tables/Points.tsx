@@ -1,7 +1,8 @@
 // The recovery points of a workload.
 
 import type { Schema } from "../api/client";
-import { usePoints } from "../api/points";
+import { useDeletedGroups, usePoints } from "../api/points";
+import { PointActions } from "../dialogs/PointSchedule";
 import { RestoreButton } from "../dialogs/RestoreButton";
 import { TestButton } from "../dialogs/TestButton";
 import { byName, Listing } from "../parts/Listing";
@@ -11,36 +12,63 @@ import { Ago } from "../parts/Time";
 import { moment } from "../units";
 
 export function Points({ of }: { of: Schema["Group"] | Schema["Instance"] | Schema["Application"] }) {
-  const { data, error } = usePoints(of.id);
-  const points = data?.points ?? [];
+  return <PointSection title="Recovery points" id={of.id} subject={"action" in of ? undefined : of} />;
+}
+
+/** A deleted group has no page of its own. */
+export function PointsOfDeletedGroups({ zone }: { zone: Schema["Zone"] }) {
+  return useDeletedGroups(zone.name).data?.map((name) => (
+    <PointSection
+      key={name}
+      title={`Deleted group ${name} in ${zone.name}`}
+      id={`protectiongroups/${zone.namespace}/${name}`}
+    />
+  ));
+}
+
+interface Props {
+  id: string;
+  /** Absent if it takes no points: a deleted group, or an application of Ramen. */
+  subject?: Schema["Group"] | Schema["Instance"];
+}
+
+function PointSection({ title, id, subject }: Props & { title: string }) {
+  const { data, error } = usePoints(id);
+  const messages = data ? [data.schedule, ...data.warnings, data.message].filter((text) => text !== null) : [];
   return (
-    <Section title="Recovery points">
+    <Section title={title}>
       {!data && <Failure error={error} />}
-      {data?.message && <Sentences of={[data.message]} />}
-      {points.length > 0 && !("action" in of) && <PointList of={of} points={points} />}
+      {messages.length > 0 && <Sentences of={messages} />}
+      {data && subject && <PointActions subject={subject} schedule={data.schedule} />}
+      {data && data.points.length > 0 && <PointList id={id} subject={subject} found={data} />}
     </Section>
   );
 }
 
-function PointList({ of, points }: { of: Schema["Group"] | Schema["Instance"]; points: Schema["Point"][] }) {
+function PointList({ id, subject, found }: Props & { found: Schema["RecoveryPoints"] }) {
+  const reason = (point: Schema["Point"]) => (found.onDemand.includes(point.name) ? "OnDemand" : point.reason);
+  const notes = (point: Schema["Point"]) => (
+    <Sentences of={found.notes.filter((note) => note.points.includes(point.name)).map((note) => note.message)} />
+  );
   return (
     <Listing
       of="recovery points"
       perPage={10}
-      rows={points}
+      rows={found.points}
       id={byName}
-      text={(point) => [moment(point.time), point.reason]}
+      text={(point) => [moment(point.time), reason(point)]}
       columns={{
         Point: byName,
         Time: (point) => moment(point.time),
         Site: (point) => point.site,
-        Reason: (point) => (point.partial ? `${point.reason} (partial)` : point.reason),
+        Reason: (point) => (point.partial ? `${reason(point)} (partial)` : reason(point)),
         "One moment": (point) => (point.oneMoment ? "Yes" : "No"),
         Verified: (point) => <Ago time={point.verifiedAt ?? null} otherwise="No" />,
+        ...(found.notes.length > 0 && { Notes: notes }),
         Actions: (point) => (
           <div className="actions">
-            <TestButton isSmall subject={of} point={point} />
-            <RestoreButton subject={of} point={point} />
+            {subject && <TestButton isSmall subject={subject} point={point} />}
+            <RestoreButton id={id} subject={subject} point={point} formerVms={found.formerVms} />
           </div>
         ),
       }}
