@@ -74,7 +74,7 @@ fn every_relative_link_and_anchor_resolves() {
 
 #[test]
 fn no_guide_has_more_than_1200_words() {
-    const EXEMPT: [&str; 3] = ["reference", "development", "recovery-points.md"];
+    const EXEMPT: [&str; 2] = ["reference", "development"];
     let docs = root().join("docs");
     let too_long = Vec::from_iter(pages(&docs).into_iter().filter(|page| {
         let words = fs::read_to_string(page).unwrap().split_whitespace().count();
