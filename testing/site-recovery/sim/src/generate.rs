@@ -52,6 +52,8 @@ const SEEDS_PER_FAULTY_CHECKPOINT: u64 = 40;
 
 /// One of so many seeds in a row has a restore. It is not drawn, so that a short range of seeds has one too.
 const RESTORE_EVERY: u64 = 7;
+/// How long an undisturbed restore takes until its guests boot.
+const RESTORE_MS: u64 = 1_500;
 
 /// The schedule of a seed.
 pub fn schedule(seed: u64) -> Schedule {
@@ -153,8 +155,14 @@ fn restore(seed: u64, nodes: usize) -> Restore {
     let rng = &mut Rng::new(seed, "restore");
     let mut meanwhile = Phase::default();
     for _ in 0..rng.between(1, 4) {
-        let at = rng.between(0, 12_000);
+        let at = rng.between(0, RESTORE_MS);
         add_fault(rng, nodes, at, Duration::from_secs(90), &mut meanwhile);
+    }
+    // The disks are replaced in one instant of virtual time, with many more writes than a step of a failover has.
+    for event in &mut meanwhile.events {
+        if let EventKind::KillAtWrite { write, .. } = &mut event.what {
+            *write = rng.between(1, 30) as u32;
+        }
     }
     if rng.chance(20) {
         let name = RESTORE_REQUEST.into();
@@ -164,7 +172,7 @@ fn restore(seed: u64, nodes: usize) -> Restore {
             EventKind::Delete { name }
         };
         meanwhile.events.push(Event {
-            at_ms: rng.between(0, 12_000),
+            at_ms: rng.between(0, RESTORE_MS),
             what,
         });
     }

@@ -8,6 +8,8 @@ use crate::schedule::{EventKind, Phase, Schedule};
 const TOTAL_MIB: u32 = 40 << 10;
 /// How long after its request a quick failover has stopped its guests.
 const STOPPED_MS: u64 = 2_000;
+/// The same for a restore, whose faults all come sooner than that.
+const RESTORE_STOPPED_MS: u64 = 500;
 
 /// Leaves a quick schedule as it is.
 pub(super) fn apply(mut schedule: Schedule) -> Schedule {
@@ -31,7 +33,7 @@ pub(super) fn apply(mut schedule: Schedule) -> Schedule {
     let shutdown_ms = zone.profile.figures().vm_stop.as_millis() as u64;
     delay_past_stops(drill, &stops, shutdown_ms);
     if let Some(restore) = &mut schedule.restore {
-        delay_past_stops(&mut restore.meanwhile, &[STOPPED_MS], shutdown_ms);
+        delay_past_stops(&mut restore.meanwhile, &[RESTORE_STOPPED_MS], shutdown_ms);
     }
     schedule
 }
