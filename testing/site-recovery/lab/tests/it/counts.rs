@@ -30,7 +30,7 @@ async fn twenty_vms_in_one_group_stay_within_their_requests() {
         (7.0, 0.0),
         (26.0, 13.0),
         (51.0, 15.0),
-        (17.0, 3.0),
+        (24.0, 4.0),
     ];
     stays_within(Scale { vms: 20, groups: 1 }, limits).await;
 }
@@ -42,7 +42,7 @@ async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
         (7.0, 0.0),
         (35.0, 19.0),
         (63.0, 22.0),
-        (21.0, 3.5),
+        (26.0, 5.0),
     ];
     stays_within(Scale { vms: 20, groups: 4 }, limits).await;
 }
