@@ -27,6 +27,7 @@ pub(super) fn ends(all: &[&Stored]) -> Vec<Option<Timestamp>> {
     let (mut in_any, mut in_scheduled) = (Restorable::new(), Restorable::new());
     let (mut has_complete, mut displaced, mut ends) =
         (false, BTreeSet::new(), vec![None; all.len()]);
+    let mut obstructed = BTreeMap::new();
     for (index, stored) in all.iter().enumerate().rev() {
         let it = &stored.record;
         if it.state != State::Ready || it.replaced {
@@ -42,7 +43,7 @@ pub(super) fn ends(all: &[&Stored]) -> Vec<Option<Timestamp>> {
             } else {
                 it.expires_at
             };
-            ends[index] = end_of(stored, later, end)
+            ends[index] = end_of(stored, later, &obstructed, end)
                 .map(|end| end.max(record::pinned_until(&stored.object).unwrap_or(end)));
         }
         has_complete |= is_complete;
@@ -51,6 +52,9 @@ pub(super) fn ends(all: &[&Stored]) -> Vec<Option<Timestamp>> {
             it.inventory.as_ref().is_some_and(|it| it.kept) || stored.usable >= it.snapshots;
         if stored.is_listed() && knows_losses {
             displaced.extend(it.displaces.clone());
+            if is_scheduled {
+                obstructed.extend(&stored.obstacles);
+            }
             for vm in it
                 .vms()
                 .iter()
@@ -73,7 +77,13 @@ fn replica<'a>(record: &'a Record, vm: &VmRef) -> &'a str {
         .map_or("", String::as_str)
 }
 
-fn end_of(stored: &Stored, later: &Restorable, mut end: Timestamp) -> Option<Timestamp> {
+/// `obstructed` has what keeps later points from restoring a VM. One with the same obstacle is as good as this one.
+fn end_of(
+    stored: &Stored,
+    later: &Restorable,
+    obstructed: &BTreeMap<&VmRef, &Obstacle>,
+    mut end: Timestamp,
+) -> Option<Timestamp> {
     let it = &stored.record;
     if later.is_empty() {
         return None;
@@ -82,7 +92,9 @@ fn end_of(stored: &Stored, later: &Restorable, mut end: Timestamp) -> Option<Tim
         return Some(end);
     }
     for vm in &it.inventory.as_ref()?.vms {
-        if matches!(stored.obstacles.get(vm), Some(Obstacle::DataGone(_))) {
+        if let Some(obstacle) = stored.obstacles.get(vm)
+            && (matches!(obstacle, Obstacle::DataGone(_)) || obstructed.get(vm) == Some(&obstacle))
+        {
             continue;
         }
         let (own, others) = (replica(it, vm), later.get(vm)?);
@@ -123,8 +135,10 @@ pub(super) enum Room {
 pub(super) fn room(all: &[&Stored], limit: usize, on_demand: bool, now: Timestamp) -> Room {
     let mut kept = Vec::from_iter(all.iter().copied().zip(ends(all)));
     kept.retain(|(it, end)| {
-        it.is_listed() && !it.record.replaced && end.unwrap_or(it.record.expires_at) > now
+        it.is_listed() && !it.record.replaced && end.is_none_or(|end| end > now)
     });
+    // The newest waits only for the new point.
+    kept.pop_if(|(it, end)| end.is_none() && it.record.expires_at <= now);
     if kept.len() < limit {
         return Room::Free;
     }

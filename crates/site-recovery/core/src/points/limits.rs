@@ -129,12 +129,19 @@ fn limit(seen: &Observed, charges: &BTreeMap<Pool, Vec<i64>>) -> (usize, String)
         let each = charges.get(pool).into_iter().flatten().copied();
         let (all, clone) = (each.clone().sum::<i64>().max(1), each.max().unwrap_or(0));
         let fit = (present + (free - clone).div_euclid(all)).max(0);
-        let cause = format!(
+        let mut cause = format!(
             "TopoLVM on node {} charges {} for a point of all groups, and has room for {fit} beside a restore's clones of {}",
             pool.node,
             words::bytes(all),
             words::bytes(clone)
         );
+        // Any new volume can fill the pool, so that alone deletes no point.
+        if *free < clone {
+            cause = format!(
+                "{cause}. A restore may not fit now: add {} to the pool, or delete points",
+                words::bytes(clone - free)
+            );
+        }
         least = least.min((fit as usize, cause));
     }
     least

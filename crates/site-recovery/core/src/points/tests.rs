@@ -9,6 +9,7 @@ use farshore_site_recovery_api::{DRBDResource, VmRef};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
+use super::expiry::{self, Room};
 use super::queue::{self, Grant};
 use super::record::{self, Inventory, Record, State};
 use super::restorable::Obstacle;
@@ -387,6 +388,13 @@ fn in_a_tight_pool_a_new_point_displaces_one_other_once_it_is_ready() {
         seen.costs = limits::costs(&[&seen]).remove(0);
         assert_eq!(written(&seen, 60).unwrap().displaces.as_deref(), displaced);
     }
+    assert!(
+        seen.costs
+            .as_ref()
+            .unwrap()
+            .limit_cause
+            .contains("A restore may not fit")
+    );
     seen.points.push(point("e", 60, State::Taking));
     seen.points[4].record.displaces = Some("c".into());
     assert_eq!(listed(&seen, 61), ["a", "b", "c", "d"]);
@@ -447,4 +455,19 @@ fn a_failover_fails_a_point_on_demand_but_not_the_schedule() {
         RequestPhase::Failed
     );
     assert_eq!(decision.report.unwrap().failure, None);
+}
+
+#[test]
+fn a_departed_vm_without_a_node_keeps_one_point_which_counts_against_the_limit() {
+    let mut all =
+        [("a", 1), ("b", 2), ("c", 450)].map(|(name, second)| point(name, second, State::Ready));
+    for it in &mut all[..2] {
+        it.record.inventory.as_mut().unwrap().vms.push(vm("gone"));
+        it.obstacles
+            .insert(vm("gone"), Obstacle::NoNode(vm("gone"), String::new()));
+    }
+    assert!(
+        matches!(expiry::room(&all.each_ref(), 2, false, at(500)), Room::Displacing(it) if it == "c")
+    );
+    assert_eq!(listed(&standby(1, all.into()), 500), ["b", "c"]);
 }
