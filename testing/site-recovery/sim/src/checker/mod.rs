@@ -621,7 +621,12 @@ impl Inner {
         let mirror = format!("{}/{group}", text(after, "/metadata/namespace"));
         let told = self.model.get(from, "ProtectionGroup", &mirror);
         let stopped = told.is_some_and(|m| text(m, "/spec/desiredState") == "stopped");
-        if running || !stopped {
+        let was_deleted = self
+            .restoring
+            .as_ref()
+            .is_some_and(|it| it.namespace_deleted)
+            && self.model.get(from, "VirtualMachine", &vm).is_none();
+        if running || !(stopped || was_deleted) {
             let what = format!(
                 "sourceCluster of {} changes from {from} to {to} while its VM {} and the desired state of its group there is {}",
                 key(after),
