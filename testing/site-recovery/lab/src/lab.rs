@@ -156,6 +156,7 @@ impl SiteRecoveryLab {
                 kubevirt::start(sim, &lab.drbd, &lab.guests).await?;
                 snapshots::start(sim).await?;
                 quotas::start(sim);
+                lab.apply_all(site, CONTROLLERS).await?;
                 lab.apply_each(site, &farshore_chart::zone_access()?)
                     .await?;
                 if writes_files {
@@ -192,6 +193,18 @@ impl SiteRecoveryLab {
         self.until_all("hub", "Deployment", "Available").await
     }
 }
+
+/// Kubernetes lets these controllers delete anything, and an admission policy may ask for that. The embedded API server runs
+/// them without a role.
+const CONTROLLERS: &str = "
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: lab-controllers}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin}
+subjects:
+  - {kind: ServiceAccount, namespace: kube-system, name: namespace-controller}
+  - {kind: ServiceAccount, namespace: kube-system, name: generic-garbage-collector}
+";
 
 struct Simulators {
     storage: Storage,
