@@ -4,7 +4,7 @@
 #   kubectl --context east apply -f charts/zone-points-access.yaml
 #
 # It is no part of the workload chart, because the hub installs that and could remove it.
-# Deleting this namespace deletes all points.
+# Before you delete it, delete the points (docs/operations/delete-points.md). Otherwise they are lost, and their storage is never freed.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -76,7 +76,7 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["secrets"]
-    verbs: ["list", "create", "delete"]
+    verbs: ["create", "patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -166,7 +166,7 @@ spec:
     - expression: >-
         request.resource.resource != 'persistentvolumes' || (request.operation == 'CREATE' ? !has(object.spec.csi)
         : !has(oldObject.metadata.labels) || !('retain.siterecovery.trilio.io/points' in oldObject.metadata.labels)
-        || (request.operation == 'UPDATE' && object.spec == oldObject.spec
+        || (request.operation == 'UPDATE' && object.spec == oldObject.spec && has(object.metadata.labels)
         && object.metadata.labels == oldObject.metadata.labels && !has(object.metadata.ownerReferences)))
       reason: Forbidden
       message: only its site releases the volume of a recovery point
