@@ -90,7 +90,8 @@ async fn read_clones(
             // Some storage attaches a clone only when it has copied all of it.
             return Ok(Phase::Cloning);
         };
-        if let Some(what) = clone_fault(seen, volume, &clone) {
+        let holders = Vec::from_iter(clone.device.iter().flat_map(|it| agent.kernel.holders(it)));
+        if let Some(what) = clone_fault(seen, volume, &clone, &holders) {
             return Err(fault(&what));
         }
         let head = agent.kernel.head(&clone, HEAD_BYTES).await;

@@ -20,13 +20,16 @@ pub const CLONE_FOR: &str = "siterecovery.trilio.io/clone-for";
 /// Reason of a DRBDResource's conditions while its disks are being replaced.
 pub const RESTORING: &str = "Restoring";
 
+/// Condition of a ProtectionRequest, only while it is True: a failover would bring back the data that a restore has replaced.
+pub const STANDBY_PREDATES_RESTORE: &str = "StandbyPredatesRestore";
+
 /// Whether the disks may be a mix of two states. No VM starts on them.
 pub fn is_half_restored(resource: &DRBDResource) -> bool {
     meta::entry(&resource.metadata.annotations, MARK).is_some()
 }
 
 /// Whether the backing claims are being recreated, while DRBD is down.
-pub(crate) fn is_detached(resource: &DRBDResource) -> bool {
+pub fn is_detached(resource: &DRBDResource) -> bool {
     Restore::of(resource).is_some_and(|it| it.phase == Phase::Detached)
 }
 
@@ -78,7 +81,7 @@ pub enum Phase {
     Readable,
     /// Set by placement: the clones are detached again, and the cluster would let them replace the disks.
     Cloned,
-    /// Set by the agent after the order: DRBD is down, and its metadata calls for a full resync. There is no way back.
+    /// Set by the agent after the order: DRBD is down, and its metadata calls for a full resync.
     Detached,
     /// Set by placement: the backing claims are bound to the clones.
     Swapped,
@@ -130,6 +133,11 @@ impl Disk {
         all.find(|it| it.index == self.index && it.pvc_name == self.backing_claim())
     }
 
+    /// The UID that the backing claim had before the restore, if that is known.
+    pub(crate) fn original_uid(&self) -> Option<&str> {
+        self.target.as_ref()?.uid.as_deref()
+    }
+
     fn has_target(&self, resource: &DRBDResource) -> bool {
         self.present(resource).is_some_and(|volume| {
             let target = self.target.as_ref();
@@ -165,7 +173,7 @@ pub struct Order {
     pub keeps_disks: bool,
     /// How many disks the request replaces, in all VMs.
     pub all_disks: usize,
-    /// Whether the group has further disks.
+    /// Whether those are no complete state of the group.
     pub is_partial: bool,
     /// Whether the disks had the [`MARK`] before.
     pub was_half_restored: bool,
@@ -280,7 +288,9 @@ impl Restore {
         let restore = Self::of(resource).filter(|it| !it.has_lost_a_disk(resource))?;
         let spec = &resource.spec;
         let goes_on = match &restore.order {
-            _ if restore.phase >= Phase::Detached => restore.phase == Phase::Detached,
+            _ if restore.phase >= Phase::Detached => {
+                restore.phase == Phase::Detached && !restore.is_withdrawn()
+            }
             // Without the mark, or on the other site, the VM may have started.
             Some(order) => {
                 is_half_restored(resource)
@@ -332,15 +342,20 @@ impl Restore {
         annotate(resource, &annotations)
     }
 
-    /// The patch that ends it before DRBD is down. Placement then removes its clones.
-    pub(crate) fn withdrawal(&self, resource: &DRBDResource) -> Value {
+    /// Whether it has had its [`Self::withdrawal`].
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.order.is_none() && self.until == Timestamp::UNIX_EPOCH
+    }
+
+    /// The patch that ends it while no disk is replaced. Placement then removes its clones. A full resync does the old disks no harm.
+    pub fn withdrawal(&self, resource: &DRBDResource) -> Value {
         let withdrawn = Self {
             order: None,
             until: Timestamp::UNIX_EPOCH,
             ..self.clone()
         };
         let mut annotations = json!({ANNOTATION: json!(withdrawn).to_string()});
-        if self.has_set_the_mark() && self.phase < Phase::Detached {
+        if self.has_set_the_mark() {
             annotations[MARK] = Value::Null;
         }
         annotate(resource, &annotations)
@@ -348,9 +363,11 @@ impl Restore {
 
     /// The patch that removes an abandoned restore, once its clones are gone.
     pub fn removal(&self, resource: &DRBDResource) -> Value {
-        let mut patch = self.withdrawal(resource);
-        patch["metadata"]["annotations"][ANNOTATION] = Value::Null;
-        patch
+        let mut annotations = json!({ANNOTATION: null});
+        if self.has_set_the_mark() && self.phase < Phase::Detached {
+            annotations[MARK] = Value::Null;
+        }
+        annotate(resource, &annotations)
     }
 
     /// Name of the pod that attaches the clones. Like them, it is in the namespace of the points.

@@ -24,6 +24,7 @@ use super::journal::Failure;
 use super::observed::Side;
 use super::overlap::Overlap;
 use super::{readiness, scheduling, unplanned};
+use crate::drbd::restore::STANDBY_PREDATES_RESTORE;
 use crate::drbd::skew::{Skew, is_usable};
 use crate::drbd::sync;
 use crate::zone::access;
@@ -242,7 +243,9 @@ fn asked<'a>(seen: &'a FailoverContext) -> Vec<&'a Side> {
 /// What the disks lack: they must be equal, and for an unplanned failover whole on the target.
 pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
-        return consistent(seen).or_else(|| one_moment(seen));
+        return consistent(seen)
+            .or_else(|| one_moment(seen))
+            .or_else(|| keeps_restore(seen));
     }
     in_sync(seen)
 }
@@ -317,11 +320,10 @@ fn reachable(seen: &FailoverContext) -> Option<Obstacle> {
 /// Every VM whose role is on the source can be seen stopped there: it exists. One that does not run there
 /// for another reason may move, since the other cluster can be its way out.
 fn stoppable(seen: &FailoverContext) -> Option<Obstacle> {
-    let mirror = seen
-        .source
-        .mirror
-        .present()
-        .filter(|_| !unplanned::is(seen))?;
+    if unplanned::is(seen) || seen.request.point().is_some() {
+        return None;
+    }
+    let mirror = seen.source.mirror.present()?;
     let stays = |vm: &GroupVmStatus| {
         let mut vms = seen.vms.iter();
         let of = vms.find(|m| m.vm.namespace == vm.namespace && m.vm.name == vm.name);
@@ -370,7 +372,11 @@ fn protected(seen: &FailoverContext, advice: &str) -> Option<Obstacle> {
         let good = match phase {
             Some(ProtectionPhase::Protected) => true,
             Some(ProtectionPhase::FailingOver | ProtectionPhase::Degraded) => {
-                seen.flipped(member) || unplanned::is(seen)
+                let is_deleted = (member.condition(condition::PROTECTED))
+                    .is_some_and(|it| it.reason == condition::VM_NOT_FOUND);
+                seen.flipped(member)
+                    || unplanned::is(seen)
+                    || is_deleted && seen.request.point().is_some()
             }
             _ => false,
         };
@@ -535,6 +541,9 @@ fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
         let starts = !off.contains(vm);
         match &seen.standby {
             Seen::Present(there) if there.contains_key(vm) => {}
+            Seen::Present(_) if seen.request.point().is_some() => bad.push(listed(format!("VM {vm} does not exist")).advise(
+                "If it was deleted for good, delete its ProtectionRequest. kubectl dr restore then recreates the VM from the point",
+            )),
             Seen::Present(_) | Seen::Absent => bad.push(listed(format!("VM {vm} does not exist"))),
             Seen::Unknown(why) => bad.push(listed(format!("its VMs cannot be read ({why})"))),
         }
@@ -703,6 +712,24 @@ fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
     if !force {
         problem = problem.advise("A request with force: true accepts Outdated and Inconsistent disks, but the guest may not boot from them");
     }
+    Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
+}
+
+/// Whether the target has what the last restore has brought back.
+fn keeps_restore(seen: &FailoverContext) -> Option<Obstacle> {
+    let requests = seen.on_source().filter_map(|it| it.request);
+    let behind =
+        Vec::from_iter(requests.filter(|it| it.condition(STANDBY_PREDATES_RESTORE).is_some()));
+    if behind.is_empty() || seen.request.spec.force || seen.request.point().is_some() {
+        return None;
+    }
+    let cause = format!(
+        "{} still has the data that it replaced, for VM {}",
+        seen.target.cluster,
+        words::list_by(&behind, |it| it.vm().to_string())
+    );
+    let problem = Problem::new("The failover would undo a restore", cause)
+        .advise("Restore one of that cluster's points instead. A request with force: true starts the VMs on that data");
     Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
 }
 

@@ -32,7 +32,7 @@ impl<'a> Scope<'a> {
             }
             if !scope.is_member(vm) {
                 return Err(format!(
-                    "VM {vm} is no longer a member of the group. Run: {}",
+                    "VM {vm} is no longer a member of the group. Make it one again, or restore a copy. Run: {} --as NAME",
                     scope.command(vm)
                 ));
             }

@@ -115,14 +115,18 @@ pub fn source_released(seen: &FailoverContext) -> Result<(), Problem> {
     })
 }
 
-/// Whether none of the VMs can run on the source any more: each was seen stopped there, or is gone with its disks.
+/// Whether none of the VMs can run on the source any more: each was seen stopped there, or is gone with its disks. A restore
+/// also brings back a VM whose disks are left. They are demoted before the target is promoted, as always.
 pub fn is_over(seen: &Observed) -> bool {
-    if !is(seen) || seen.members.is_empty() {
+    let restores = seen.request.point().is_some();
+    if !(is(seen) || restores) || seen.members.is_empty() {
         return false;
     }
     let (source, told) = (&seen.source, Told::by(&seen.source));
     // A mirror says Unknown of a VM that has neither a VirtualMachine nor an instance.
-    let gone = |vm: &VmRef| told.is(vm, CurrentState::Unknown) && source.resource(vm).is_absent();
+    let gone = |vm: &VmRef| {
+        told.is(vm, CurrentState::Unknown) && (restores || source.resource(vm).is_absent())
+    };
     let over = |vm: VmRef| told.stopped(&vm) || gone(&vm);
     seen.members.iter().all(|m| over(m.vm()))
 }

@@ -15,10 +15,7 @@ use serde_json::Value;
 
 use super::capabilities;
 
-/// The label by which a VM and a PersistentVolume select one node. Its value need not be the node's name.
-pub const HOSTNAME: &str = "kubernetes.io/hostname";
-/// On a claim: the node for which its volume is provisioned.
-pub const SELECTED_NODE: &str = "volume.kubernetes.io/selected-node";
+pub use crate::binding::{HOSTNAME, SELECTED_NODE};
 
 /// The scheduling constraints of a VM. A DRBDResource carries them as JSON, because its node is chosen before the standby
 /// VM exists.

@@ -257,7 +257,8 @@ impl Anchor {
         self.phase == "Running" && !self.stalled && !self.deleting
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    /// Whether it has ended.
+    pub fn has_ended(&self) -> bool {
         ["Failed", "Succeeded"].contains(&self.phase.as_str())
     }
 

@@ -1,8 +1,10 @@
 //! Placement's part of a [restore](crate::drbd::restore), as sequences of [`farshore_common::converge`].
 
 use farshore_common::converge::{Decided, Pending, Reads, Write, after};
-use farshore_common::kind::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD, kind};
-use farshore_common::object::{annotation, is_deleted, name, owners, path, uid};
+use farshore_common::kind::{
+    CONFIG_MAP, Kind, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM, POD, kind,
+};
+use farshore_common::object::{annotation, is_deleted, items, name, owners, path, text, uid};
 use farshore_common::{meta, quantity};
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
@@ -12,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Claim, Mount, NewAnchor, Observed};
 use crate::drbd::restore::{CLONE_FOR, Disk, Phase, Restore, undo_point};
 use crate::points::clone::{self, DiskClone};
-use crate::points::record::NAMESPACE;
+use crate::points::record::{self, NAMESPACE};
 use crate::points::settings::Settings;
 use crate::points::undo::Undo;
 use crate::points::{rebind, vm_record};
@@ -22,6 +24,13 @@ const DATA_VOLUME: Kind = kind("cdi.kubevirt.io/v1beta1", "DataVolume", "datavol
 const PRE_POPULATED: &str = "cdi.kubevirt.io/storage.prePopulated";
 /// On a claim: CDI imports nothing into it.
 const POPULATED_FOR: &str = "cdi.kubevirt.io/storage.populatedFor";
+/// The finalizers that keep a claim for as long as a snapshot or a clone of it is unfinished. In a full pool, that is for ever.
+const SOURCE_PROTECTION: [&str; 2] = [
+    "snapshot.storage.kubernetes.io/pvc-as-source-protection",
+    "provisioner.storage.kubernetes.io/cloning-protection",
+];
+/// How long the point of an ordered restore is kept from expiring.
+const PIN: SignedDuration = SignedDuration::from_hours(1);
 /// How long an undo point is kept if its group has no schedule.
 const UNDO_RETENTION: SignedDuration = SignedDuration::from_hours(24);
 
@@ -50,6 +59,13 @@ fn together<T>(all: impl IntoIterator<Item = Decided<T>>) -> Decided<Vec<T>> {
         }
     }
     waiting.map_or(Ok(results), Err)
+}
+
+fn existing(reads: &Reads, kind: Kind, namespace: &str, name: &str) -> Decided<Value> {
+    let found = reads
+        .get::<Value>(kind, namespace, name)?
+        .filter(|it| !is_deleted(it));
+    found.ok_or_else(|| Pending::Failed(format!("{} {name} was deleted", kind.kind)))
 }
 
 fn backing<'a>(seen: &'a Observed, disk: &Disk) -> Option<&'a Claim> {
@@ -100,6 +116,9 @@ impl Swap<'_> {
             next.group = meta::name(&mirror.metadata).into();
             return Ok(next);
         }
+        if next.order.is_some() {
+            self.pin(reads)?;
+        }
         let is_resized = needs_larger_clone(self.seen, &next);
         if is_resized && let Some(without) = next.without_clones() {
             return Ok(without);
@@ -134,6 +153,25 @@ impl Swap<'_> {
             disk.clone_volume = Some(volume);
         }
         Ok(next)
+    }
+
+    /// After its order, the hub no longer pins the point.
+    fn pin(&self, reads: &Reads) -> Decided<()> {
+        let Restore {
+            group,
+            point,
+            request,
+            ..
+        } = self.restore;
+        let stored = reads.get::<Value>(CONFIG_MAP, NAMESPACE, &record::id(group, point))?;
+        let due = stored.filter(|it| record::pinned_by(it, request) < Some(self.now + PIN / 2));
+        after(due.map(|it| {
+            Write::patch(
+                CONFIG_MAP,
+                &it,
+                record::pin(&it, request, Some(self.now + PIN)),
+            )
+        }))
     }
 
     /// The pod through which the agent reads the clones.
@@ -173,13 +211,14 @@ impl Swap<'_> {
     pub fn prepare(&self, reads: &Reads) -> Decided<Vec<Value>> {
         self.delete_reader(reads)?;
         together(self.restore.disks.iter().map(|disk| {
-            let (home, name) = (self.home(), disk.backing_claim());
-            let claim = reads
-                .get::<Value>(CLAIM, home, name)?
-                .filter(|it| !is_deleted(it));
-            let claim =
-                claim.ok_or_else(|| Pending::Failed(format!("PVC {home}/{name} was deleted")))?;
-            prevent_import(reads, home, &claim)?;
+            existing(reads, CLAIM, NAMESPACE, &self.clone_name(disk))?;
+let claim = existing(reads, CLAIM, self.home(), disk.backing_claim())?;
+if let Some(finalizer) = items(&claim["metadata"]["finalizers"]).map(text).find(|it| SOURCE_PROTECTION.contains(it)) {
+                return Err(Pending::Waiting(format!(
+                    "PVC {} has the finalizer {finalizer}. Delete its unfinished VolumeSnapshots and clones", path(&claim)
+                )));
+            }
+            prevent_import(reads, self.home(), &claim)?;
             Ok(claim)
         }))
     }
@@ -203,6 +242,10 @@ impl Swap<'_> {
     pub fn exchange(&self, reads: &Reads) -> Decided<Restore> {
         let (undo, disks) = (self.undo(), &self.restore.disks);
         let claims = Vec::from_iter(disks.iter().map(|it| it.backing_claim().to_owned()));
+        // A lost clone must show before the first disk is replaced.
+        for volume in disks.iter().flat_map(|it| &it.clone_volume) {
+            existing(reads, PERSISTENT_VOLUME, "", volume)?;
+        }
         let record = undo.begin(reads, self.resource, &claims)?;
         together(disks.iter().map(|disk| {
             let volume = disk.clone_volume.as_deref().unwrap_or_default();
@@ -232,8 +275,29 @@ impl Swap<'_> {
         Ok(self.in_phase(Phase::Swapped))
     }
 
+    /// Whether the VM still has all the claims that it had before the restore.
+    pub fn has_replaced_nothing(&self, reads: &Reads) -> Decided<bool> {
+        for disk in &self.restore.disks {
+            let claim = reads.get::<Value>(CLAIM, self.home(), disk.backing_claim())?;
+            if claim.is_none_or(|it| is_deleted(&it) || disk.original_uid() != Some(uid(&it))) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// Removes all that the restore has created and that no claim of the VM uses.
     pub fn clean_up(&self, reads: &Reads) -> Decided<()> {
+        // Release 0.2.0 had its clones in the VM's namespace.
+        let selector = format!("{CLONE_FOR}={}", meta::uid(&self.resource.metadata));
+        for kind in [POD, CLAIM] {
+            let all = reads.list::<Value>(kind, self.home(), &selector)?;
+            after(
+                all.iter()
+                    .filter(|it| !is_deleted(*it))
+                    .map(|it| Write::delete(kind, it)),
+            )?;
+        }
         self.discard_clones(reads)?;
         if self.restore.phase == Phase::Detached {
             for volume in self.restore.disks.iter().flat_map(|it| &it.clone_volume) {
@@ -247,16 +311,6 @@ impl Swap<'_> {
     }
 
     fn discard_clones(&self, reads: &Reads) -> Decided<()> {
-        // Release 0.2.0 had them in the VM's namespace.
-        let selector = format!("{CLONE_FOR}={}", meta::uid(&self.resource.metadata));
-        for kind in [POD, CLAIM] {
-            let all = reads.list::<Value>(kind, self.home(), &selector)?;
-            after(
-                all.iter()
-                    .filter(|it| !is_deleted(*it))
-                    .map(|it| Write::delete(kind, it)),
-            )?;
-        }
         let clones = self
             .restore
             .disks

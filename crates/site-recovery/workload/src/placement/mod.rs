@@ -17,6 +17,7 @@ use farshore_runtime::frame::{Controller, Evidence};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::options::Options;
+use farshore_site_recovery_core::drbd::restore::is_detached;
 use farshore_site_recovery_core::placement::{Step, decide};
 use serde_json::json;
 
@@ -45,6 +46,14 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
         cx.rests_on(Evidence::NONE).await;
     }
     let steps = std::mem::take(&mut decision.steps);
+    if is_detached(&seen.resource)
+        && steps
+            .iter()
+            .any(|it| matches!(it, Step::DeleteAnchor { .. }))
+    {
+        // The undo point retains the volumes first, because the anchor may be all that keeps a deleted claim.
+        Box::pin(restore::follow(cx, &seen)).await?;
+    }
     let mut acted = Ok(());
     if let Err((step, error)) = act::act(cx, &seen.resource, &steps).await {
         let answered = matches!(error.0.kind, CauseKind::Forbidden | CauseKind::Other);

@@ -4,23 +4,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::converge::Outcome;
-use farshore_common::kind::POD;
-use farshore_common::{CauseKind, meta, object};
+use farshore_common::{CauseKind, Note, meta};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, Delay, Phase, Restore};
 use farshore_site_recovery_core::placement::Observed;
 use farshore_site_recovery_core::placement::restore::{Swap, needs_larger_clone};
 use farshore_site_recovery_core::points::record::NAMESPACE;
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use super::{act, manifests, restore_checks};
+use super::{act, manifests, objects, restore_checks};
 use crate::context::Context;
 use crate::points::act::converge;
 
 /// No event marks the expiry of a restore, or the progress of a clone.
 const AGAIN: Duration = Duration::from_secs(2);
-/// The same while the VM is down.
+/// How often the checks are repeated until the order comes, which can take hours.
+const RECHECK: Duration = Duration::from_secs(10);
+/// After this time, a pod that is not waiting for its volumes is no sign that the storage is still copying.
+const READER_LIMIT: Duration = Duration::from_secs(60);
+/// How often a swap is continued while the VM is down.
 const WHILE_DOWN: Duration = Duration::from_millis(500);
 
 /// Does placement's part of a restore, if one is due. Returns when to look again, unless nothing is left to do.
@@ -35,7 +39,7 @@ pub(super) async fn follow(
         return Ok(None);
     }
     let active = Restore::active(&seen.resource, cx.now());
-    if active.is_some_and(|it| it.phase == Phase::Cloned && !needs_larger_clone(seen, &it)) {
+    if active.is_some_and(|it| it.is_due(&seen.resource) && !needs_larger_clone(seen, &it)) {
         return Ok(Some(AGAIN));
     }
     // No resourceVersion ties the writes to claims and volumes to the record.
@@ -57,22 +61,44 @@ pub(super) async fn follow(
         mirror: mirror.as_deref(),
         now: cx.now(),
     };
-    let next = Box::pin(advance(cx, &swap)).await.unwrap_or_else(|delay| {
-        Some(Restore {
-            delay: Some(delay),
-            ..restore.clone()
-        })
-    });
-    match next {
-        None => resources.merge(name, &restore.removal(resource)).await?,
-        Some(next) if next != *restore => resources.merge(name, &next.patch(resource)).await?,
-        Some(_) => {}
+    let patch = match Box::pin(advance(cx, &swap)).await {
+        Ok(None) => Some(restore.removal(resource)),
+        Ok(Some(next)) => (next != *restore).then(|| next.patch(resource)),
+        Err(delay) => Box::pin(delayed(cx, &swap, delay)).await?,
+    };
+    if let Some(patch) = patch {
+        resources.merge(name, &patch).await?;
     }
-    Ok(Some(if restore.phase == Phase::Detached {
-        WHILE_DOWN
-    } else {
-        AGAIN
+    Ok(Some(match restore.phase {
+        Phase::Cloned => RECHECK,
+        Phase::Detached => WHILE_DOWN,
+        _ => AGAIN,
     }))
+}
+
+/// The patch that records a delay. A swap that cannot even begin is withdrawn, so that the VM can run again.
+async fn delayed(
+    cx: &Context,
+    swap: &Swap<'_>,
+    delay: Delay,
+) -> Result<Option<Value>, ReconcileError> {
+    let mut next = swap.restore.clone();
+    match (next.phase, &delay) {
+        (Phase::Cloned, Delay::Waiting(_) | Delay::Failed(_)) => next.phase = Phase::Readable,
+        (Phase::Detached, Delay::Failed(cause))
+            if next.order.is_some()
+                && converge(cx, |reads| swap.has_replaced_nothing(reads)).await?
+                    == Outcome::Done(true) =>
+        {
+            let message = format!("The disks were not replaced: {cause}.");
+            cx.publish(swap.resource, &[Note::warning("RestoreWithdrawn", message)])
+                .await;
+            return Ok(Some(next.withdrawal(swap.resource)));
+        }
+        _ => {}
+    }
+    next.delay = Some(delay);
+    Ok((next != *swap.restore).then(|| next.patch(swap.resource)))
 }
 
 /// Returns the next record, which is none if the restore was abandoned.
@@ -97,7 +123,13 @@ async fn advance(cx: &Context, swap: &Swap<'_>) -> Result<Option<Restore>, Delay
                 None => swap.in_phase(Phase::Cloned),
             }
         }
-        Phase::Cloned if !needs_larger_clone(swap.seen, swap.restore) => swap.restore.clone(),
+        Phase::Cloned if !needs_larger_clone(swap.seen, swap.restore) => {
+            done(converge(cx, |reads| swap.prepare(reads)).await)?;
+            match restore_checks::other_user(cx, swap).await.map_err(delay)? {
+                Some(cause) => return Err(Delay::Failed(cause)),
+                None => swap.in_phase(phase),
+            }
+        }
         _ => {
             let next = done(converge(cx, |reads| swap.clone_disks(reads)).await)?;
             if next.has_clones() {
@@ -138,12 +170,24 @@ async fn mirror(
 }
 
 async fn provide_reader(cx: &Context, swap: &Swap<'_>) -> Result<(), ReconcileError> {
-    let (pods, new) = (cx.local::<Value>(POD, NAMESPACE), swap.reader());
+    let (pods, new) = (cx.own::<Pod>(NAMESPACE), swap.reader());
     match pods.get(&new.name).await? {
-        Some(pod) if object::has_finished(&pod) => {
-            pods.delete_uid(&new.name, object::uid(&pod)).await
+        Some(pod) => {
+            let (found, created) = (objects::anchor(&pod), pod.metadata.creation_timestamp);
+            if found.has_ended() {
+                return pods.delete_uid(&new.name, &found.uid).await;
+            }
+            let state = match found.message.as_deref() {
+                _ if created.is_none_or(|at| swap.now < at.0 + READER_LIMIT) => return Ok(()),
+                _ if found.runs() => "is running, but the node agent has not read its clones. That agent must have this version".into(),
+                None | Some("ContainerCreating") => return Ok(()),
+                Some(why) => format!("is not running ({why})"),
+            };
+            Err(ReconcileError::new(format!(
+                "Pod {NAMESPACE}/{} {state}",
+                new.name
+            )))
         }
-        Some(_) => Ok(()),
         None => {
             let mut variants = manifests::anchors(swap.resource, &new, &cx.config);
             for variant in &mut variants {

@@ -106,11 +106,11 @@ async fn delete(cx: &Context, namespace: &str, name: &str) -> Refusal {
 }
 
 /// Any scheduled pod keeps its claims from being deleted, even one that has finished or only reads.
-async fn other_user(cx: &Context, swap: &Swap<'_>) -> Refusal {
+pub(super) async fn other_user(cx: &Context, swap: &Swap<'_>) -> Refusal {
     let of = &swap.resource.metadata;
     let user = |pod: Arc<Pod>| {
         let found = objects::anchor(&pod);
-        if found.owner == of.uid || found.node.is_none() || found.deleting {
+        if found.owner == of.uid || found.node.is_none() {
             return None;
         }
         let is_replaced = |claim: &String| {
@@ -121,7 +121,7 @@ async fn other_user(cx: &Context, swap: &Swap<'_>) -> Refusal {
         };
         let claim = found.claims?.into_iter().find(is_replaced)?;
         Some(format!(
-            "Pod {} uses PVC {claim}, which has to be recreated. Delete that pod",
+            "Pod {} uses PVC {claim}, which has to be recreated. Delete that pod, and wait until it is gone",
             pod.name_any()
         ))
     };

@@ -43,7 +43,7 @@ pub(super) fn finding(seen: &Observed) -> Option<Finding> {
 }
 
 /// Holders of one kind. A guest decides how many there are, so only the first are named.
-fn describe(holders: &[&Holder]) -> String {
+pub(super) fn describe(holders: &[&Holder]) -> String {
     let names = Vec::from_iter(holders.iter().take(4).map(|h| h.name.as_str())).join(", ");
     match holders[0].kind {
         HolderKind::LogicalVolume => format!(

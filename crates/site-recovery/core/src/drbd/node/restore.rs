@@ -9,8 +9,8 @@ use farshore_site_recovery_api::drbd::{DiskState, ReplicationState};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use jiff::Timestamp;
 
-use super::{Observed, Plan, Step, config, images, kernel_name, volume};
-use crate::drbd::model::{Disk, ResourceConfig};
+use super::{Observed, Plan, Step, config, holders, images, kernel_name, volume};
+use crate::drbd::model::{Disk, Holder, ResourceConfig};
 use crate::drbd::restore::{Phase, RESTORING, Restore};
 
 /// Takes DRBD down and keeps it down. Returns whether it does.
@@ -49,10 +49,19 @@ pub(super) fn keeps_role(seen: &Observed) -> bool {
 }
 
 /// Why DRBD could not use a clone in place of a volume, as a predicate.
-pub fn clone_fault(seen: &Observed, volume: &DRBDVolumeSpec, clone: &Disk) -> Option<String> {
+pub fn clone_fault(
+    seen: &Observed,
+    volume: &DRBDVolumeSpec,
+    clone: &Disk,
+    held_by: &[Holder],
+) -> Option<String> {
     let Some(bytes) = clone.bytes.filter(|bytes| *bytes > 0) else {
         return Some("holds no disk".into());
     };
+    // Unlike a new replica, a clone arrives with the guest's signatures, which the node's LVM or mdadm may act on.
+    if let Some(holder) = held_by.first() {
+        return Some(format!("is held by {}", holders::describe(&[holder])));
+    }
     if clone.read_only {
         return Some("is read-only".into());
     }

@@ -41,6 +41,12 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
             format!("the VMs on {source} have stopped"),
         );
     };
+    if unplanned::is_over(seen) && seen.request.point().is_some() {
+        let because = format!("the VMs on {source} have stopped or were deleted");
+        let sentence = format!("No VM of the group runs on {source}.");
+        journal.fact(reason::SOURCE_STOPPED, Truth::True, "Stopped", &sentence);
+        return Next::Enter(State::RemovingTaints, because);
+    }
     if unplanned::is_over(seen) {
         let sentence = format!("No VM of the group has disks left on {source}.");
         journal.fact(reason::SOURCE_STOPPED, Truth::True, "DisksGone", &sentence);

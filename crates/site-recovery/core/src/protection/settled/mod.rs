@@ -27,6 +27,7 @@ use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{Decision, MOVING, Side, Step, WAITING, replace_node, roles, standby};
 use crate::activity::Activity;
+use crate::drbd::restore::{Phase, Restore, STANDBY_PREDATES_RESTORE};
 use crate::placement::BYPASS_CLEARED;
 use crate::{refs, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
@@ -152,6 +153,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.requeue = Some(MOVING);
     }
     report::skew(ctx, decision, flips);
+    report_restore(ctx, decision, flips || health.in_sync);
     drain::report(ctx, decision);
     if !flips {
         super::pair::node_storage::report(ctx, decision);
@@ -175,6 +177,30 @@ fn follow_restore(ctx: &RequestContext, health: &Health) -> Option<Step> {
         patch: crate::drbd::restore::follow_mark(primary, standby, health.in_sync, ctx.now)?,
         cluster: ctx.target.into(),
     })
+}
+
+/// Until its resync begins, the standby looks usable, with the data that a restore has replaced. The hub keeps that fact,
+/// because it matters when the restored site is lost.
+fn report_restore(ctx: &RequestContext, decision: &mut Decision, is_over: bool) {
+    if is_over {
+        return conditions::remove(&mut decision.status.conditions, STANDBY_PREDATES_RESTORE);
+    }
+    let restore = ctx.s.resource.present().and_then(Restore::of);
+    if let Some(restore) =
+        restore.filter(|it| matches!(it.phase, Phase::Swapped | Phase::Resyncing))
+    {
+        let message = format!(
+            "Point {} was restored on {}. The VM has one copy until {} is resynced.",
+            restore.point, ctx.source, ctx.target
+        );
+        ctx.set(
+            decision,
+            STANDBY_PREDATES_RESTORE,
+            Truth::True,
+            condition::RESYNCING,
+            message,
+        );
+    }
 }
 
 /// Marks a VM that has lost our marks, or was made anew by hand: by them everybody knows that it is protected, and which

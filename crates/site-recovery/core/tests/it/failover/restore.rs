@@ -6,13 +6,16 @@ use farshore_common::Seen;
 use farshore_common::hold::{HOLD_UNTIL, NO_ROLLBACK};
 use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::failover_request::FailoverState::{Completed, Failed};
+use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::failover_request::plan::Line;
 use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
 use farshore_site_recovery_api::protection_group::DesiredState::{Running, Stopped};
 use farshore_site_recovery_api::restore::{
     POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, RESTORE_VMS, SKIP_UNDO_POINT,
 };
-use farshore_site_recovery_core::drbd::restore::{ANNOTATION, MARK, Phase, Restore};
+use farshore_site_recovery_core::drbd::restore::{
+    ANNOTATION, MARK, Phase, Restore, STANDBY_PREDATES_RESTORE,
+};
 use farshore_site_recovery_core::failover::Step;
 use farshore_site_recovery_core::failover::plan::plan;
 use farshore_site_recovery_core::points::contents::{Contents, RESTORE_FROM};
@@ -308,4 +311,49 @@ fn an_order_of_release_0_2_is_carried_out_unless_its_index_has_another_claim() {
     );
     resource.spec.volumes[0].pvc_name = "archive".into();
     assert_eq!(Restore::active(&resource, world.now), None);
+}
+
+#[test]
+fn a_failover_to_the_data_that_a_restore_has_replaced_needs_force_or_a_point() {
+    for (mut world, force, end) in [
+        (World::new(), false, Failed),
+        (World::new(), true, Completed),
+        (restoring(|_| {}), false, Completed),
+    ] {
+        let spec = &mut world.seen.request.spec;
+        (spec.failover_type, spec.force) = (FailoverType::Unplanned, force);
+        let condition = json!({"type": STANDBY_PREDATES_RESTORE, "status": "True", "reason": "", "message": "", "lastTransitionTime": world.now});
+        let status = Arc::make_mut(&mut world.seen.members[0])
+            .status
+            .as_mut()
+            .unwrap();
+        status
+            .conditions
+            .push(serde_json::from_value(condition).unwrap());
+        assert_eq!(world.run(), end);
+    }
+}
+
+#[test]
+fn an_order_that_no_agent_can_carry_out_is_withdrawn_when_the_request_ends() {
+    let mut world = restoring(|_| {});
+    while marked(&world).is_empty() && !world.ended() {
+        world.settle();
+        world.round();
+    }
+    for resource in World::each_resource(&mut world.seen.target) {
+        let mut stuck = Restore::of(resource).unwrap();
+        (stuck.phase, stuck.agent_error) = (Phase::Cloned, Some("no metadata".into()));
+        resource.metadata.annotations = Some(
+            [
+                (ANNOTATION.into(), json!(stuck).to_string()),
+                (MARK.into(), "noon".into()),
+            ]
+            .into(),
+        );
+    }
+    world.seen.request.spec.abort = true;
+    assert_eq!(world.run(), Failed);
+    let unmarks = |step: &&Step| matches!(step, Step::Annotate { patch, .. } if patch["metadata"]["annotations"].get(MARK) == Some(&json!(null)));
+    assert_eq!(world.trace.iter().filter(unmarks).count(), 2);
 }

@@ -22,6 +22,7 @@ use crate::failover::journal::{Failure, Journal, VMS_LEFT_OUT};
 use crate::failover::observed::Observed;
 use crate::failover::restore_scope::Scope;
 use crate::failover::step::{Annotated, Step};
+use crate::failover::unplanned;
 use crate::points::contents::{Contents, RESTORE_FROM};
 use crate::points::record;
 use crate::zone::access;
@@ -52,7 +53,8 @@ fn restores<'a>(seen: &'a FailoverContext) -> Vec<(&'a DRBDResource, Option<Rest
     all.map(|it| {
         (
             it,
-            Restore::of(it).filter(|r| r.request == seen.uid() && !r.has_lost_a_disk(it)),
+            Restore::of(it)
+                .filter(|r| r.request == seen.uid() && !r.has_lost_a_disk(it) && !r.is_withdrawn()),
         )
     })
     .collect()
@@ -72,8 +74,8 @@ fn behind(seen: &FailoverContext, phase: Phase) -> Option<Problem> {
     };
     let is_attaching = restore.phase == Phase::Cloning && restore.has_clones();
     let cause = match (restore.delay, restore.agent_error) {
-        (Some(Delay::Waiting(cause) | Delay::Error(cause) | Delay::Failed(cause)), _)
-        | (None, Some(cause)) => cause,
+        (_, Some(cause))
+        | (Some(Delay::Waiting(cause) | Delay::Error(cause) | Delay::Failed(cause)), None) => cause,
         (None, None) if is_attaching => "its node has not attached and read the clones".into(),
         (None, None) => "its node agent or its workload manager has not finished".into(),
     };
@@ -100,10 +102,7 @@ fn allow_for_clones(stage: &Stage, journal: &mut Journal) {
             && matches!(it.delay, None | Some(Delay::Waiting(_)))
     };
     if all.iter().any(is_copying) {
-        let sizes = all
-            .iter()
-            .flat_map(|it| &it.disks)
-            .map(|it| it.volume.size_bytes);
+        let sizes = all.iter().flat_map(|it| &it.disks).map(|it| it.bytes);
         let bytes = sizes.fold(0, i64::saturating_add);
         let at = progress::last_clone_progress(stage.since, bytes, stage.now);
         journal.progressed(stage.seen, at);
@@ -250,12 +249,20 @@ fn interruption(seen: &Observed) -> Option<(&'static str, String)> {
     ))
 }
 
+/// Whether a site has failed to carry out the order, and no disk was changed. The request then withdraws it when it ends.
+fn cannot_begin(seen: &FailoverContext) -> bool {
+    let all = Vec::from_iter(restores(seen).into_iter().filter_map(|(_, it)| it));
+    let ordered = || all.iter().filter_map(|it| Some((it, it.order.as_ref()?)));
+    ordered().all(|(it, order)| it.phase < Phase::Detached && !order.was_half_restored)
+        && ordered().any(|(it, _)| it.agent_error.is_some() || it.delay.is_some())
+}
+
 /// Ends the request. Once the lock is released, the group starts each VM whose disks are not half restored.
 fn end(stage: &Stage, journal: &Journal, reason: &'static str, problem: Problem) -> Next {
     let target = &stage.seen.target.cluster;
     let outcome = match journal.reason_of(POINT_RESTORED) {
         _ if stage.keeps_stopped(reason) => String::new(),
-        Some(WRITING) => format!(
+        Some(WRITING) if !cannot_begin(stage.seen) => format!(
             "Cluster {target} continues with the VMs that it has begun to restore, and starts none with half-restored disks. To repeat or undo the restore, create a new one"
         ),
         _ => format!("Nothing was restored. The group continues on {target} with its present data"),
@@ -282,8 +289,16 @@ fn replace_disks(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Nex
             let problem = Problem::new("The restore was aborted", cause);
             return Some(end(stage, journal, reason, problem));
         }
-        let (resource, _) = restores(seen).into_iter().find(|(_, it)| it.is_none())?;
-        let problem = Problem::new(format!("VM {} is not restored", resource.vm()), NO_ORDER);
+        let (vm, cause) = restores(seen).into_iter().find_map(|(resource, it)| {
+            match it.map(|it| (it.phase, it.delay)) {
+                None => Some((resource.vm(), NO_ORDER.to_owned())),
+                Some((phase, Some(Delay::Failed(cause)))) if phase < Phase::Detached => {
+                    Some((resource.vm(), cause))
+                }
+                Some(_) => None,
+            }
+        })?;
+        let problem = Problem::new(format!("VM {vm} is not restored"), cause);
         Some(end(stage, journal, POINT_INCOMPLETE, problem))
     };
     if !has_begun && let Some(end) = ended(journal) {
@@ -341,7 +356,9 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     let all = restores(seen).into_iter();
     let all = Vec::from_iter(all.filter_map(|(resource, it)| Some((resource, it?))));
     let all_disks = all.iter().map(|(_, it)| it.disks.len()).sum();
-    let is_partial = (all.iter()).any(|(of, it)| it.disks.len() < of.spec.volumes.len());
+    // Only force admits disks that are inconsistent, outdated or from different moments.
+    let is_partial = unplanned::is(seen) && seen.request.spec.force
+        || (all.iter()).any(|(of, it)| it.disks.len() < of.spec.volumes.len());
     let (mut steps, mut done) = (Vec::new(), 0);
     for (resource, mut restore) in all {
         if restore.phase >= Phase::Swapped {
@@ -373,6 +390,16 @@ pub(in crate::failover) fn upkeep(
         return Vec::new();
     }
     let has_ended = journal.state().is_terminal(seen.request.spec.queue);
+    if has_ended && cannot_begin(seen) {
+        let withdraw = |(resource, restore): (&DRBDResource, Option<Restore>)| {
+            Some(annotate(
+                seen,
+                Annotated::resource(resource),
+                restore?.withdrawal(resource),
+            ))
+        };
+        return restores(seen).into_iter().filter_map(withdraw).collect();
+    }
     let (until, mut steps) = (kept_until(journal.deadline().unwrap_or(now)), Vec::new());
     for (resource, restore) in restores(seen) {
         if let Some(mut restore) =

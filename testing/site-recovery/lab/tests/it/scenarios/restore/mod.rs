@@ -13,7 +13,10 @@ use farshore_site_recovery_api::meta::{annotations, images};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::restore::{POINT, SKIP_UNDO_POINT};
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, Phase, Restore};
+use farshore_site_recovery_core::admission::drbd_resource::BREAK_GLASS;
+use farshore_site_recovery_core::drbd::restore::{
+    CLONE_FOR, Phase, Restore, STANDBY_PREDATES_RESTORE,
+};
 use farshore_site_recovery_core::points::record;
 use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
@@ -223,8 +226,19 @@ impl Shop {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restore_is_protected_can_be_undone_in_place_and_keeps_the_owners_claims() {
+async fn the_restore_of_a_deleted_vm_is_protected_can_be_undone_in_place_and_keeps_the_owners_claims()
+ {
     let shop = Shop::damaged().await;
+    let machines = shop.lab.objects("east", "VirtualMachine", "shop");
+    machines
+        .patch(
+            "db01",
+            json!({"metadata": {"annotations": {BREAK_GLASS: "true"}}}),
+        )
+        .await
+        .unwrap();
+    machines.delete("db01").await.unwrap();
+    pass(5).await;
     let request = shop.restore("back", &shop.point).await;
     shop.runs_with("west", GOOD).await;
     // The guest has missed its later writes on both disks and in its TPM.
@@ -379,8 +393,12 @@ async fn a_point_is_restored_without_the_primary_which_gets_it_on_its_return() {
     shop.create(&request).await;
     shop.ends("back", "Completed").await;
     shop.starts_with("west", GOOD).await;
+    let predates = |it: &Value| condition(it, STANDBY_PREDATES_RESTORE).is_object();
+    shop.until("ProtectionRequest", "db01", predates).await;
     shop.lab.set_site("east", true).await.unwrap();
     shop.runs_with("west", GOOD).await;
+    shop.until("ProtectionRequest", "db01", |it| !predates(it))
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -402,6 +420,21 @@ async fn the_site_finishes_an_aborted_restore_without_the_hub_and_after_a_reboot
     shop.starts_with("west", GOOD).await;
     shop.lab.set_site("hub", true).await.unwrap();
     shop.runs_with("west", GOOD).await;
+    shop.clones_go().await;
+
+    // A swap that has lost a clone replaces no disk, and the VM runs again.
+    shop.write("west", DAMAGED).await;
+    shop.create(&shop.request("lost", &shop.point)).await;
+    shop.restore_reaches("west", Phase::Cloned).await;
+    let restore =
+        Restore::of(&serde_json::from_value(shop.resource("west").await).unwrap()).unwrap();
+    let volumes = shop.lab.objects("west", "PersistentVolume", "");
+    volumes
+        .delete(restore.disks[1].clone_volume.as_ref().unwrap())
+        .await
+        .unwrap();
+    shop.ends("lost", "PointIncomplete").await;
+    shop.runs_with("west", DAMAGED).await;
     shop.clones_go().await;
 }
 
