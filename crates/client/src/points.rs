@@ -9,7 +9,7 @@ use farshore_common::extension::Extended;
 use farshore_common::{meta, object};
 use farshore_runtime::dry_run;
 use farshore_workloads::points::schedule::{Change, Surroundings};
-use farshore_workloads::points::{Group, Restore, Way, Workload, path};
+use farshore_workloads::points::{Group, Restore, Route, Way, Workload, path};
 use kube::{Client, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -75,9 +75,9 @@ pub async fn read(hub: &Client, id: &str) -> kube::Result<Option<Workload>> {
 }
 
 /// Finds out whether a restore replaces data or creates VMs.
-pub async fn way(hub: &Client, workload: &Workload, asked: Restore<'_>) -> kube::Result<Way> {
+pub async fn route(hub: &Client, workload: &Workload, asked: Restore<'_>) -> kube::Result<Route> {
     let Workload::ProtectionGroup(group) = workload else {
-        return Ok(Way::Replace);
+        return Ok(Route::new(Way::Replace, asked));
     };
     let requests = list_if_allowed(
         hub,
@@ -85,7 +85,7 @@ pub async fn way(hub: &Client, workload: &Workload, asked: Restore<'_>) -> kube:
     )
     .await?;
     let Some(probe) = group.probe(asked, &requests) else {
-        return Ok(Way::Create);
+        return Ok(Route::new(Way::Create, asked));
     };
     let lines = match dry_run::warnings(hub, &rest::collection_of(&probe), &probe).await {
         // The hub or the user's role may be of release 0.2.0, which restores whole groups.
@@ -98,7 +98,7 @@ pub async fn way(hub: &Client, workload: &Workload, asked: Restore<'_>) -> kube:
         }
         lines => lines?,
     };
-    Ok(group.way(asked, &requests, &lines))
+    Ok(group.route(asked, &requests, &lines))
 }
 
 pub async fn surroundings(hub: &Client, workload: &Workload) -> kube::Result<Surroundings> {

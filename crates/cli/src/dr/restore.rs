@@ -80,7 +80,12 @@ impl Restore {
             vms: &self.vms,
             copy: self.copy.as_ref(),
         };
-        let way = farshore_client::points::way(&hub.cluster.client, &workload, asked).await?;
+        let route = farshore_client::points::route(&hub.cluster.client, &workload, asked).await?;
+        let way = route.way;
+        let asked = points::Restore {
+            vms: &route.vms,
+            ..asked
+        };
         let request = workload.restore(
             asked,
             way,
@@ -105,6 +110,11 @@ impl Restore {
         let mut proposal = Proposal::new(name, title);
         proposal.steps.clone_from(&found.steps);
         proposal.add(name, &found);
+        proposal.warnings.extend(route.warning.clone());
+        proposal.next = route
+            .warning
+            .clone()
+            .map(|it| (format!("points {name}"), it));
         if self.skip_preview {
             proposal.warnings.append(&mut proposal.blockers);
         }

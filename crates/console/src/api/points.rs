@@ -8,7 +8,7 @@ use farshore_runtime::dry_run;
 use farshore_workloads::assess::restore::assess;
 use farshore_workloads::points::schedule::{Change, PointSchedule};
 use farshore_workloads::points::{
-    RecoveryPoints, Restore, Selection, Way, Workload, parse_copy, parse_vm,
+    RecoveryPoints, Restore, Route, Selection, Way, Workload, parse_copy, parse_vm,
 };
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -42,7 +42,7 @@ pub struct NewRestore {
     vms: Vec<String>,
     /// Site Recovery: creates a copy of one VM, as `name` or `namespace/name`.
     copy: Option<String>,
-    /// Site Recovery: never replaces data. Set it after a preview that was not destructive, in case the VMs have returned since.
+    /// Refuses to replace data. Set it after a preview that was not destructive, in case the VMs have returned since.
     #[serde(default)]
     create_only: bool,
 }
@@ -100,15 +100,20 @@ impl Resolved {
         }
     }
 
-    async fn request(&self, call: &Call) -> Result<(Way, Value)> {
-        let way = if self.given.create_only {
-            Way::Create
-        } else {
-            points::way(&call.hub().client, &self.workload, self.asked()).await?
+    async fn request(&self, call: &Call) -> Result<(Route, Value)> {
+        let route = points::route(&call.hub().client, &self.workload, self.asked()).await?;
+        if self.given.create_only && route.way != Way::Create {
+            return Err(ApiError::conflict(
+                "This would now replace data. Review the new preview.",
+            ));
+        }
+        let asked = Restore {
+            vms: &route.vms,
+            ..self.asked()
         };
         let metadata = call.metadata(&format!("{}-restore", call.name("name")));
-        let request = self.workload.restore(self.asked(), way, metadata);
-        Ok((way, request.map_err(ApiError::invalid)?))
+        let request = self.workload.restore(asked, route.way, metadata);
+        Ok((route, request.map_err(ApiError::invalid)?))
     }
 }
 
@@ -144,17 +149,18 @@ pub async fn deleted_groups(call: Call) -> Result<Vec<String>> {
 
 pub async fn plan(call: Call, given: NewRestore) -> Result<Plan> {
     let found = Resolved::read(&call, given).await?;
-    let (way, new) = found.request(&call).await?;
+    let (route, new) = found.request(&call).await?;
     let lines = dry_run::warnings(&call.hub().client, &rest::collection_of(&new), &new).await?;
     let summary = BoardSummary::of(&call, &id(&call)).await;
-    Ok(assess(
+    let mut plan = Plan::from(assess(
         &found.workload,
         found.asked(),
-        way,
+        route.way,
         &lines,
         &summary.unusable,
-    )
-    .into())
+    ));
+    plan.cautions.extend(route.warning);
+    Ok(plan)
 }
 
 pub async fn restore(call: Call, given: NewRestore) -> Result<Written> {

@@ -81,14 +81,13 @@ async fn a_viewer_lists_points_and_an_operator_restores_one() {
     assert_eq!(operation["spec"]["point"], "one");
 
     let restore = format!("{GROUP}/restore");
-    let harmless = json!({"point": "one", "createOnly": true});
+    let mut harmless = json!({"point": "one", "createOnly": true});
+    post(&setting, &olga, &restore, harmless.clone(), 409).await;
+    harmless["copy"] = json!("other");
     let accepted = post(&setting, &olga, &restore, harmless, 201).await;
     only(&setting, SITE_RECOVERY, "restorerequests").await;
     let operation = format!("/api/v1/operations/{}", accepted["id"].as_str().unwrap());
-    assert_eq!(
-        setting.get(&vera, &operation).await.json["title"],
-        "Restore"
-    );
+    assert_eq!(setting.get(&vera, &operation).await.json["title"], "Copy");
 }
 
 #[tokio::test(start_paused = true)]

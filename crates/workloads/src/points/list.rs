@@ -98,6 +98,11 @@ impl Workload {
             Self::ProtectionGroup(own) => vms.iter().all(|vm| own.may_have(&point.name, vm)),
             _ => true,
         };
+        // Another VM may have made a point partial. The dry run judges the selected ones.
+        let candidates = Vec::from_iter(points.iter().filter(may_have_all).map(|it| Point {
+            partial: it.partial && vms.is_empty(),
+            ..it.clone()
+        }));
         let subject = match vms {
             [] => "production".into(),
             _ => format!("VM {}", names(vms)),
@@ -108,7 +113,7 @@ impl Workload {
                 name.to_owned() + &spelling::hint(name, points.iter().map(|it| &it.name)),
             ),
             Selection::Before(time) => (
-                newest_before(points.iter().filter(may_have_all), time),
+                newest_before(&candidates, time),
                 format!(
                     "of {subject} that was completed before {}",
                     words::moment(time)

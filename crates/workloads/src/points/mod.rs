@@ -8,5 +8,5 @@ pub mod schedule;
 mod workload;
 
 pub use list::{PointNote, RecoveryPoints, Selection};
-pub use restore::{Restore, Way, parse_copy, parse_vm};
+pub use restore::{Restore, Route, Way, parse_copy, parse_vm};
 pub use workload::{Group, Instance, Workload, path};

@@ -6,9 +6,9 @@ use farshore_api::restore_request::{CopyTarget, RestoreRequestSpec, reasons, ref
 use farshore_api::testudo::DisasterOperation;
 use farshore_api::testudo::points::{POINT, restore_spec};
 use farshore_api::{FailoverRequest, ProtectionRequest, RestoreRequest, VmRef, restore};
-use farshore_common::meta;
 use farshore_common::points::Point;
 use farshore_common::text::is_name;
+use farshore_common::{meta, words};
 use serde_json::{Value, json};
 
 use super::workload::{Group, Instance, RAMEN, Workload, manifest};
@@ -37,6 +37,27 @@ pub enum Way {
     Replace,
     /// Creates deleted VMs or a copy, and overwrites nothing.
     Create,
+}
+
+/// What a restore turns out to be.
+#[derive(Debug)]
+pub struct Route {
+    pub way: Way,
+    /// They replace [`Restore::vms`].
+    pub vms: Vec<VmRef>,
+    /// Names the VMs of the point that are left out.
+    pub warning: Option<String>,
+}
+
+impl Route {
+    /// For exactly the VMs that were asked for.
+    pub fn new(way: Way, asked: Restore) -> Self {
+        Self {
+            way,
+            vms: asked.vms.to_vec(),
+            warning: None,
+        }
+    }
 }
 
 /// Reads `NAMESPACE/NAME`.
@@ -84,46 +105,66 @@ impl Workload {
 
 impl Group {
     /// The RestoreRequest whose dry run shows whether the VMs are gone. None if only that kind can do what was asked.
-    ///
-    /// For a whole group it names the members. Otherwise a VM that was retired since the point would be recreated, and the
-    /// members would keep their damaged data.
     pub fn probe(&self, asked: Restore, requests: &[ProtectionRequest]) -> Option<Value> {
         if asked.copy.is_some() || self.object.is_none() {
             return None;
         }
-        let mut vms = asked.vms.to_vec();
-        if vms.is_empty() {
-            vms.extend(
-                requests
-                    .iter()
-                    .filter(|it| self.has_member(it))
-                    .map(ProtectionRequest::vm),
-            );
-            vms.retain(|vm| self.may_have(&asked.point.name, vm));
-        }
+        let vms = self.scope(asked, requests);
         Some(self.restore_request(
             Restore { vms: &vms, ..asked },
             json!({ "generateName": "preview-" }),
         ))
     }
 
-    /// `lines` answer [`Self::probe`] from live reads of both sites. Without them, the hub's objects decide, which may lag.
-    pub fn way(&self, asked: Restore, requests: &[ProtectionRequest], lines: &[String]) -> Way {
-        let is_any_gone = if lines.iter().any(|it| it == WHOLE) {
-            refusal(lines) != Some(reasons::STILL_REPLICATED)
-        } else if asked.vms.is_empty() {
-            !self.orphaned.is_empty()
-                || requests
-                    .iter()
-                    .any(|it| it.is_vm_gone() && self.has_member(it))
-        } else {
+    /// A whole group means its members. An empty list would also recreate a VM that was retired since the point.
+    fn scope(&self, asked: Restore, requests: &[ProtectionRequest]) -> Vec<VmRef> {
+        if !asked.vms.is_empty() {
+            return asked.vms.to_vec();
+        }
+        let members = requests.iter().filter(|it| self.has_member(it));
+        members
+            .map(ProtectionRequest::vm)
+            .filter(|vm| self.may_have(&asked.point.name, vm))
+            .collect()
+    }
+
+    /// `lines` answer [`Self::probe`] from live reads of both sites. The hub's objects, which may lag, decide only if there is no
+    /// answer, or if it is that some of the VMs are gone and others are not.
+    ///
+    /// A probe that waits means [`Way::Create`]. If the VMs then turn out to have replicas, that request fails and changes nothing.
+    pub fn route(&self, asked: Restore, requests: &[ProtectionRequest], lines: &[String]) -> Route {
+        let mut vms = self.scope(asked, requests);
+        let mut left_out = Vec::new();
+        if refusal(lines) == Some(reasons::STILL_REPLICATED) {
+            return Route::new(Way::Replace, asked);
+        }
+        if refusal(lines) == Some(reasons::INVALID) || !lines.iter().any(|it| it == WHOLE) {
             let exists = |vm: &VmRef| requests.iter().any(|it| it.vm() == *vm && !it.is_vm_gone());
-            !asked.vms.iter().all(exists)
-        };
-        if is_any_gone {
-            Way::Create
-        } else {
-            Way::Replace
+            if vms.iter().all(exists) && self.orphaned.is_empty() {
+                return Route::new(Way::Replace, asked);
+            }
+            (left_out, vms) = vms.into_iter().partition(exists);
+        }
+        if !asked.vms.is_empty() || vms.is_empty() {
+            return Route::new(Way::Create, asked);
+        }
+        if let Some(details) = self.details(&asked.point.name) {
+            left_out.extend(
+                details
+                    .former_members
+                    .iter()
+                    .filter(|it| !vms.contains(it))
+                    .cloned(),
+            );
+        }
+        let warning = (!left_out.is_empty()).then(|| {
+            let names = words::list_by(&left_out, ToString::to_string);
+            format!("Only the deleted members are restored. VM {names} stays as it is, unless you select it in another restore.")
+        });
+        Route {
+            way: Way::Create,
+            vms,
+            warning,
         }
     }
 

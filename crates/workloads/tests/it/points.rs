@@ -182,15 +182,24 @@ fn a_group_is_recreated_only_if_a_member_is_gone() {
     assert_eq!(probe["spec"]["vms"], json!([VmRef::new("shop", "db")]));
 
     let replicated = [format!("{ENDS}Failed (StillReplicated): any"), WHOLE.into()];
+    let mixed = [format!("{ENDS}Failed (InvalidRequest): any"), WHOLE.into()];
     let terminating = [WAITS.to_owned(), WHOLE.into()];
     for (reason, lines, expected) in [
         ("VMGone", &replicated[..], Way::Replace),
         ("Other", &terminating[..], Way::Create),
+        ("Other", &mixed[..], Way::Replace),
+        ("VMGone", &mixed[..], Way::Create),
         ("VMGone", &[][..], Way::Create),
         ("Other", &[][..], Way::Replace),
     ] {
-        assert_eq!(group.way(plain(point), &member(reason), lines), expected);
+        assert_eq!(
+            group.route(plain(point), &member(reason), lines).way,
+            expected
+        );
     }
+    let route = group.route(plain(point), &member("Other"), &terminating);
+    assert_eq!(route.vms, [VmRef::new("shop", "db")]);
+    assert!(route.warning.unwrap().contains("shop/old"));
     let found = assess(&own, plain(point), Way::Create, &terminating, &[]);
     assert!(found.blockers().is_empty() && !found.destructive);
 }
