@@ -303,7 +303,7 @@ impl<'a> Repair<'a> {
                 ));
             }
             Some(found) if found.spec.desired_state == DesiredState::Stopped => {
-                all.push(format!("ProtectionGroup {group} is stopped, so it stops the restored VMs when they are protected."));
+                all.push(format!("ProtectionGroup {group} is stopped, so the restored VMs stay off until you start it."));
             }
             Some(_) => {}
         }

@@ -23,7 +23,7 @@ use checks::Stop;
 pub use checks::preview;
 use farshore_common::converge::Outcome;
 use farshore_common::progress::{Progress, Timeout, last_clone_progress};
-use farshore_common::{Note, Problem, meta, words};
+use farshore_common::{Cause, Note, Problem, meta, words};
 use farshore_site_recovery_api::RestoreRequest;
 use farshore_site_recovery_api::restore_request::{
     COMPLETE, FAILED, RestorePhase, RestoreRequestStatus, RestoredVm, reasons,
@@ -102,13 +102,27 @@ pub fn gate(seen: &Observed, now: Timestamp) -> Option<RestoreRequestStatus> {
     Some(report.status)
 }
 
-/// The next status, from the outcome of each VM that was [`due`].
+/// The next status, from the outcome of each VM that was [`due`], and from what the hub has refused to create.
 pub fn advance(
     seen: &Observed,
     outcomes: Vec<Outcome<RestoredVm>>,
+    refusals: &[Cause],
     now: Timestamp,
 ) -> RestoreRequestStatus {
     let (mut report, current) = (Report::new(seen, now), phase(&seen.request));
+    if let Some(repair) = hub::Repair::due(seen) {
+        // The group may have failed over since the checks.
+        if report.status.group.as_ref() != Some(&repair.group) {
+            report.status.warnings.extend(repair.warnings());
+        }
+        report.status.group = Some(repair.group);
+    }
+    for cause in refusals {
+        let warning = format!("Protection could not be set up, so do that yourself: {cause}.");
+        if !report.status.warnings.contains(&warning) {
+            report.status.warnings.push(warning);
+        }
+    }
     let (mut waits, mut failure) = (Vec::new(), None);
     for outcome in outcomes {
         match outcome {
@@ -119,8 +133,13 @@ pub fn advance(
     }
     waits.dedup();
     if let Some(cause) = failure {
+        let reason = if current == RestorePhase::Starting {
+            reasons::VM_GONE
+        } else {
+            reasons::STORAGE_FAILED
+        };
         report.stop(Stop::Refuse(
-            reasons::STORAGE_FAILED,
+            reason,
             Box::new(Problem::new("The restore has failed", cause)),
         ));
     } else if report

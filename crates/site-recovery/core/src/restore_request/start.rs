@@ -4,6 +4,7 @@ use farshore_common::converge::{Decided, Pending, Reads, Write, after};
 use farshore_common::object::{label, phase};
 use farshore_common::{meta, words};
 use farshore_site_recovery_api::conditions::request::{PROTECTED, VALIDATED};
+use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::restore_request::{RESTORED_BY, RestoredVm, StateRestore};
 use jiff::{SignedDuration, Timestamp};
@@ -11,6 +12,7 @@ use serde_json::Value;
 
 use super::{Observed, target};
 use crate::drbd::options::Options;
+use crate::group::hub::contains;
 use crate::group::local::complaint;
 use crate::kinds::{INSTANCE, VM};
 use crate::protection::manifest::disks;
@@ -39,6 +41,9 @@ pub fn run(
     };
     let instance = reads.get::<Value>(INSTANCE, &to.namespace, &to.name)?;
     let (guest, mut new) = (Guest::of(instance.as_ref()), machine.clone());
+    if uses_drbd(seen, entry, &machine) && is_group_stopped(seen, entry) {
+        return Ok(entry.clone());
+    }
     if vm::is_halted(&machine)
         && let Some(cause) = obstacle(seen, entry, &machine, now)
     {
@@ -53,6 +58,16 @@ pub fn run(
     let cause = complaint(instance.as_ref().unwrap_or(&machine))
         .map_or(String::new(), |it| format!(" ({it})"));
     Err(Pending::Waiting(format!("VM {to} is not running{cause}")))
+}
+
+/// Such a group starts the VM with its other members.
+fn is_group_stopped(seen: &Observed, entry: &RestoredVm) -> bool {
+    let mut stopped = seen
+        .groups
+        .iter()
+        .filter(|it| it.spec.desired_state == DesiredState::Stopped);
+    seen.protection(&entry.vm)
+        .is_some_and(|request| stopped.any(|it| contains(it, request)))
 }
 
 fn uses_drbd(seen: &Observed, entry: &RestoredVm, machine: &Value) -> bool {

@@ -357,6 +357,7 @@ fn only_the_default_timeout_grows_with_the_clones() {
             seen.request.status = Some(advance(
                 &seen,
                 vec![Outcome::Waiting("not bound".into())],
+                &[],
                 at(second),
             ));
         }

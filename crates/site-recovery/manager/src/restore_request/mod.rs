@@ -5,8 +5,8 @@ pub mod orphans;
 
 use std::time::Duration;
 
-use farshore_common::converge::{Decided, Outcome, Reads};
-use farshore_common::{meta, object};
+use farshore_common::converge::{Decided, Outcome, Reads, Write};
+use farshore_common::{Cause, CauseKind, meta, object};
 use farshore_runtime::converge;
 use farshore_runtime::frame::{ClusterClient, Controller, Frame};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
@@ -65,17 +65,11 @@ async fn reconcile(hub: &Hub, request: RestoreRequest) -> Result<Requeue, Reconc
     let status = match restore::gate(&seen, hub.now()) {
         Some(status) => status,
         None => {
+            let mut refusals = Vec::new();
             // A write that keeps failing is reported, and times out like any other wait.
-            let outcomes = Box::pin(work(hub, &clusters, &seen)).await;
-            let mut status = restore::advance(
-                &seen,
-                outcomes.unwrap_or_else(|why| vec![Outcome::Waiting(why.to_string())]),
-                hub.now(),
-            );
-            if let Some(repair) = Repair::due(&seen) {
-                status.group = Some(repair.group);
-            }
-            status
+            let outcomes = Box::pin(work(hub, &clusters, &seen, &mut refusals)).await;
+            let outcomes = outcomes.unwrap_or_else(|why| vec![Outcome::Waiting(why.to_string())]);
+            restore::advance(&seen, outcomes, &refusals, hub.now())
         }
     };
     if status.phase == Some(RestorePhase::Cloning) {
@@ -102,10 +96,16 @@ async fn run<T>(cluster: &ClusterClient, sequence: impl Fn(&Reads) -> Decided<T>
     outcome.unwrap_or_else(|why| Outcome::Waiting(why.to_string()))
 }
 
+/// Whether repeating a write would not help.
+fn is_refusal(cause: &Cause) -> bool {
+    cause.kind == CauseKind::Forbidden || cause.is_invalid
+}
+
 async fn work(
     hub: &Hub,
     clusters: &Clusters,
     seen: &Observed,
+    refusals: &mut Vec<Cause>,
 ) -> Result<Vec<Outcome<RestoredVm>>, ReconcileError> {
     let cluster = named(clusters, seen.site())?;
     if let Some(point) = seen.point.present()
@@ -116,7 +116,16 @@ async fn work(
             .await?;
     }
     let writes = Repair::due(seen).map(|it| it.writes()).unwrap_or_default();
-    converge::write(&|kind, namespace| hub.local(kind, namespace), &writes).await?;
+    for write in writes.chunks(1) {
+        match (
+            write,
+            converge::write(&|kind, namespace| hub.local(kind, namespace), write).await,
+        ) {
+            // The VM must run even if the zone accepts no new request or group.
+            ([Write::Create(..)], Err(error)) if is_refusal(&error.0) => refusals.push(error.0),
+            (_, result) => result?,
+        }
+    }
     let mut outcomes = Vec::new();
     for some in restore::due(&seen.request).chunks(AT_ONCE) {
         outcomes

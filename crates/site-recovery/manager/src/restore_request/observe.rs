@@ -23,7 +23,7 @@ use farshore_site_recovery_core::restore_request::{
 use futures::future::{join, join_all};
 use serde_json::Value;
 
-use super::AT_ONCE;
+use super::{AT_ONCE, is_refusal};
 use crate::hub::{Clusters, Hub};
 use crate::{point_reads, reads};
 
@@ -74,8 +74,8 @@ pub(super) async fn observe(
     seen.vms = sites(hub, own, peer, &seen, &vms).await;
     // The cache is enough: each write carries the version that was read.
     seen.requests = hub.cached().own(&hub.namespace).shared().list("").await?;
+    seen.groups = hub.objects().list("").await?;
     if current < RestorePhase::Starting && spec.copy.is_none() {
-        seen.groups = hub.objects().list("").await?;
         vms.retain(|it| !seen.vms[it].is_replicated());
         let groups = Repair::new(&seen, &vms).groups();
         for group in groups {
@@ -270,9 +270,7 @@ async fn add_needs(
     }
     for (kind, probe) in probes {
         match cluster.json(kind, &namespace).dry_run_create(&probe).await {
-            Err(why) if why.kind == CauseKind::Forbidden || why.is_invalid => {
-                found.refusal = Some(why)
-            }
+            Err(why) if is_refusal(&why) => found.refusal = Some(why),
             other => other?,
         }
     }

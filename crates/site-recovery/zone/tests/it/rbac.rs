@@ -15,17 +15,25 @@ use crate::support::{World, condition, phase};
 /// Whom the kubeconfigs authenticate as.
 const ACCOUNT: &str = "system:serviceaccount:site-recovery-access:site-recovery";
 
-/// Installs the controller's own chart on the hub as its operator would.
-async fn install_chart(world: &World) {
+/// Installs the controller's own chart on the hub as its operator would, but without the permissions for one resource.
+async fn install_chart(world: &World, without: Option<&str>) {
     let release = Release {
         name: "site-recovery".into(),
         namespace: "site-recovery-system".into(),
     };
-    for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)
+    for mut manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)
         .unwrap()
         .render(&release, &json!({"restrictForce": false}))
         .unwrap()
     {
+        if let (Some(without), Some(Value::Array(rules))) = (without, manifest.get_mut("rules")) {
+            for resources in rules
+                .iter_mut()
+                .filter_map(|it| it["resources"].as_array_mut())
+            {
+                resources.retain(|it| it != without);
+            }
+        }
         world.make("hub", manifest).await;
     }
 }
@@ -62,8 +70,17 @@ fn the_published_role_holds_all_that_the_workload_chart_grants() {
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_is_provisioned_removed_and_denied_nothing_with_exactly_what_is_granted() {
+    provision_and_remove(None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_controller_with_the_role_of_an_earlier_release_does_without_restore_requests() {
+    provision_and_remove(Some("restorerequests")).await;
+}
+
+async fn provision_and_remove(without: Option<&str>) {
     let world = World::new(true).await;
-    install_chart(&world).await;
+    install_chart(&world, without).await;
     // West is OpenShift: the agents there are granted the use of privileged SecurityContextConstraints.
     let (group, kind, plural) = (
         "security.openshift.io",

@@ -352,8 +352,9 @@ fn missing(seen: &Observed, member: &Member) -> Problem {
         );
     }
     let role = member.resource.as_ref().map(|r| r.spec.role);
-    let cause = if role == Some(Role::Primary)
-        || seen.group.spec.desired_state == DesiredState::Running
+    let cause = if role.is_none() && seen.group.spec.desired_state == DesiredState::Running {
+        "neither the VirtualMachine nor its DRBDResource exists. If the other cluster has a replica, use an unplanned failover. If not, kubectl dr restore brings the VM back from a recovery point"
+    } else if role == Some(Role::Primary) || seen.group.spec.desired_state == DesiredState::Running
     {
         "the VirtualMachine does not exist. Its disks are kept. Failover is blocked until you recreate it from them or delete its ProtectionRequest"
     } else {
