@@ -212,7 +212,8 @@ fn ready(config_map: &Value) -> Option<Record> {
     record::read::<Record>(config_map).filter(|it| it.state == State::Ready && !it.waived)
 }
 
-async fn site(cluster: &ClusterClient) -> Result<Site, Cause> {
+/// What a site has for clones.
+pub async fn site(cluster: &ClusterClient) -> Result<Site, Cause> {
     let nodes = cluster.view(NODE, "").unwatched().shared().list("").await?;
     let classes = cluster
         .objects::<StorageClass>("")

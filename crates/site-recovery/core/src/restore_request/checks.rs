@@ -14,6 +14,7 @@ use super::manifests::is_state;
 use super::{Manifests, Observed, OnSite, VmSeen, due, hub, phase, target};
 use crate::activity::Activity;
 use crate::admission::protection_group::is_label;
+use crate::group::hub::contains;
 use crate::points::contents::Contents;
 use crate::{message, needs, test_failover};
 
@@ -249,6 +250,9 @@ fn select(
     let (kept, gone): (Vec<_>, Vec<_>) = all.iter().cloned().partition(exists);
     if let Some(vm) = kept.iter().find(is_replicated) {
         if gone.is_empty() {
+            kept.iter()
+                .filter(is_replicated)
+                .try_for_each(|it| in_place(seen, it))?;
             return refuse(reasons::STILL_REPLICATED, replicated(vm));
         }
         if !spec.vms.is_empty() {
@@ -258,7 +262,7 @@ fn select(
                     "VM {} was deleted, and VM {vm} still has a replica",
                     gone[0]
                 ))
-                .advise("Restore them separately"),
+                .advise("Restore them separately, with --vm (spec.vms)"),
             );
         }
     }
@@ -275,6 +279,51 @@ fn select(
         ));
     }
     Ok(gone)
+}
+
+/// Refuses a VM that has a replica, but that a FailoverRequest could not restore either.
+fn in_place(seen: &Observed, vm: &VmRef) -> Result<(), Stop> {
+    let (spec, Some(request)) = (&seen.request.spec, seen.protection(vm)) else {
+        return Ok(());
+    };
+    let (home, own) = (
+        meta::namespace(&seen.request.metadata),
+        meta::name(&request.metadata),
+    );
+    let lacks_machine =
+        |site: &Result<OnSite, Cause>| site.as_ref().is_ok_and(|it| !has_machine(it));
+    if seen
+        .vms
+        .get(vm)
+        .is_some_and(|it| lacks_machine(&it.here) && lacks_machine(&it.there))
+    {
+        let problem = cannot(format!("VM {vm} was deleted on both clusters, but its disks still exist")).advise(
+            "They may have newer data than the point. Recreate the VM on them, or restore it as a copy. To discard them, delete its ProtectionRequest and then its PVCs, and repeat this",
+        );
+        return refuse(
+            reasons::NAME_TAKEN,
+            problem.run(format!(
+                "kubectl -n {home} describe protectionrequest {own}"
+            )),
+        );
+    }
+    let group = &spec.protection_group_ref.name;
+    let found = seen
+        .groups
+        .iter()
+        .find(|it| meta::name(&it.metadata) == group);
+    if !spec.vms.is_empty() && found.is_some_and(|it| !contains(it, request)) {
+        let problem = cannot(format!(
+            "VM {vm} is protected, but no longer in ProtectionGroup {group}, which has the point"
+        ));
+        return refuse(
+            reasons::INVALID,
+            problem.advise(format!(
+                "Restore it as a copy, or add it to {group} again while both are on one cluster"
+            )),
+        );
+    }
+    Ok(())
 }
 
 fn replicated(vm: &VmRef) -> Problem {

@@ -31,7 +31,6 @@ use farshore_site_recovery_api::restore_request::{
 use jiff::{SignedDuration, Timestamp};
 pub use manifests::{Manifests, target};
 pub use observed::{Observed, OnSite, VmSeen};
-use serde_json::Value;
 
 use crate::failover::restored::Request;
 use crate::message;
@@ -39,8 +38,6 @@ use crate::new_condition::NewCondition;
 use crate::points::record;
 
 const TIMEOUT: SignedDuration = SignedDuration::from_secs(600);
-/// How long a pin keeps the point, so that it ends by itself if the hub is lost.
-const PIN: SignedDuration = SignedDuration::from_hours(2);
 /// How long a deleted request tries to remove its clones.
 const CLEANUP_LIMIT: SignedDuration = SignedDuration::from_secs(60);
 
@@ -67,14 +64,6 @@ pub fn origin(request: &RestoreRequest) -> Request<'_> {
         metadata: &request.metadata,
         group: None,
     }
-}
-
-/// The patch that keeps the point from expiring, if one is due.
-pub fn pin(request: &RestoreRequest, point: &Value, now: Timestamp) -> Option<Value> {
-    let holder = meta::uid(&request.metadata);
-    let is_due =
-        record::pinned_by(point, holder).is_none_or(|until| until.duration_since(now) < PIN / 2);
-    is_due.then(|| record::pin(point, holder, Some(now + PIN)))
 }
 
 /// The next status if no work may be done in this round.
@@ -256,7 +245,11 @@ impl<'a> Report<'a> {
 
     fn deadline(&self) -> Timestamp {
         let mut last = meta::time_or(&self.status.phase_start_time, self.now);
-        if self.status.phase == Some(RestorePhase::Cloning) {
+        // Longhorn binds a clone first, and copies it before it can be attached.
+        if matches!(
+            self.status.phase,
+            Some(RestorePhase::Cloning | RestorePhase::Starting)
+        ) {
             last = last_clone_progress(last, self.bytes(None), self.now);
         }
         let measured = self.status.progress.as_ref().map(Progress::last_progress);

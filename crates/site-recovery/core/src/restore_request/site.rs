@@ -11,6 +11,7 @@ use farshore_site_recovery_api::restore_request::{
     RESTORED_BY, RestorePhase, RestoredVm, StateRestore,
 };
 use farshore_site_recovery_api::{RestoreRequest, names};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::manifests::is_state;
@@ -20,6 +21,9 @@ use crate::needs;
 use crate::points::clone::{self, DiskClone};
 use crate::points::rebind::{self, Rebind};
 use crate::points::record;
+
+/// How long a pin keeps the point, so that it ends by itself if the hub is lost.
+const PIN: SignedDuration = SignedDuration::from_hours(2);
 
 fn clone_name(request: &RestoreRequest, entry: &RestoredVm, claim: &str) -> String {
     let disk = names::test_mark(&format!("{}/{claim}", entry.vm));
@@ -186,14 +190,24 @@ pub fn clean_up(reads: &Reads, request: &RestoreRequest, entry: &RestoredVm) -> 
     Ok(())
 }
 
-/// Lets the point expire again.
+fn point(reads: &Reads, request: &RestoreRequest) -> Decided<Option<Value>> {
+    let id = record::id(&request.spec.protection_group_ref.name, &request.spec.point);
+    reads.get(CONFIG_MAP, record::NAMESPACE, &id)
+}
+
+/// Keeps the point from expiring.
+pub fn pin(reads: &Reads, request: &RestoreRequest, now: Timestamp) -> Decided<()> {
+    let holder = meta::uid(&request.metadata);
+    let is_due = |it: &Value| {
+        record::pinned_by(it, holder).is_none_or(|until| until.duration_since(now) < PIN / 2)
+    };
+    let due = point(reads, request)?.filter(is_due);
+    after(due.map(|it| Write::patch(CONFIG_MAP, &it, record::pin(&it, holder, Some(now + PIN)))))
+}
+
+/// Lets it expire again.
 pub fn unpin(reads: &Reads, request: &RestoreRequest) -> Decided<()> {
-    let (spec, holder) = (&request.spec, meta::uid(&request.metadata));
-    let point = reads.get::<Value>(
-        CONFIG_MAP,
-        record::NAMESPACE,
-        &record::id(&spec.protection_group_ref.name, &spec.point),
-    )?;
-    let pinned = point.filter(|it| record::pinned_by(it, holder).is_some());
+    let holder = meta::uid(&request.metadata);
+    let pinned = point(reads, request)?.filter(|it| record::pinned_by(it, holder).is_some());
     after(pinned.map(|it| Write::patch(CONFIG_MAP, &it, record::pin(&it, holder, None))))
 }

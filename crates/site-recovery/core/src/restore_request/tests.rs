@@ -2,6 +2,7 @@ use std::sync::Arc;
 
 use farshore_common::Seen;
 use farshore_common::converge::{Outcome, Write};
+use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::restore_request::{
@@ -12,10 +13,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::hub::Repair;
-use super::{Observed, OnSite, VmSeen, advance, gate, preview, start};
+use super::{Observed, OnSite, VmSeen, advance, gate, orphans, preview, start};
 use crate::activity::Lock;
 use crate::failover::restored::ACCEPTED_AS;
 use crate::points::contents::Contents;
+use crate::points::record::{Record, State, id};
 use crate::points::restorable::Site;
 use crate::{needs, vm};
 
@@ -362,5 +364,45 @@ fn only_the_default_timeout_grows_with_the_clones() {
             ));
         }
         assert_eq!(super::phase(&seen.request), expected);
+    }
+}
+
+#[test]
+fn a_replica_leads_to_a_failover_request_only_where_that_works() {
+    let mut seen = gone().with_group(&[("db", "east")]);
+    seen.request.spec.vms = vec![db()];
+    seen.west().replica = Some(typed(json!({"metadata": {}, "spec": {
+        "vmRef": {"name": "db"}, "zone": "metro", "cluster": "west", "peerCluster": "east", "role": "Secondary", "roleEpoch": 1,
+        "protocol": "C", "volumes": [],
+    }})));
+    assert_eq!(seen.checked().reason.unwrap(), reasons::NAME_TAKEN);
+    seen.west().machine = Some(json!({}));
+    assert_eq!(seen.checked().reason.unwrap(), reasons::STILL_REPLICATED);
+    seen.groups[0].spec.members.clear();
+    assert_eq!(seen.checked().reason.unwrap(), reasons::INVALID);
+}
+
+#[test]
+fn the_point_of_a_deleted_group_is_partial_once_it_has_lost_a_disk() {
+    let seen = gone();
+    let mut stored = Record::new(
+        Point::new("p", at(0), PointReason::Scheduled, "west"),
+        State::Ready,
+        at(1),
+    );
+    let inventory = stored.inventory.get_or_insert_default();
+    inventory.kept = true;
+    inventory.add(&typed(record()));
+    for (disks, is_partial) in [(2, false), (1, true)] {
+        let mut all = [("shop".to_owned(), stored.clone())];
+        orphans::judge(
+            &mut all,
+            &seen.point.present().unwrap().site,
+            vec![(id("shop", "p"), db().to_string()); disks],
+        );
+        assert_eq!(
+            orphans::of_site("west", &all)[0].points[0].partial,
+            is_partial
+        );
     }
 }

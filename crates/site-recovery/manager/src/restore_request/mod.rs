@@ -6,7 +6,7 @@ pub mod orphans;
 use std::time::Duration;
 
 use farshore_common::converge::{Decided, Outcome, Reads, Write};
-use farshore_common::{Cause, CauseKind, meta, object};
+use farshore_common::{Cause, CauseKind, meta};
 use farshore_runtime::converge;
 use farshore_runtime::frame::{ClusterClient, Controller, Frame};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
@@ -17,7 +17,6 @@ use farshore_site_recovery_core::restore_request::{self as restore, Observed, si
 use futures::future::join_all;
 
 use crate::hub::{Clusters, Hub, named};
-use crate::point_reads;
 
 /// Set by the chart when the manager's role lacks the kind.
 const DISABLED: &str = "WITHOUT_RESTORE_REQUESTS";
@@ -108,12 +107,10 @@ async fn work(
     refusals: &mut Vec<Cause>,
 ) -> Result<Vec<Outcome<RestoredVm>>, ReconcileError> {
     let cluster = named(clusters, seen.site())?;
-    if let Some(point) = seen.point.present()
-        && let Some(patch) = restore::pin(&seen.request, &point.config_map, hub.now())
+    if let Outcome::Waiting(why) =
+        run(cluster, |reads| site::pin(reads, &seen.request, hub.now())).await
     {
-        point_reads::records(cluster)
-            .merge(object::name(&point.config_map), &patch)
-            .await?;
+        return Err(ReconcileError::new(why));
     }
     let writes = Repair::due(seen).map(|it| it.writes()).unwrap_or_default();
     for write in writes.chunks(1) {

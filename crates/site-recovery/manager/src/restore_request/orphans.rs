@@ -5,14 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Cause;
-use farshore_common::kind::NAMESPACE;
+use farshore_common::kind::{NAMESPACE, PERSISTENT_VOLUME_CLAIM};
+use farshore_common::object::{Object, annotation, label};
+use farshore_common::projection::Claim;
+use farshore_common::snapshot::SNAPSHOT_CONTENT;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::restore_request::{MANAGER, OrphanedPoints};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
 use farshore_site_recovery_core::group::mirror_selector;
-use farshore_site_recovery_core::points::record;
+use farshore_site_recovery_core::points::storage::Content;
+use farshore_site_recovery_core::points::{record, restorable};
 use farshore_site_recovery_core::restore_request::orphans;
 use kube::ResourceExt;
 use serde_json::json;
@@ -75,6 +79,31 @@ async fn round(hub: &Hub, sites: &mut BTreeMap<String, Listed>) -> Result<(), Re
         .await
 }
 
+/// The point and the VM of each snapshot and volume that can be cloned.
+async fn usable(cluster: &ClusterClient) -> Result<Vec<(String, String)>, ReconcileError> {
+    fn marks(of: &dyn Object) -> (String, String) {
+        (
+            label(of, record::POINT).into(),
+            annotation(of, record::OF_VM).into(),
+        )
+    }
+    let content = |it: Content| it.is_usable().then(|| marks(&it));
+    let claim = |it: Claim| restorable::is_usable_claim(&it).then(|| marks(&it));
+    let mut all = cluster
+        .view(SNAPSHOT_CONTENT, "")
+        .filter_map_if_served(record::POINT, content)
+        .await?;
+    all.extend(
+        cluster
+            .live()
+            .unwatched()
+            .view(PERSISTENT_VOLUME_CLAIM, record::NAMESPACE)
+            .filter_map(record::POINT, claim)
+            .await?,
+    );
+    Ok(all)
+}
+
 async fn of_site(
     hub: &Hub,
     cluster: &ClusterClient,
@@ -99,8 +128,14 @@ async fn of_site(
     {
         return Ok(last.found.clone());
     }
-    let records = point_reads::all(cluster).await.known()?.unwrap_or_default();
-    let found = orphans::of_site(&cluster.name, &records, &mirrored);
+    let mut records = point_reads::all(cluster).await.known()?.unwrap_or_default();
+    // A group lists its own points while it has a mirror.
+    records.retain(|(group, _)| !mirrored.contains(group));
+    if !records.is_empty() {
+        let (site, usable) = (point_reads::site(cluster).await?, usable(cluster).await?);
+        orphans::judge(&mut records, &site, usable);
+    }
+    let found = orphans::of_site(&cluster.name, &records);
     sites.insert(
         cluster.name.clone(),
         Listed {

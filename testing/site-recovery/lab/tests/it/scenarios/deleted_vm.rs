@@ -208,7 +208,9 @@ async fn without_the_group_and_the_other_site(lab: &SiteRecoveryLab, vms: &[Vm],
         user(lab).unprotect(vm).await.unwrap();
     }
     let is_listed = |zone: &Value| {
-        items(&zone["status"]["orphanedPoints"]).any(|it| it["points"][0]["name"] == spec["point"])
+        items(&zone["status"]["orphanedPoints"]).any(|it| {
+            it["points"][0]["name"] == spec["point"] && it["points"][0]["partial"].is_null()
+        })
     };
     until(user(lab).hub("ProtectionZone"), super::ZONE, is_listed).await;
     lab.cluster("east").server.set_down(true);
