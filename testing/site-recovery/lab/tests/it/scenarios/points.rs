@@ -8,7 +8,7 @@ use farshore_lab::simulators::group_snapshots;
 use farshore_lab::wait::TIMEOUT;
 use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
 use farshore_site_recovery_api::meta::images::WORKLOAD_MANAGER;
-use farshore_site_recovery_api::recovery_points::REQUEST;
+use farshore_site_recovery_api::recovery_points::{REQUEST, REQUEST_RETENTION};
 use farshore_site_recovery_core::points::record::{self, VmRecord};
 use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
@@ -49,13 +49,13 @@ async fn point(lab: &SiteRecoveryLab, site: &str, reason: &str) -> String {
     find(&groups.until("shop", POLL, &exists).await.unwrap()).unwrap()
 }
 
-/// Asks for a point now, and returns the result.
+/// Asks for a point that stays until the next, and returns the result.
 async fn request(lab: &SiteRecoveryLab, name: &str) -> Value {
     let groups = user(lab).hub("ProtectionGroup");
     groups
         .patch(
             "shop",
-            json!({"metadata": {"annotations": {REQUEST: name}}}),
+            json!({"metadata": {"annotations": {REQUEST: name, REQUEST_RETENTION: "1s"}}}),
         )
         .await
         .unwrap();
@@ -256,8 +256,11 @@ async fn a_strict_vm_gets_a_point_on_demand_from_a_group_snapshot_which_only_its
     points::allow(&lab).await.unwrap();
     let west = &lab.cluster("west").sim;
     group_snapshots::start(west).await.unwrap();
-    let answer = request(&lab, "update").await;
-    assert_eq!(answer["phase"], "Ready", "{answer}");
+    for name in ["expires", "update"] {
+        let answer = request(&lab, name).await;
+        assert_eq!(answer["phase"], "Ready", "{answer}");
+    }
+    pass(10).await;
 
     let contents = lab
         .objects("west", "VolumeSnapshotContent", "")
