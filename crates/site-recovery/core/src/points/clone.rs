@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::record::{Data, Disk, NAMESPACE, Snapshot, Source};
 use super::restorable::{self, Obstacle};
-use super::storage::{Content, Volume};
+use super::storage::{Content, MANAGED_BY, Volume};
 use super::{rebind, reclaim};
 use crate::binding::{self, SELECTED_NODE};
 
@@ -23,6 +23,12 @@ const CLONE: &str = "siterecovery.trilio.io/clone";
 /// On a VolumeSnapshotContent: a claim of the other volume mode may be restored from it.
 const ALLOW_MODE_CHANGE: &str = "snapshot.storage.kubernetes.io/allow-volume-mode-change";
 const LONGHORN: &str = "driver.longhorn.io";
+/// A driver's answers that waiting does not change. While it copies, it answers with DeadlineExceeded or Aborted.
+const REFUSALS: [&str; 3] = [
+    "code = ResourceExhausted",
+    "code = InvalidArgument",
+    "code = OutOfRange",
+];
 const EVENT: Kind = kind("v1", "Event", "events");
 
 /// A clone that is wanted.
@@ -60,23 +66,29 @@ impl DiskClone<'_> {
                 name(&volume)
             ))),
             Some(_) if phase(&claim) == "Bound" => Ok(claim.spec.volume_name),
-            // A provisioner removes the node when its pool is full, and no scheduler would choose another.
-            None if annotation(&claim, SELECTED_NODE) != self.node => {
-                let patch = json!({"metadata": {"annotations": {SELECTED_NODE: self.node}}});
-                Err(Write::patch(CLAIM, &claim, patch).into())
-            }
-            _ => {
-                let events = reads.list::<Value>(EVENT, NAMESPACE, "")?;
-                let own = events.iter().filter(|it| {
-                    it["involvedObject"]["uid"] == uid(&claim) && it["type"] == "Warning"
-                });
-                let last = own.max_by_key(|it| text(&it["lastTimestamp"]));
-                Err(waiting(
-                    format!("PVC {} is not bound", path(&claim)),
-                    last.map_or("", |it| text(&it["message"])),
-                ))
-            }
+            _ => Err(self.unbound(&claim, &reads.list(EVENT, NAMESPACE, "")?)),
         }
+    }
+
+    fn unbound(&self, claim: &Claim, events: &[Value]) -> Pending {
+        let own = events
+            .iter()
+            .filter(|it| it["involvedObject"]["uid"] == uid(claim) && it["type"] == "Warning");
+        let last = own
+            .max_by_key(|it| text(&it["lastTimestamp"]))
+            .unwrap_or(&Value::Null);
+        let error = text(&last["message"]);
+        // The pool may still be freeing the clones of an earlier attempt.
+        let is_early = last["count"].as_i64().is_some_and(|it| it <= 2);
+        if !is_early && REFUSALS.iter().any(|it| error.contains(it)) {
+            return Pending::Failed(format!("PVC {} gets no volume: {error}", path(claim)));
+        }
+        // A provisioner removes the node when its pool is full, and no scheduler would choose another.
+        if claim.spec.volume_name.is_empty() && annotation(claim, SELECTED_NODE) != self.node {
+            let patch = json!({"metadata": {"annotations": {SELECTED_NODE: self.node}}});
+            return Write::patch(CLAIM, claim, patch).into();
+        }
+        waiting(format!("PVC {} is not bound", path(claim)), error)
     }
 
     fn metadata(&self, name: &str) -> Value {
@@ -234,6 +246,9 @@ pub(crate) fn import(
             "volumeSnapshotRef": {"namespace": metadata["namespace"], "name": metadata["name"]},
         },
     }));
+    if let Some(node) = &of.managed_by {
+        content["metadata"]["labels"][MANAGED_BY] = json!(node);
+    }
     if mode != taken_as {
         content["metadata"]["annotations"][ALLOW_MODE_CHANGE] = json!("true");
     }

@@ -1,25 +1,29 @@
 //! The objects that a VM of a point needs in its namespace. They are stored together in one Secret, because some are Secrets.
+//!
+//! A copy for each point could fill etcd. So the points of a VM share the Secret while those objects stay the same. Each is an
+//! owner of it, and Kubernetes deletes it with the last.
 
-use farshore_common::converge::{Decided, Reads};
+use farshore_common::converge::{Decided, Reads, Write};
 use farshore_common::kind::{Kind, SECRET, SERVICE};
-use farshore_common::object::{labels, name};
+use farshore_common::object::{items, labels, name, resource_version, uid};
 use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::record::{Dependencies, VmRecord};
+use super::record::{Dependencies, NAMESPACE, POINT, VmRecord};
+use crate::digest;
 use crate::needs::{self, Need};
 
 const KEY: &str = "objects";
 /// A Secret holds at most 1 MiB.
 const ROOM: usize = 1_000_000;
 
-/// What the VM has now, and the Secret with this metadata that stores it.
+/// What the VM has now, and the write that stores it for the point with this owner reference.
 pub(super) fn capture(
     reads: &Reads,
     of: &VmRecord,
-    metadata: &Value,
-) -> Decided<(Dependencies, Option<Value>)> {
+    owner: &Value,
+) -> Decided<(Dependencies, Option<Write>)> {
     let mut found = Vec::new();
     for need in needs::of(&of.manifest)
         .into_iter()
@@ -38,6 +42,15 @@ pub(super) fn capture(
             ));
         }
     }
+    // A hash of the contents would let a reader of the name guess a password.
+    let versions = found
+        .iter()
+        .filter_map(|(_, it)| it.as_ref())
+        .map(|it| [uid(it), resource_version(it)]);
+    let id = format!(
+        "point-dependencies-{}",
+        digest::of(&json!([of.vm, Vec::from_iter(versions)]))
+    );
     let (mut kept, mut omitted, mut room) = (Vec::new(), Vec::new(), ROOM);
     for (need, object) in found {
         let manifest = object
@@ -54,14 +67,57 @@ pub(super) fn capture(
             None => omitted.push(need.title()),
         }
     }
-    let data = json!({KEY: ByteString(json!(kept).to_string().into_bytes())});
-    let secret = (!kept.is_empty())
-        .then(|| SECRET.manifest(json!({"metadata": metadata, "immutable": true, "data": data})));
-    let stored = Dependencies {
-        secret: secret.as_ref().map(|it| name(it).into()),
-        omitted,
+    if kept.is_empty() {
+        return Ok((
+            Dependencies {
+                secret: None,
+                omitted,
+            },
+            None,
+        ));
+    }
+    let write = store(reads, &id, &kept, owner)?;
+    Ok((
+        Dependencies {
+            secret: Some(id),
+            omitted,
+        },
+        write,
+    ))
+}
+
+fn store(reads: &Reads, id: &str, manifests: &[Value], owner: &Value) -> Decided<Option<Write>> {
+    let Some(secret) = reads.get::<Value>(SECRET, NAMESPACE, id)? else {
+        // The label is what the admission policy guards.
+        let metadata = json!({"namespace": NAMESPACE, "name": id, "labels": {POINT: "shared"}, "ownerReferences": [owner]});
+        let data = json!({KEY: ByteString(json!(manifests).to_string().into_bytes())});
+        let secret = json!({"metadata": metadata, "immutable": true, "data": data});
+        return Ok(Some(Write::Create(SECRET, SECRET.manifest(secret))));
     };
-    Ok((stored, secret))
+    Ok(add_owner(&secret, owner))
+}
+
+fn add_owner(secret: &Value, owner: &Value) -> Option<Write> {
+    let mut owners = Vec::from_iter(items(&secret["metadata"]["ownerReferences"]));
+    if owners.iter().any(|it| it["uid"] == owner["uid"]) {
+        return None;
+    }
+    owners.push(owner);
+    Some(Write::patch(
+        SECRET,
+        secret,
+        json!({"metadata": {"ownerReferences": owners}}),
+    ))
+}
+
+/// Makes a point an owner of the Secret that its record names. Another point may have created that at the same time.
+pub(super) fn share(reads: &Reads, stored: &Dependencies, owner: &Value) -> Decided<Option<Write>> {
+    let secret = reads.get::<Value>(
+        SECRET,
+        NAMESPACE,
+        stored.secret.as_deref().unwrap_or_default(),
+    )?;
+    Ok(secret.and_then(|it| add_owner(&it, owner)))
 }
 
 /// A token dies with its account. A load balancer without its annotations could be public.

@@ -5,7 +5,9 @@
 
 use farshore_common::converge::{Decided, Pending, Reads, Write, after};
 use farshore_common::kind::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM};
-use farshore_common::object::{is_deleted, items, name, namespace, path, phase, text, uid};
+use farshore_common::object::{
+    finalizers, is_deleted, items, name, namespace, path, phase, text, uid,
+};
 use farshore_common::projection::Claim;
 use farshore_common::{meta, quantity};
 use jiff::Timestamp;
@@ -189,8 +191,12 @@ impl Rebind {
 }
 
 pub(super) fn terminating(claim: &Claim) -> Pending {
+    let cause = match finalizers(claim)[..] {
+        [] | ["kubernetes.io/pvc-protection"] => "a pod may be using it".into(),
+        ref all => format!("it has the finalizers {}", all.join(", ")),
+    };
     Pending::Waiting(format!(
-        "PVC {} is still being deleted; a pod may be using it",
+        "PVC {} is still being deleted; {cause}",
         path(claim)
     ))
 }

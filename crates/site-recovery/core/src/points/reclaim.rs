@@ -21,7 +21,7 @@ pub fn own_policy<'a>(of: &'a ObjectMeta, present: &'a str) -> &'a str {
     meta::entry(&of.annotations, OWN_POLICY).unwrap_or(present)
 }
 
-fn policy_of(volume: &Volume) -> &str {
+pub(super) fn policy_of(volume: &Volume) -> &str {
     own_policy(
         &volume.metadata,
         &volume.spec.persistent_volume_reclaim_policy,

@@ -390,6 +390,9 @@ pub struct Snapshot {
     pub handle: String,
     /// Its VolumeSnapshotClass. The member of a group snapshot has none.
     pub class: Option<String>,
+    /// The node whose sidecar manages it, where the driver has one on each node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed_by: Option<String>,
 }
 
 /// Where the clone of a disk can be.

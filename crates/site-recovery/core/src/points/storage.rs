@@ -2,12 +2,15 @@
 
 use farshore_common::object::{Metadata, Object, is_deleted, name, uid};
 use farshore_common::projection::Quantities;
-use farshore_common::quantity;
+use farshore_common::{meta, quantity};
 use k8s_openapi::api::core::v1::VolumeNodeAffinity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 
 use super::record::{Location, Snapshot};
+
+/// Label of a content: a sidecar that runs on each node sees only the contents with that node's name.
+pub(super) const MANAGED_BY: &str = "snapshot.storage.kubernetes.io/managed-by";
 
 /// A VolumeSnapshotContent.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -89,6 +92,7 @@ impl Content {
             uid: uid(self).into(),
             driver: self.spec.driver.clone(),
             handle: self.status.snapshot_handle.clone(),
+            managed_by: meta::entry(&self.metadata.labels, MANAGED_BY).map(Into::into),
             class: self.spec.volume_snapshot_class_name.clone(),
         }
     }

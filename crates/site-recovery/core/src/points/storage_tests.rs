@@ -14,6 +14,7 @@ use serde_json::{Value, from_value, json};
 use super::clone::{self, DiskClone};
 use super::record::{self, Inventory, NAMESPACE, Source, VmRecord};
 use super::restorable::{self, Obstacle, Site};
+use super::storage::MANAGED_BY;
 use super::undo::Undo;
 use super::{dependencies, keeping, rebind, reclaim, vm_record};
 
@@ -174,6 +175,7 @@ impl Cluster {
         cluster.put(SECRET, "keys", json!({"data": {"key": "c2VjcmV0"}}));
         cluster.put(SNAPSHOT, "snap", json!({"metadata": {"uid": "s"}, "status": {"boundVolumeSnapshotContentName": "content"}}));
         cluster.put(CONTENT, "content", json!({
+            "metadata": {"labels": {MANAGED_BY: "a"}},
             "spec": {
                 "deletionPolicy": policy, "driver": "driver.longhorn.io", "source": {"volumeHandle": "old"},
                 "volumeSnapshotRef": {"namespace": "shop", "name": "snap", "uid": "s"},
@@ -213,7 +215,14 @@ fn an_adopted_point_keeps_its_storage_until_it_is_freed_as_its_class_asks() {
             cluster.get(CONTENT, "content")["spec"]["deletionPolicy"],
             "Retain"
         );
-        let stored = dependencies::read(&vm, &cluster.get(SECRET, "vm")).unwrap();
+        let (later, shares) = cluster
+            .run(|reads| dependencies::capture(reads, &vm, &json!({"uid": "later"})))
+            .unwrap();
+        assert_eq!(vm.dependencies.as_ref(), Some(&later));
+        cluster.write(&shares.unwrap());
+        let secret = cluster.get(SECRET, &later.secret.unwrap());
+        assert_eq!(secret["metadata"]["ownerReferences"][1]["uid"], "later");
+        let stored = dependencies::read(&vm, &secret).unwrap();
         assert_eq!(stored[0].1["data"]["key"], "c2VjcmV0");
         assert_eq!(vm.dependencies.unwrap().omitted, ["Secret shop/absent"]);
 
@@ -282,6 +291,19 @@ fn a_clone_has_the_recorded_handle_and_a_foreign_volume_is_refused_and_spared() 
         assert!(matches!(provide(&mut cluster), Err(Pending::Waiting(_))));
         let claim = cluster.get(PVC, "clone");
         assert_eq!(claim["spec"]["resources"]["requests"]["storage"], "2Gi");
+        assert_eq!(label(&cluster.get(CONTENT, "clone"), MANAGED_BY), "a");
+        for (code, fails) in [("Aborted", false), ("ResourceExhausted", true)] {
+            let event = json!({"involvedObject": claim["metadata"], "type": "Warning", "count": 3, "message": format!("code = {code}")});
+            cluster.put(
+                farshore_common::kind::kind("v1", "Event", "events"),
+                "event",
+                event,
+            );
+            assert_eq!(
+                matches!(provide(&mut cluster), Err(Pending::Failed(_))),
+                fails
+            );
+        }
         let volume = if is_foreign {
             "spare"
         } else {
@@ -301,25 +323,52 @@ fn a_clone_has_the_recorded_handle_and_a_foreign_volume_is_refused_and_spared() 
     }
 }
 
+fn undo() -> Undo {
+    Undo {
+        group: "shop".into(),
+        point: "undo".into(),
+        cluster: "west".into(),
+        disks: 1,
+        partial: false,
+        retention: SignedDuration::ZERO,
+        waived: false,
+        now: Timestamp::UNIX_EPOCH,
+    }
+}
+
 #[test]
-fn an_exchange_loses_no_volume_even_if_another_tool_recreates_the_claim() {
-    for has_gitops in [false, true] {
+fn an_exchange_that_ends_early_leaves_the_old_volume_with_a_claim() {
+    for claim in ["root", "kept"] {
         let mut cluster = Cluster::with_old_point("Delete");
         let mut vm = cluster.adopt();
         vm.disks[0].data.as_mut().unwrap().source = Source::Volume {
             claim: "kept".into(),
         };
-        cluster.provision(NAMESPACE, "clone", "new");
-        let undo = Undo {
-            group: "shop".into(),
-            point: "undo".into(),
-            cluster: "west".into(),
-            disks: 1,
-            partial: false,
-            retention: SignedDuration::ZERO,
-            waived: false,
-            now: Timestamp::UNIX_EPOCH,
+        cluster.put(
+            PV,
+            "old",
+            json!({"metadata": {"labels": {reclaim::FOR_REBIND: "true"}}}),
+        );
+        if claim == "kept" {
+            cluster.remove(PVC, "root");
+        }
+        cluster.run(|reads| undo().settle(reads, &vm)).unwrap();
+        assert_eq!(cluster.get(PVC, claim)["spec"]["volumeName"], "old");
+        assert_eq!(label(&cluster.get(PV, "old"), reclaim::FOR_REBIND), "");
+    }
+}
+
+#[test]
+fn an_exchange_loses_no_volume_even_if_another_tool_recreates_the_claim() {
+    for (has_gitops, own_policy) in [(false, "Delete"), (true, "Retain")] {
+        let mut cluster = Cluster::with_old_point("Delete");
+        cluster.put(PV, "old", json!({"spec": {POLICY: own_policy}}));
+        let mut vm = cluster.adopt();
+        vm.disks[0].data.as_mut().unwrap().source = Source::Volume {
+            claim: "kept".into(),
         };
+        cluster.provision(NAMESPACE, "clone", "new");
+        let undo = undo();
         let others = |cluster: &mut Cluster| {
             if has_gitops {
                 cluster.put(PVC, "root", json!({"metadata": {"namespace": "shop"}}));
@@ -338,7 +387,7 @@ fn an_exchange_loses_no_volume_even_if_another_tool_recreates_the_claim() {
             .unwrap();
         cluster.run(|reads| rebind::abandon(reads, "new")).unwrap();
         // The point that was restored still needs the old volume.
-        for (claim, volume, policy) in [("root", "new", "Delete"), ("kept", "old", "Retain")] {
+        for (claim, volume, policy) in [("root", "new", own_policy), ("kept", "old", "Retain")] {
             assert_eq!(cluster.get(PVC, claim)["spec"]["volumeName"], volume);
             assert_eq!(cluster.get(PV, volume)["spec"][POLICY], policy);
         }

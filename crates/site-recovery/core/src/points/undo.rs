@@ -5,7 +5,7 @@
 use farshore_common::converge::{Decided, Pending, Reads, Write, after};
 use farshore_common::kind::{CONFIG_MAP, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM};
 use farshore_common::meta;
-use farshore_common::object::{is_deleted, text};
+use farshore_common::object::{is_deleted, text, uid};
 use farshore_common::points::{Point, PointReason};
 use farshore_common::projection::Claim;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
@@ -15,6 +15,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::rebind::{self, Rebind};
+use super::reclaim::{self, FOR_REBIND};
 use super::record::{self, Data, Disk, NAMESPACE, Record, Source, State, VmRecord};
 use super::storage::Volume;
 use super::{keeping, vm_record, work};
@@ -79,10 +80,19 @@ impl Undo {
             .filter(|it| claims.contains(&it.pvc_name));
         let disks = replaced.map(|it| self.disk(reads, resource, it, &id));
         let mut new = VmRecord::new(resource, disks.collect::<Decided<_>>()?, false);
-        new.manifest = vm_record::manifest(reads, &new.vm)?;
+        new.manifest = match vm_record::manifest(reads, &new.vm) {
+            // The restore can no longer roll back, so a VM that was deleted must not stop it.
+            Err(Pending::Failed(_)) => Value::Null,
+            found => found?,
+        };
         let object =
             json!({"metadata": vm_record::metadata(&point, &id), "data": record::data(&new)});
-        Err(Write::Create(CONFIG_MAP, CONFIG_MAP.manifest(object)).into())
+        let mut writes = vec![Write::Create(CONFIG_MAP, CONFIG_MAP.manifest(object))];
+        for data in new.disks.iter().flat_map(|it| &it.data) {
+            let volume = reads.get::<Volume>(PERSISTENT_VOLUME, "", &data.volume)?;
+            writes.extend(volume.and_then(|it| reclaim::retain(&it, FOR_REBIND)));
+        }
+        Err(Pending::Write(writes))
     }
 
     /// Ends with the point's ConfigMap, once that cannot expire.
@@ -90,7 +100,7 @@ impl Undo {
         let mut pin = self.pin(resource, Some(self.now + PIN));
         let Some(stored) = reads.get::<Value>(CONFIG_MAP, NAMESPACE, &self.id())? else {
             let point = Point {
-                one_moment: true,
+                one_moment: !self.partial,
                 partial: self.partial,
                 ..Point::new(
                     &self.point,
@@ -160,6 +170,25 @@ impl Undo {
         })
     }
 
+    /// How the volume of a disk gets its claim in this point.
+    fn outgoing(&self, of: &VmRecord, disk: &Disk) -> Option<Rebind> {
+        let Data {
+            source: Source::Volume { claim },
+            volume,
+            ..
+        } = disk.data.as_ref()?
+        else {
+            return None;
+        };
+        let mut metadata = keeping::marks(&self.id(), &of.vm, volume);
+        (metadata["namespace"], metadata["name"]) = (json!(NAMESPACE), json!(claim));
+        Some(Rebind {
+            volume: volume.clone(),
+            from: (of.vm.namespace.clone(), disk.volume.pvc_name.clone()),
+            to: CLAIM.manifest(json!({"metadata": metadata})),
+        })
+    }
+
     /// Gives the volume of a clone to one of the VM's claims, and that claim's volume to this point.
     pub fn exchange(
         &self,
@@ -170,41 +199,29 @@ impl Undo {
         clone_volume: &str,
     ) -> Decided<()> {
         let home = &of.vm.namespace;
-        let Some(Disk {
-            claim: manifest,
-            data:
-                Some(Data {
-                    source: Source::Volume { claim: kept },
-                    volume,
-                    ..
-                }),
-            ..
-        }) = of.disks.iter().find(|it| it.volume.pvc_name == claim)
-        else {
+        let disk = of.disks.iter().find(|it| it.volume.pvc_name == claim);
+        let Some((disk, outgoing)) = disk.and_then(|it| Some((it, self.outgoing(of, it)?))) else {
             return Err(Pending::Failed(format!(
                 "point {} has no record of PVC {home}/{claim}",
                 self.point
             )));
         };
-        let mut metadata = keeping::marks(&self.id(), &of.vm, volume);
-        (metadata["namespace"], metadata["name"]) = (json!(NAMESPACE), json!(kept));
         let incoming = Rebind {
             volume: clone_volume.into(),
             from: (NAMESPACE.into(), clone.into()),
-            to: manifest.clone(),
-        };
-        let outgoing = Rebind {
-            volume: volume.clone(),
-            from: (home.clone(), claim.into()),
-            to: CLAIM.manifest(json!({"metadata": metadata})),
+            to: disk.claim.clone(),
         };
         // In this order, a claim that a GitOps tool recreates at once gets the clone, and not an empty volume.
         let new = incoming.reserve(reads)?;
         let old = outgoing.reserve(reads)?;
+        // An owner who has protected the disk from a deletion of its claim expects that of the restored disk too.
+        if reclaim::policy_of(&old) == "Retain" {
+            after(reclaim::set_own_policy(&new, "Retain"))?;
+        }
         // One that was recreated with the old volume's name can never be bound.
         let stale = reads
             .get::<Claim>(CLAIM, home, claim)?
-            .filter(|it| it.spec.volume_name == *volume && !is_deleted(it));
+            .filter(|it| it.spec.volume_name == outgoing.volume && !is_deleted(it));
         after(stale.map(|it| Write::delete(CLAIM, &it)))?;
         match incoming.bind(reads, &new) {
             // The VM is down, so both claims wait for Kubernetes together.
@@ -213,8 +230,32 @@ impl Undo {
         }
     }
 
+    /// After an exchange that has ended early, an old volume stays with its claim, or else joins this point.
+    pub(super) fn settle(&self, reads: &Reads, of: &VmRecord) -> Decided<()> {
+        for outgoing in of.disks.iter().filter_map(|it| self.outgoing(of, it)) {
+            let found = reads.get::<Volume>(PERSISTENT_VOLUME, "", &outgoing.volume)?;
+            let Some(volume) =
+                found.filter(|it| reclaim::is_retained(it, FOR_REBIND) && !is_deleted(it))
+            else {
+                continue;
+            };
+            let claim = reads.get::<Claim>(CLAIM, &outgoing.from.0, &outgoing.from.1)?;
+            if claim.is_some_and(|it| uid(&it) == volume.spec.claim_ref.uid && !is_deleted(&it)) {
+                after(reclaim::release(&volume, FOR_REBIND))?;
+            } else {
+                outgoing.carry_out(reads)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Lets the point expire, as far as this VM is concerned.
     pub fn finish(&self, reads: &Reads, resource: &DRBDResource) -> Decided<()> {
+        let own =
+            reads.get::<Value>(CONFIG_MAP, NAMESPACE, &vm_record::id(&self.id(), resource))?;
+        if let Some(of) = own.and_then(|it| record::read::<VmRecord>(&it)) {
+            self.settle(reads, &of)?;
+        }
         let stored = reads.get::<Value>(CONFIG_MAP, NAMESPACE, &self.id())?;
         let pinned = stored.and_then(|it| record::pinned_by(&it, holder(resource)));
         after(pinned.map(|_| Write::Patch(CONFIG_MAP, self.pin(resource, None))))

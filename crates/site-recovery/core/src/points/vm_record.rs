@@ -2,7 +2,7 @@
 
 use farshore_common::converge::{Decided, Pending, Reads, Write};
 use farshore_common::kind::{
-    self, CONFIG_MAP, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM, SECRET,
+    self, CONFIG_MAP, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM,
 };
 use farshore_common::meta;
 use farshore_common::object::{creation_time, label, labels, name, text, uid};
@@ -26,10 +26,13 @@ pub(super) fn id(point: &str, resource: &DRBDResource) -> String {
     )
 }
 
+fn owner(point: &Value) -> Value {
+    CONFIG_MAP.manifest(json!({"name": name(point), "uid": uid(point)}))
+}
+
 /// The metadata of an object that is deleted with the record of its point.
 pub(super) fn metadata(point: &Value, own_name: &str) -> Value {
-    let owner = CONFIG_MAP.manifest(json!({"name": name(point), "uid": uid(point)}));
-    json!({"namespace": NAMESPACE, "name": own_name, "labels": {POINT: name(point)}, "ownerReferences": [owner]})
+    json!({"namespace": NAMESPACE, "name": own_name, "labels": {POINT: name(point)}, "ownerReferences": [owner(point)]})
 }
 
 /// The VM's manifest on this site.
@@ -107,15 +110,16 @@ fn complete(
     for data in of.disks.iter().filter_map(|it| it.data.as_ref()) {
         writes.extend(keeping::retain(reads, name(point), &of.vm, data)?);
     }
-    if of.dependencies.is_none() {
+    if let Some(stored) = &of.dependencies {
+        writes.extend(dependencies::share(reads, stored, &owner(point))?);
+    } else {
         let namespace = reads
             .get::<Value>(kind::NAMESPACE, "", &home)?
             .unwrap_or_default();
         of.namespace_labels = crate::needs::namespace_labels(&labels(&namespace));
-        let (stored, secret) =
-            dependencies::capture(reads, of, &metadata(point, name(config_map)))?;
+        let (stored, secret) = dependencies::capture(reads, of, &owner(point))?;
         of.dependencies = Some(stored);
-        writes.extend(secret.map(|it| Write::Create(SECRET, it)));
+        writes.extend(secret);
     }
     Ok(writes)
 }

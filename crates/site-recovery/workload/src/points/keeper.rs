@@ -2,12 +2,13 @@
 //!
 //! It is a task of its own: adopting the points of a large site takes minutes, and no hold may wait for that.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::converge::Write;
 use farshore_common::kind::{CONFIG_MAP, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM};
-use farshore_common::object::{deletion_time, is_deleted, label, name, uid};
+use farshore_common::object::{creation_time, deletion_time, is_deleted, label, name, uid};
 use farshore_common::projection::Claim;
 use farshore_common::schedule;
 use farshore_common::snapshot::SNAPSHOT_CONTENT;
@@ -33,6 +34,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// After an error, while storage is being freed, and while a permission is missing.
 const SOON: Duration = Duration::from_secs(15);
 const IDLE: Duration = Duration::from_secs(300);
+/// A round adopts no further point after so many VMs, so that new points and sweeps do not wait for all old points.
+const VMS_IN_A_ROUND: usize = 100;
 
 #[derive(Default)]
 struct Keeper {
@@ -77,14 +80,16 @@ impl Keeper {
             return Ok(SOON);
         }
         let records = frame.cached().local::<Value>(CONFIG_MAP, NAMESPACE);
-        let records = records.list(PROTECTION_GROUP).await?;
+        let mut records = records.list(PROTECTION_GROUP).await?;
+        records.sort_by_cached_key(|it| Reverse(creation_time(it)));
         if !self.may_keep {
             self.may_keep = access::may_keep(frame).await?;
         }
         // A point whose writes fail does not stop the others.
         let (mut result, mut again) = (Ok(()), IDLE);
+        let mut room = VMS_IN_A_ROUND;
         for object in &records {
-            match self.tend(frame, object).await {
+            match self.tend(frame, object, &mut room).await {
                 Ok(next) => again = again.min(next),
                 Err(error) => result = result.and(Err(error)),
             }
@@ -100,7 +105,12 @@ impl Keeper {
     }
 
     /// Completes a ready point, or expires an undo point. Returns when to look at it again.
-    async fn tend(&self, frame: &Frame, object: &Value) -> Result<Duration, ReconcileError> {
+    async fn tend(
+        &self,
+        frame: &Frame,
+        object: &Value,
+        room: &mut usize,
+    ) -> Result<Duration, ReconcileError> {
         let Some(old) = record::read::<Record>(object).filter(|it| it.state == State::Ready) else {
             return Ok(IDLE);
         };
@@ -113,7 +123,11 @@ impl Keeper {
         if end.is_some_and(|at| at <= frame.now()) {
             new.state = State::Deleting;
         } else if old.needs_inventory(self.may_keep, claims) {
+            if *room == 0 {
+                return Ok(Duration::ZERO);
+            }
             new.inventory = Some(self.adopt(frame, object).await?);
+            *room = room.saturating_sub(new.vms().len());
         }
         if new != old {
             write(
