@@ -355,10 +355,11 @@ async fn a_rebuilt_hub_finishes_a_restore(lab: &SiteRecoveryLab, vm: &Vm) -> any
     lab.set_site("east", false).await?;
     rebuild_hub(lab, "west", std::slice::from_ref(vm)).await;
 
+    restore["metadata"]["name"] = "again".into();
     restore["metadata"]["annotations"] = json!({POINT: "good"});
     restore["spec"]["failoverType"] = "unplanned".into();
     user.apply("hub", &restore).await?;
-    let ended = user.failover_ended("back").await?;
+    let ended = user.failover_ended("again").await?;
     assert_eq!(lab.guests.places(&vm.key()), ["west"], "{:?}", ended.status);
     assert_eq!(disk().await?.read(last), None);
     Ok(())
