@@ -31,9 +31,9 @@ async fn fresh_metadata_claims_no_data_unless_it_is_the_first_generation() {
 #[needs(drbdadm)]
 #[tokio::test]
 async fn an_invalidated_peer_needs_a_full_resync_from_a_successor_of_its_generation() {
-    for (series, peer, flagged) in [
-        (Series::V84, None, "flags 0x00000099"),
-        (Series::V9, Some("--node-id=1"), "full-sync"),
+    for (series, peer, show, flagged) in [
+        (Series::V84, None, "show-gi", "need full sync"),
+        (Series::V9, Some("--node-id=1"), "dump-md", "full-sync"),
     ] {
         let node = Node::with(series);
         let (host, config) = (node.host().await, node.config(0));
@@ -45,7 +45,7 @@ async fn an_invalidated_peer_needs_a_full_resync_from_a_successor_of_its_generat
         ] {
             host.create_metadata(&config, false).await.unwrap();
             run(&["set-gi", before]);
-            assert!(!node.drbdmeta(&["dump-md"]).contains(flagged));
+            assert!(!node.drbdmeta(&[show]).contains(flagged));
             for _ in 0..2 {
                 host.invalidate_peer(&config).await.unwrap();
             }
@@ -55,7 +55,7 @@ async fn an_invalidated_peer_needs_a_full_resync_from_a_successor_of_its_generat
                     .map(|it| u64::from_str_radix(it, 16).unwrap()),
             );
             assert!(ids[0] != 0xA0 && ids[1..4] == past, "{line}");
-            assert!(node.drbdmeta(&["dump-md"]).contains(flagged), "{line}");
+            assert!(node.drbdmeta(&[show]).contains(flagged), "{line}");
             assert_eq!(host.has_metadata(&config).await, Ok(true));
         }
     }

@@ -199,7 +199,10 @@ async fn round(
             decision = decide(&seen, hub.now());
         }
     }
-    if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
+    // A restore takes its members out of sync, which they must report at once.
+    if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state
+        && seen.request.point().is_none()
+    {
         hub.note_failover(seen.members.iter().map(|member| member.name_any()));
     }
     let requests = hub.objects::<FailoverRequest>();

@@ -164,6 +164,9 @@ pub(super) fn starting_on_target(stage: &Stage, journal: &mut Journal) -> Next {
     let (wanted, reached) = wanted(seen);
     let arrived = group_reports(seen, &seen.target, wanted, reached);
     let Err(problem) = arrived else {
+        if let Some(next) = super::restore::wait_for_reports(stage) {
+            return next;
+        }
         let sentence = format!("The VMs on {} are {reached}.", seen.target.cluster);
         let (truth, why) = match wanted {
             DesiredState::Running => (Truth::True, "Running"),

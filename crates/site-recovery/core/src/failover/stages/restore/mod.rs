@@ -8,6 +8,7 @@ use farshore_common::{Problem, progress, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::restore::{
     CLONED, CLONING, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, TAKING_UNDO_POINT, WRITING,
 };
@@ -15,9 +16,11 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Next, Stage, set_desired_state, timed_out};
 use crate::activity::{Activity, Lock};
-use crate::drbd::restore::{Delay, Order, Phase, Restore, is_half_restored, undo_point};
+use crate::drbd::restore::{
+    Delay, Order, Phase, Restore, awaits_resync, is_half_restored, undo_point,
+};
 use crate::failover::context::FailoverContext;
-use crate::failover::evidence::{all_primary, group_reports, half_restored};
+use crate::failover::evidence::{all_primary, group_reports, half_restored, is_in_sync};
 use crate::failover::journal::{Failure, Journal, VMS_LEFT_OUT};
 use crate::failover::observed::Observed;
 use crate::failover::restore_scope::Scope;
@@ -378,6 +381,23 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     let line = format!("Restoring point {name} on {target} ({done} of {total})");
     advance(stage, journal, WRITING, &format!("{line}."));
     Some(stage.progress(line, problem, steps))
+}
+
+/// Stays while a member's status is from before the swap. Whoever waits for Protected next must wait for the resync.
+pub(super) fn wait_for_reports(stage: &Stage) -> Option<Next> {
+    let seen = stage.seen;
+    if seen.request.point().is_none() || stage.now >= stage.deadline {
+        return None;
+    }
+    let outdated = seen.vms.iter().find(|member| {
+        let phase = member.request.and_then(|it| it.status.as_ref()?.phase);
+        phase == Some(ProtectionPhase::Protected)
+            && (seen.target.resource(&member.vm).present()).is_some_and(|it| awaits_resync(it))
+            && !is_in_sync(seen, &member.vm)
+    })?;
+    let fact = format!("The resync of VM {} is not reported", outdated.vm);
+    let problem = Problem::new(fact, "its ProtectionRequest is still Protected");
+    Some(stage.progress("Beginning the resync".into(), problem, vec![]))
 }
 
 /// Keeps unused clones for as long as the request may run. When it ends they go at once, or else at their time.

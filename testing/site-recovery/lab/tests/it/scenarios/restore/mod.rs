@@ -13,7 +13,6 @@ use farshore_site_recovery_api::meta::{annotations, images};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::restore::{POINT, SKIP_UNDO_POINT};
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_core::admission::drbd_resource::BREAK_GLASS;
 use farshore_site_recovery_core::drbd::restore::{
     CLONE_FOR, Phase, Restore, STANDBY_PREDATES_RESTORE,
 };
@@ -24,7 +23,7 @@ use serde_json::{Value, json};
 
 use super::blocked::group_of;
 use super::test_failover::{clean_up, in_phase, manifest};
-use super::{instance_uid, lab_with_zone, pass, refusal, user};
+use super::{instance_uid, lab_of, lab_with_zone, pass, refusal, user, with_zone};
 
 /// Blocks that the guest leaves alone.
 const FILE: std::ops::Range<u64> = 2000..2100;
@@ -40,7 +39,11 @@ struct Shop {
 
 impl Shop {
     async fn damaged() -> Self {
-        let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 2, 32));
+        Self::damaged_in(lab_with_zone().await).await
+    }
+
+    async fn damaged_in(lab: SiteRecoveryLab) -> Self {
+        let vm = Vm::new("shop", "db01", 2, 32);
         let claim = |claim: &mut Value| {
             claim["metadata"]["labels"]["team"] = json!("shop");
             if claim["metadata"]["name"] == "db01-1" {
@@ -133,7 +136,6 @@ impl Shop {
     /// The VM starts on this data, and is protected with it.
     async fn runs_with(&self, site: &str, byte: u8) {
         self.starts_with(site, byte).await;
-        self.restore_reaches(site, Phase::Done).await;
         user(&self.lab).protected(&self.vm).await.unwrap();
         let recoverable = |it: &Value| condition(it, "Recoverable")["status"] == "True";
         self.until("ProtectionRequest", "db01", recoverable).await;
@@ -226,19 +228,8 @@ impl Shop {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_restore_of_a_deleted_vm_is_protected_can_be_undone_in_place_and_keeps_the_owners_claims()
- {
+async fn a_restore_is_protected_can_be_undone_in_place_and_keeps_the_owners_claims() {
     let shop = Shop::damaged().await;
-    let machines = shop.lab.objects("east", "VirtualMachine", "shop");
-    machines
-        .patch(
-            "db01",
-            json!({"metadata": {"annotations": {BREAK_GLASS: "true"}}}),
-        )
-        .await
-        .unwrap();
-    machines.delete("db01").await.unwrap();
-    pass(5).await;
     let request = shop.restore("back", &shop.point).await;
     shop.runs_with("west", GOOD).await;
     // The guest has missed its later writes on both disks and in its TPM.
@@ -418,6 +409,7 @@ async fn the_site_finishes_an_aborted_restore_without_the_hub_and_after_a_reboot
     assert_eq!(shop.lab.guests.places("shop/db01"), Vec::<String>::new());
     shop.block_swap(false).await;
     shop.starts_with("west", GOOD).await;
+    shop.restore_reaches("west", Phase::Done).await;
     shop.lab.set_site("hub", true).await.unwrap();
     shop.runs_with("west", GOOD).await;
     shop.clones_go().await;
@@ -464,8 +456,9 @@ async fn the_other_site_has_a_complete_copy_during_the_swap() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_restore_of_a_strict_vm_survives_crashes_of_the_manager_and_of_the_site() {
-    let shop = Shop::damaged().await;
+async fn the_restore_of_a_deleted_strict_vm_survives_crashes_of_the_manager_and_of_the_site() {
+    // A webhook would refuse the deletion.
+    let shop = Shop::damaged_in(with_zone(lab_of(false).await).await).await;
     shop.patch(
         "DRBDReplicationPolicy",
         "metro-default",
@@ -474,6 +467,9 @@ async fn the_restore_of_a_strict_vm_survives_crashes_of_the_manager_and_of_the_s
     .await;
     let is_strict = |it: &Value| condition(it, "Strict")["reason"] == "Enforced";
     shop.until("ProtectionRequest", "db01", is_strict).await;
+    let machines = shop.lab.objects("east", "VirtualMachine", "shop");
+    machines.delete("db01").await.unwrap();
+    pass(5).await;
     // A failover, then a restore in place. The simulation of ransomware has every crash point.
     for write in [8, 4] {
         for (image, cluster, moment) in [

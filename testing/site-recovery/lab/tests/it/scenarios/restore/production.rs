@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use farshore_common::time::timestamp;
+use farshore_lab::objects::text;
 use farshore_lab::profile::{MIB, Profile};
 use farshore_lab::storage::BLOCK_BYTES;
 use farshore_site_recovery_lab::user::{Vm, wait_for_guest};
@@ -44,23 +46,21 @@ async fn damaged(gib: u32, class: &str) -> Shop {
     Shop::after_a_point(lab, vm).await
 }
 
-/// Carries a request out. Returns the guest's longest time without a write, and the request's duration, in seconds.
+/// Carries a request out. Returns the time from the order to stop until the guest has booted, and the request's duration, in seconds.
 async fn downtime(shop: &Shop, name: &str, request: &Value) -> (u64, u64) {
     let began = Instant::now();
     shop.create(request).await;
     let has_ended = |it: &Value| it["status"]["completionTime"].is_string();
     let requests = user(&shop.lab).hub("FailoverRequest");
     requests.until(name, POLL, &has_ended).await.unwrap();
-    shop.ends(name, "Completed").await;
+    let status = shop.ends(name, "Completed").await["status"].take();
     let took = began.elapsed().as_secs();
-    pass(150).await;
-    let gaps = shop.lab.guests.ledger().gaps("shop/db01");
-    let longest = gaps
-        .iter()
-        .filter(|it| it.to > began)
-        .map(|it| it.to - it.from)
-        .max();
-    (longest.unwrap().as_secs(), took)
+    let [stopped, booted] =
+        ["startTime", "endTime"].map(|it| timestamp(text(&status["vmStatuses"][0][it])).unwrap());
+    (
+        booted.duration_since(stopped).unsigned_abs().as_secs(),
+        took,
+    )
 }
 
 #[tokio::test(start_paused = true)]
