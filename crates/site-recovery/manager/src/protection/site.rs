@@ -11,7 +11,7 @@ use farshore_site_recovery_api::{VmRef, names};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use farshore_site_recovery_core::placement::{Binding, Node, Topology};
-use farshore_site_recovery_core::points::reclaim;
+use farshore_site_recovery_core::points::{rebind, reclaim};
 use farshore_site_recovery_core::protection::{Side, Site};
 use futures::future::join_all;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -85,6 +85,8 @@ pub async fn observe(
         has_points |= volume
             .iter()
             .any(|it| it.labels().contains_key(reclaim::FOR_POINTS));
+        // After a restore, the points are of the volume that it has replaced.
+        has_points |= claim.annotations().contains_key(rebind::DISK_SINCE);
         claims.extend(Topology::of_claim(claim, volume.as_ref()).map(|t| (claim.name_any(), t)));
     }
     let stranded_points = match side.resource.present() {
