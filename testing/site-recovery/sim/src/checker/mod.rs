@@ -87,7 +87,7 @@ struct Inner {
     given_up: BTreeSet<(String, String)>,
     /// The moves that users have asked for since the zone was at rest: cluster, request, whether of the standby.
     moves: BTreeSet<(&'static str, String, bool)>,
-    /// When a move last discarded a standby, by namespace.
+    /// When a move or the deletion of its namespace last discarded a standby, by namespace.
     discarded: BTreeMap<String, Timestamp>,
     /// Manual VMs that a drain has left off.
     evicted: BTreeSet<String>,
@@ -503,7 +503,10 @@ impl Inner {
             ("hub", "Lease", Some(before)) => self.one_holder(before, object, commit.deleted),
             ("hub", ..) => {}
             (_, "DRBDResource", before) => {
-                if commit.deleted && self.is_recreated_by_move(cluster, object) {
+                if commit.deleted
+                    && (self.is_recreated_by_move(cluster, object)
+                        || self.is_deleted_in_restore(cluster, object))
+                {
                     let namespace = text(object, "/metadata/namespace").to_owned();
                     self.discarded.insert(namespace, self.clock.now());
                 }
