@@ -758,7 +758,44 @@ export interface paths {
             };
         };
         put?: never;
-        post?: never;
+        /** Take a recovery point */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewPoint"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
         delete?: never;
         options?: never;
         head?: never;
@@ -852,6 +889,112 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/points/{kind}/{namespace}/{name}/schedule": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Change the schedule of recovery points */
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["PointSchedule"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/points/{kind}/{namespace}/{name}/schedule/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview a schedule of recovery points */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    kind: string;
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["PointSchedule"];
+                };
+            };
+            responses: {
+                /** @description Preview a schedule of recovery points */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Plan"];
                     };
                 };
                 /** @description Error */
@@ -2329,6 +2472,53 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/deleted-groups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the names of the deleted groups that still have recovery points */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the names of the deleted groups that still have recovery points */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": string[];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/zones/{zone}/groups": {
         parameters: {
             query?: never;
@@ -3428,6 +3618,8 @@ export interface components {
             /** @description For a test or restore: each workload starts from its newest recovery point before this time. */
             before?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             mode: components["schemas"]["Mode"];
+            /** @description For a restore: keeps no points that undo it. */
+            skipUndoPoint?: boolean | null;
             /**
              * @description One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
              * @default null
@@ -3703,10 +3895,22 @@ export interface components {
             /** @description Name of a DisasterPolicy of the type ResourceSync. */
             resourceSyncPolicy: string;
         };
+        /** @description A recovery point on demand. */
+        NewPoint: {
+            /** @description Site Recovery: how long it stays, such as `3d`. */
+            keep?: string | null;
+        };
         /** @description The restore of a recovery point. */
         NewRestore: {
+            /** @description Site Recovery: creates a copy of one VM, as `name` or `namespace/name`. */
+            copy?: string | null;
             /**
-             * @description Overrides the safety check, and lets VMs, disks and PVCs that the point lacks keep their data.
+             * @description Refuses to replace data. Set it after a preview that was not destructive, in case the VMs have returned since.
+             * @default false
+             */
+            createOnly: boolean;
+            /**
+             * @description Overrides the safety check, and lets what the point lacks keep its data. A deleted VM may get a new TPM.
              * @default false
              */
             force: boolean;
@@ -3715,10 +3919,20 @@ export interface components {
             /** @description Site Recovery: the reason, recorded for audits. */
             reason?: string | null;
             /**
+             * @description Keeps no point that undoes the restore.
+             * @default false
+             */
+            skipUndoPoint: boolean;
+            /**
              * @description Needs only the point's site.
              * @default false
              */
             unplanned: boolean;
+            /**
+             * @description Site Recovery: only these VMs, as `namespace/name`. They may have been deleted.
+             * @default []
+             */
+            vms: string[];
         };
         /** @description A run to start. */
         NewRun: {
@@ -3735,6 +3949,8 @@ export interface components {
              * @default null
              */
             reason: string | null;
+            /** @description For a restore: keeps no points that undo it. */
+            skipUndoPoint?: boolean | null;
             /** @description One of the plan's sites. */
             targetCluster: string;
         };
@@ -3914,11 +4130,34 @@ export interface components {
             /** @description When a test last verified it. */
             verifiedAt?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
         };
+        /** @description A message that applies to some points. */
+        PointNote: {
+            message: string;
+            points: string[];
+        };
         /**
          * @description Why a point was taken. BeforeDiscard holds the side of a split brain that was discarded.
          * @enum {string}
          */
         PointReason: "Scheduled" | "BeforeResync" | "BeforeDiscard" | "BeforeRestore";
+        /** @description New settings for recovery points. Each is a duration such as `1h` or `30d`, and stays as it is if it is left out. */
+        PointSchedule: {
+            /** @description The time between two points. */
+            every?: string | null;
+            /** @description How far the points reach back. */
+            keep?: string | null;
+            /** @description How long every point stays. */
+            keepAll?: string | null;
+            /** @description How long the first point of each day stays. */
+            keepDaily?: string | null;
+            /** @description How long the first point of each hour stays. */
+            keepHourly?: string | null;
+            /**
+             * @description Turns points off instead. Testudo then discards those that it has.
+             * @default false
+             */
+            off: boolean;
+        };
         /**
          * @description What a policy schedules.
          * @enum {string}
@@ -4007,10 +4246,20 @@ export interface components {
         };
         /** @description The recovery points of a workload. */
         RecoveryPoints: {
+            /** @description The VMs that are in some point but no longer in the group, as `namespace/name`. */
+            formerVms: string[];
             /** @description Why it has none, or why no new ones are taken. */
             message: string | null;
+            /** @description Why a point cannot be restored, and what it lacks. */
+            notes: components["schemas"]["PointNote"][];
+            /** @description The names of the points that were taken on demand. */
+            onDemand: string[];
             /** @description The newest first. */
             points: components["schemas"]["Point"][];
+            /** @description When points are taken, and how long they stay; null if they are off. */
+            schedule: string | null;
+            /** @description Why fewer points may be kept than you asked for. */
+            warnings: string[];
         };
         /** @description The audit report of an operation: what was done, by whom, when, and with what result. */
         Report: {
