@@ -185,7 +185,10 @@ fn mean_gap(schedule: &Schedule, seconds: i64) -> f64 {
     if let Schedule::Every(every) = schedule {
         return seconds.max(*every) as f64;
     }
-    let first = schedule.next(Timestamp::UNIX_EPOCH).unwrap_or_default();
+    // The sample begins with the first tick of a week, or it would count a part of a period as a whole one.
+    let first = schedule
+        .next(Timestamp::constant(MONDAY - 1, 0))
+        .unwrap_or_default();
     // The number of periods with a tick within a span, and the time until the first tick after it.
     let sample = |seconds: i64, span: i64| {
         let (mut tick, mut count) = (first, 0.0);
