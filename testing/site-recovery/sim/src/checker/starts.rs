@@ -19,7 +19,13 @@ impl Inner {
         let peer = peer_of(cluster);
         let there = self.model.get(peer, "ProtectionGroup", &key(after));
         let holder = self.model.holder(namespace, group);
-        let unplanned = holder.is_some_and(|f| text(f, "/spec/failoverType") == "unplanned");
+        let is_unplanned_restore = self.restoring.as_ref().is_some_and(|it| it.group == group)
+            && self
+                .model
+                .all("hub", "RestoreRequest")
+                .any(|it| it["spec"]["unplanned"] == true);
+        let unplanned = is_unplanned_restore
+            || holder.is_some_and(|f| text(f, "/spec/failoverType") == "unplanned");
         if there.is_some_and(|m| told(m) == "running") && !unplanned {
             let what = format!("group {group} is set to run on {cluster} and on {peer}");
             self.broken("start-on-one-side", &what);
