@@ -1,7 +1,7 @@
 //! Whether a restore can be carried out. The request and its dry run both ask [`all`].
 
 use farshore_common::kind::SERVICE_ACCOUNT;
-use farshore_common::object::{is_deleted, name};
+use farshore_common::object::{creation_time, is_deleted, name};
 use farshore_common::{Cause, Problem, Seen, meta, words};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::failover_request::plan::{ENDS, NO_RISK, WAITS, WHOLE};
@@ -305,6 +305,31 @@ fn in_place(seen: &Observed, vm: &VmRef) -> Result<(), Stop> {
             problem.run(format!(
                 "kubectl -n {home} describe protectionrequest {own}"
             )),
+        );
+    }
+    // While the primary exists, a standby's deleted namespace is recreated with new claims, which the point does not know.
+    if let (
+        Some(point),
+        Some(VmSeen {
+            here: Ok(here),
+            there: Ok(there),
+            ..
+        }),
+    ) = (seen.point.present(), seen.vms.get(vm))
+        && here.namespace_since > creation_time(&point.config_map)
+        && here
+            .replica
+            .as_ref()
+            .is_some_and(|it| !it.spec.initial_source)
+        && request.spec.source_cluster != seen.site()
+        && (there.is_terminating || there.replica.is_none())
+    {
+        let (namespace, site) = (&vm.namespace, seen.site());
+        let problem = cannot(format!("namespace {namespace} was recreated on {site} with a new standby of VM {vm}, before its primary was deleted"))
+            .advise("If that standby is complete, an unplanned failover starts it with the newest data. To restore the point instead, delete that namespace again with all that is in it, and repeat this");
+        return refuse(
+            reasons::NAME_TAKEN,
+            problem.run(words::kubectl(site, namespace, "get vm,pvc,drbdresources")),
         );
     }
     let group = &spec.protection_group_ref.name;

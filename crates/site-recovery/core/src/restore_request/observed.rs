@@ -9,6 +9,7 @@ use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, RestoreRequest, VmRef,
 };
+use jiff::Timestamp;
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::Value;
 
@@ -82,8 +83,8 @@ impl VmSeen {
 /// What one site has of a VM.
 #[derive(Clone, Debug, Default)]
 pub struct OnSite {
-    /// Whether its namespace exists.
-    pub has_namespace: bool,
+    /// When its namespace was created, if that exists.
+    pub namespace_since: Option<Timestamp>,
     /// Whether that is being deleted.
     pub is_terminating: bool,
     /// The VirtualMachine.

@@ -79,7 +79,7 @@ fn gone() -> Observed {
         identity: "zone".into(),
         peer: Some("east".into()),
         point: Seen::Present(Contents {
-            config_map: Value::Null,
+            config_map: json!({"metadata": {"creationTimestamp": at(30)}}),
             vms: [(db(), typed(record()))].into(),
             damaged: [].into(),
             site: Site {
@@ -371,6 +371,7 @@ fn only_the_default_timeout_grows_with_the_clones() {
 fn a_replica_leads_to_a_failover_request_only_where_that_works() {
     let mut seen = gone().with_group(&[("db", "east")]);
     seen.request.spec.vms = vec![db()];
+    seen.west().namespace_since = Some(at(0));
     seen.west().replica = Some(typed(json!({"metadata": {}, "spec": {
         "vmRef": {"name": "db"}, "zone": "metro", "cluster": "west", "peerCluster": "east", "role": "Secondary", "roleEpoch": 1,
         "protocol": "C", "volumes": [],
@@ -380,6 +381,13 @@ fn a_replica_leads_to_a_failover_request_only_where_that_works() {
     assert_eq!(seen.checked().reason.unwrap(), reasons::STILL_REPLICATED);
     seen.groups[0].spec.members.clear();
     assert_eq!(seen.checked().reason.unwrap(), reasons::INVALID);
+    seen.west().namespace_since = Some(at(60));
+    assert!(
+        seen.checked()
+            .message
+            .unwrap()
+            .contains("delete that namespace again")
+    );
 }
 
 #[test]

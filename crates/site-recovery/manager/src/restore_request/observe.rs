@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM};
-use farshore_common::object::{is_deleted, name};
+use farshore_common::object::{creation_time, is_deleted, name};
 use farshore_common::text::is_name;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_runtime::frame::ClusterClient;
@@ -152,7 +152,8 @@ async fn on_site(
     else {
         return Ok(site);
     };
-    (site.has_namespace, site.is_terminating) = (true, is_deleted(&namespace));
+    (site.namespace_since, site.is_terminating) =
+        (creation_time(&namespace), is_deleted(&namespace));
     site.machine = cluster
         .json(VM, &vm.namespace)
         .look(&vm.name)
@@ -255,7 +256,7 @@ async fn add_needs(
         };
         found.existing.extend(exists.then(|| need.title()));
     }
-    if !here.has_namespace || here.is_terminating {
+    if here.namespace_since.is_none() || here.is_terminating {
         return Ok(());
     }
     let mut probes = Vec::from_iter(
