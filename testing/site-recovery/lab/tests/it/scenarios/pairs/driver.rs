@@ -140,6 +140,16 @@ impl Subject {
         Ok(())
     }
 
+    /// Keeps a restore from replacing the first disk on west, or lets it.
+    pub async fn block_swap(&self, blocks: bool) -> Result<()> {
+        let finalizers = Vec::from_iter(blocks.then_some("example.com/slow"));
+        let patch = json!({"metadata": {"finalizers": finalizers}});
+        self.on("west", "PersistentVolumeClaim")
+            .patch(&self.vm.disks[0].0, patch)
+            .await?;
+        Ok(())
+    }
+
     async fn mark(&self, site: &str, point: Option<&str>) -> Result<()> {
         let resource = self.resource(site).await?;
         self.on(site, "DRBDResource")

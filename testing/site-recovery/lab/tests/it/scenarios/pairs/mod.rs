@@ -236,6 +236,10 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
     {
         guests.set_shutdown_time(&key, SHUTDOWN);
     }
+    let aborts_swap = (pair.first, pair.timing) == (Restore, Timing::AfterAborted);
+    if aborts_swap {
+        subject.block_swap(true).await?;
+    }
     let mut first = Operation::start(subject, pair.first, 1).await?;
     if pair.timing != Timing::With {
         until("the first to begin", 100, async || {
@@ -247,7 +251,7 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
         .await?;
     }
     if pair.timing == Timing::AfterAborted {
-        if pair.first == Restore {
+        if aborts_swap {
             until("the swap", 100, async || {
                 Ok(!annotation(&subject.resource("west").await?, MARK).is_empty())
             })
@@ -267,6 +271,9 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
     };
     tokio::time::sleep_until(began + Duration::from_secs(WINDOW)).await;
     guests.set_shutdown_time(&key, Duration::from_secs(1));
+    if aborts_swap {
+        subject.block_swap(false).await?;
+    }
     if pair.first == HalfRestored && [Restore, MovePrimary].contains(&pair.second) {
         until("the second to end", 2000, async || {
             Ok(second.state().await? == State::Done)
@@ -301,7 +308,7 @@ async fn run_pair(pair: Pair, subject: &Subject, pool: &str) -> Result<()> {
         .iter()
         .zip(&states)
         .any(|it| it == (&Restore, &State::Done))
-        || (pair.first, pair.timing) == (Restore, Timing::AfterAborted);
+        || aborts_swap;
     check_data(subject, is_restored).await.and(agrees)
 }
 
