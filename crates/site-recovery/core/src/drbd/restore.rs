@@ -107,6 +107,8 @@ pub struct Disk {
     pub bytes: i64,
     /// The clone's PersistentVolume, once that is checked.
     pub clone_volume: Option<String>,
+    /// A larger size that the owner has asked of the old claim during the swap. The new claim gets it afterwards.
+    pub enlarged_to: Option<i64>,
 }
 
 impl Disk {
@@ -118,6 +120,7 @@ impl Disk {
             volume: then.clone(),
             bytes: 0,
             clone_volume: None,
+            enlarged_to: None,
         }
     }
 

@@ -247,6 +247,16 @@ if let Some(finalizer) = items(&claim["metadata"]["finalizers"]).map(text).find(
             existing(reads, PERSISTENT_VOLUME, "", volume)?;
         }
         let record = undo.begin(reads, self.resource, &claims)?;
+        let mut noted = self.restore.clone();
+        for disk in &mut noted.disks {
+            let asked = backing(self.seen, disk).map(|it| it.asked);
+            if asked > disk.enlarged_to.or(Some(disk.bytes)) {
+                disk.enlarged_to = asked;
+            }
+        }
+        if noted != *self.restore {
+            return Ok(noted);
+        }
         together(disks.iter().map(|disk| {
             let volume = disk.clone_volume.as_deref().unwrap_or_default();
             undo.exchange(
@@ -306,6 +316,21 @@ if let Some(finalizer) = items(&claim["metadata"]["finalizers"]).map(text).find(
         }
         if self.restore.phase >= Phase::Detached {
             self.undo().finish(reads, self.resource)?;
+        }
+        self.enlarge(reads)
+    }
+
+    fn enlarge(&self, reads: &Reads) -> Decided<()> {
+        for disk in &self.restore.disks {
+            if let Some(bytes) = disk.enlarged_to
+                && self.resource.metadata.deletion_timestamp.is_none()
+                && let Some(claim) = reads.get::<Value>(CLAIM, self.home(), disk.backing_claim())?
+                && quantity::bytes(text(&claim["spec"]["resources"]["requests"]["storage"]))
+                    < Some(bytes)
+            {
+                let patch = json!({"spec": {"resources": {"requests": {"storage": quantity::text(bytes)}}}});
+                return Err(Write::patch(CLAIM, &claim, patch).into());
+            }
         }
         Ok(())
     }
