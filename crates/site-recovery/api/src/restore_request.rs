@@ -8,7 +8,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-use crate::conditions::request::PROTECTED;
 use crate::failover_request::plan::ENDS;
 use crate::{LocalRef, ProtectionRequest, VmRef};
 
@@ -50,7 +49,8 @@ pub mod reasons {
     pub const TIMED_OUT: &str = "TimedOut";
     /// The request came back from a backup of the hub.
     pub const RESTORED_FROM_BACKUP: &str = "RestoredFromBackup";
-    /// The reason of a ProtectionRequest's condition Protected when neither site has its VM or a replica.
+    /// The restored VM was deleted. Also a condition of a ProtectionRequest and its group, which is present while neither site
+    /// has the VM or a replica.
     pub const VM_GONE: &str = "VMGone";
 }
 
@@ -254,7 +254,6 @@ pub fn refusal(plan: &[String]) -> Option<&str> {
 impl ProtectionRequest {
     /// Whether neither site has its VM or a replica, so that only a RestoreRequest brings the VM back.
     pub fn is_vm_gone(&self) -> bool {
-        self.condition(PROTECTED)
-            .is_some_and(|it| it.reason == reasons::VM_GONE)
+        self.condition(reasons::VM_GONE).is_some()
     }
 }

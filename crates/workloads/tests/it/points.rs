@@ -174,9 +174,9 @@ fn a_group_is_recreated_only_if_a_member_is_gone() {
         panic!("expected a group")
     };
     let member = |reason: &str| -> [ProtectionRequest; 1] {
-        let protected = json!({"type": "Protected", "status": "False", "reason": reason, "message": "", "lastTransitionTime": point.time});
+        let condition = json!({"type": reason, "status": "True", "reason": reason, "message": "", "lastTransitionTime": point.time});
         let spec = json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east"});
-        [from_value(json!({"metadata": {"name": "db"}, "spec": spec, "status": {"conditions": [protected]}})).unwrap()]
+        [from_value(json!({"metadata": {"name": "db"}, "spec": spec, "status": {"conditions": [condition]}})).unwrap()]
     };
     let probe = group.probe(plain(point), &member("Other")).unwrap();
     assert_eq!(probe["spec"]["vms"], json!([VmRef::new("shop", "db")]));

@@ -94,9 +94,7 @@ pub(super) fn gone_vms(scope: &Scope, step: &Step) -> Option<Finding> {
     let at = step.protection_group.as_ref()?;
     let key = Key::of(GROUP, at);
     let status = scope.find::<ProtectionGroup>(&key).ok()?.status?;
-    if scope.mode != Mode::Restore
-        || conditions::get(&status.conditions, group::MEMBERS_PROTECTED)?.reason != VM_GONE
-    {
+    if scope.mode != Mode::Restore || conditions::get(&status.conditions, VM_GONE).is_none() {
         return None;
     }
     let ObjectRef { namespace, name } = at;

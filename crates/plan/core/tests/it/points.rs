@@ -291,7 +291,7 @@ fn a_run_waives_the_undo_points_of_both_engines_from_its_creation_or_not_at_all(
 #[test]
 fn the_check_names_a_vm_that_joined_later_and_the_command_for_one_that_is_gone() {
     let joined = json!({ "pointDetails": [{ "points": ["p20"], "lacks": [{ "namespace": "shop", "name": "new" }] }] });
-    let gone = json!({ "conditions": [condition("MembersProtected", "False", "VMGone")] });
+    let gone = json!({ "conditions": [condition("VMGone", "True", "VMGone")] });
     for (status, result, words) in [
         (joined, CheckResult::Warning, "present data: shop/new"),
         (

@@ -103,6 +103,11 @@ fn begin(ctx: &RequestContext, decision: &mut Decision) {
 /// Holds the validation back until the VM exists, and nothing is left of the earlier pair.
 fn waits(ctx: &RequestContext, decision: &mut Decision) -> bool {
     const FACT: &str = "Protection is waiting";
+    set_gone(
+        ctx,
+        decision,
+        ctx.unknown().is_none() && ctx.s.vm.is_absent(),
+    );
     let target = ctx.target;
     let has_old_vm = ctx
         .t
@@ -173,6 +178,15 @@ fn way_back(ctx: &RequestContext, problem: Problem) -> Problem {
         .run(format!("kubectl dr restore pg/{group} --before 0s --dry-run -n {}", ctx.namespace()))
 }
 
+fn set_gone(ctx: &RequestContext, decision: &mut Decision, is_gone: bool) {
+    if is_gone {
+        let message = format!("VM {} was deleted. See the condition Protected.", ctx.vm);
+        ctx.set(decision, VM_GONE, Truth::True, VM_GONE, message);
+    } else {
+        conditions::remove(&mut decision.status.conditions, VM_GONE);
+    }
+}
+
 /// Leads to a restore if neither site has the VM, a replica or a disk.
 pub(super) fn report_gone(ctx: &RequestContext, decision: &mut Decision) {
     let has_nothing = |side: &Side| {
@@ -186,7 +200,9 @@ pub(super) fn report_gone(ctx: &RequestContext, decision: &mut Decision) {
             && side.resource.is_absent()
             && disks.all(|it| side.pvcs.get(&it.pvc).is_none_or(|it| it.is_absent()))
     };
-    if has_nothing(ctx.s) && has_nothing(ctx.t) {
+    let is_gone = has_nothing(ctx.s) && has_nothing(ctx.t);
+    set_gone(ctx, decision, is_gone);
+    if is_gone {
         let problem = way_back(
             ctx,
             Problem::new(
@@ -194,7 +210,7 @@ pub(super) fn report_gone(ctx: &RequestContext, decision: &mut Decision) {
                 "neither cluster has it or its disks",
             ),
         );
-        ctx.not_protected(decision, VM_GONE, problem.clone());
+        ctx.not_protected(decision, condition::RESOURCE_MISSING, problem.clone());
         ctx.set(
             decision,
             condition::STANDBY_IN_STEP,

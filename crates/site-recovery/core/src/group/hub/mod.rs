@@ -388,6 +388,7 @@ impl<'a> Hub<'a> {
         self.replication_status();
         self.report(active.as_deref().ok());
         self.report_lost_nodes(&members);
+        self.report_gone_vms(&members);
         self.report_conditions(&members, &active);
         let (status, settings) = (&mut self.decision.status, seen.points.as_ref());
         crate::points::report::update(

@@ -9,6 +9,7 @@ use farshore_site_recovery_api::conditions::{group as condition, request, resour
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::restore_request::reasons::VM_GONE;
 use farshore_site_recovery_api::{FailoverRequest, names};
 
 use super::members::Member;
@@ -93,6 +94,19 @@ impl Hub<'_> {
         });
         if let Some((_, last)) = ended.max() {
             status.last_failover = Some(last);
+        }
+    }
+
+    /// A plan reads only the group, and must know that its restore cannot bring a member back.
+    pub(super) fn report_gone_vms(&mut self, members: &[Member]) {
+        let all = &mut self.decision.status.conditions;
+        let mut requests = members.iter().filter_map(|m| m.request);
+        if let Some(gone) = requests.find(|it| it.is_vm_gone()) {
+            let message = format!("VM {} was deleted on both sites.", gone.vm());
+            let generation = self.seen.group.metadata.generation;
+            NewCondition::met(VM_GONE, message).set(all, VM_GONE, generation, self.now);
+        } else {
+            conditions::remove(all, VM_GONE);
         }
     }
 
@@ -338,12 +352,7 @@ impl Hub<'_> {
             "Not every member is Protected: {}. Run: kubectl -n {namespace} get protectionrequests",
             message::by_cause(behind)
         );
-        let reason = if members
-            .iter()
-            .any(|m| m.request.is_some_and(|it| it.is_vm_gone()))
-        {
-            farshore_site_recovery_api::restore_request::reasons::VM_GONE
-        } else if are_drained {
+        let reason = if are_drained {
             resource::NODE_DRAINED
         } else {
             "NotProtected"

@@ -40,7 +40,8 @@ fn only_a_vm_that_is_known_to_be_gone_on_both_sites_leads_to_a_restore() {
     assert!(!world.seen.request.is_vm_gone());
     world.settle();
     assert!(world.seen.request.is_vm_gone());
-    let (.., message) = world.says("Protected").unwrap();
+    let (_, reason, message) = world.says("Protected").unwrap();
+    assert_eq!(reason, "ResourceMissing");
     assert!(
         message.contains("Run: kubectl dr restore pg/shop "),
         "{message}"
