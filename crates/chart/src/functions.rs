@@ -5,11 +5,12 @@ use std::sync::Arc;
 use gotmpl::{FuncMap, TemplateError, Value};
 
 /// Their names, and those of Go's own functions that the charts use.
-pub const OFFERED: [&str; 10] = [
+pub const OFFERED: [&str; 11] = [
     "default",
     "eq",
     "include",
     "nindent",
+    "not",
     "printf",
     "quote",
     "required",
