@@ -47,8 +47,8 @@ activities! {
     Unprotect: "unprotect", "The deletion of the ProtectionRequest.";
     PlannedFailover: "planned failover", "A planned FailoverRequest of the VM's group.";
     UnplannedFailover: "unplanned failover", "An unplanned FailoverRequest, also one with a recovery point.";
-    Restore: "restore", "A planned FailoverRequest with a recovery point, and the writing that a site finishes after its abort.";
-    HalfRestored: "half restored", "A restore has written a part of the disks.";
+    Restore: "restore", "A planned FailoverRequest with a recovery point, and the replacement of disks that a site finishes after its abort.";
+    HalfRestored: "half restored", "A restore has begun to replace the disks, and has not finished.";
     RoleChange: "role change", "The request has a new source cluster, whose disks are not promoted yet.";
     MovePrimary: "primary move", "The primary moves to another node.";
     MoveStandby: "standby move", "The standby moves to another node, and resyncs.";
