@@ -52,6 +52,20 @@ pub fn is_name(text: &str) -> bool {
         && text.chars().all(|c| plain(c) || "-.".contains(c))
 }
 
+/// Whether a text fits a pattern in which `*` stands for any text.
+pub fn fits(pattern: &str, text: &str) -> bool {
+    let Some((head, tail)) = pattern.split_once('*') else {
+        return pattern == text;
+    };
+    let (middle, end) = tail.rsplit_once('*').unwrap_or(("", tail));
+    let between = text.strip_prefix(head).and_then(|it| it.strip_suffix(end));
+    let mut parts = middle.split('*');
+    between.is_some_and(|all| {
+        let rest = parts.try_fold(all, |rest, part| Some(rest.split_once(part)?.1));
+        rest.is_some()
+    })
+}
+
 /// An optional field of a spec, unless it is empty.
 pub fn given(field: &Option<String>) -> Option<&str> {
     field.as_deref().filter(|text| !text.is_empty())
@@ -91,6 +105,16 @@ mod tests {
         let value = serde_json::json!({ HOSTILE: [HOSTILE, "\\\u{202e}"] });
         let printed = lines(&format!("{value:#}"));
         assert_eq!(printed.parse::<serde_json::Value>().unwrap(), value);
+    }
+
+    #[test]
+    fn a_star_stands_for_any_text() {
+        for pattern in ["web-1", "*", "web-*", "*-1", "w*b*1", "web-1*"] {
+            assert!(fits(pattern, "web-1"), "{pattern}");
+        }
+        for pattern in ["", "web", "*2", "web-*-1", "w*1*b"] {
+            assert!(!fits(pattern, "web-1"), "{pattern}");
+        }
     }
 
     #[test]

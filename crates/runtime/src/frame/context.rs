@@ -31,8 +31,10 @@ use crate::process::Process;
 
 mod clusters;
 mod hub;
+mod inventory;
 
 pub use clusters::{ClusterClient, kubeconfig};
+pub use inventory::{INVENTORY_PAUSE, INVENTORY_PERIOD};
 
 /// A kind that has a Rust type.
 pub trait Own: Resource<DynamicType = (), Scope: 'static> + Serialize + Readable {}
@@ -70,6 +72,7 @@ struct Shared {
     clusters: Mutex<clusters::Clusters>,
     due: Mutex<BTreeMap<Arc<Reader>, Timestamp>>,
     failed_steps: Mutex<BTreeMap<Arc<Reader>, Cause>>,
+    inventories: Mutex<inventory::Inventories>,
     statistics: Statistics,
     hub_identity: OnceLock<String>,
 }
@@ -114,6 +117,7 @@ impl Frame {
             clusters: Mutex::default(),
             due: Mutex::default(),
             failed_steps: Mutex::default(),
+            inventories: Mutex::default(),
             statistics: Statistics::default(),
             hub_identity: OnceLock::new(),
         };

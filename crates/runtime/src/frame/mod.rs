@@ -25,7 +25,10 @@ mod statistics;
 mod text;
 mod watcher;
 
-pub use context::{ClusterClient, Engine, FindKubeconfig, Frame, Own, kubeconfig};
+pub use context::{
+    ClusterClient, Engine, FindKubeconfig, Frame, INVENTORY_PAUSE, INVENTORY_PERIOD, Own,
+    kubeconfig,
+};
 pub use controller::{Controller, run};
 pub use object::{Key, Readable};
 pub use objects::Objects;

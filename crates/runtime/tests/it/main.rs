@@ -8,6 +8,7 @@ mod connect;
 mod controller;
 mod events;
 mod health;
+mod inventory;
 mod leader;
 mod listening;
 mod s3;

@@ -8,7 +8,6 @@ pub mod activity;
 pub mod admission;
 pub mod binding;
 mod by_member;
-pub mod digest;
 pub mod drbd;
 pub mod explain;
 pub mod failover;

@@ -1,13 +1,14 @@
 //! What VMs refer to beside their disks: read, and copied to where they shall run.
 
 use farshore_common::Seen;
+use farshore_common::digest;
 use farshore_common::object::text;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_core::needs::Need;
 use farshore_site_recovery_core::protection::Found;
-use farshore_site_recovery_core::{digest, vm};
+use farshore_site_recovery_core::vm;
 use serde_json::{Value, json};
 
 /// Reads an object, and keeps only a hash of its content. A cluster that does not serve the kind has none.

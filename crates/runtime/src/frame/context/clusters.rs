@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_common::inventory::Resource;
 use farshore_common::kind::{Kind, NAMESPACE, SECRET};
 use farshore_common::{Cause, CauseKind, Seen};
 use futures::future::BoxFuture;
@@ -277,6 +278,11 @@ impl ClusterClient {
         }
     }
 
+    /// Tells it from the other clusters of a process. None is the process's own.
+    pub(super) fn key(&self) -> Option<Arc<ClusterRef>> {
+        self.cluster.clone()
+    }
+
     /// For how long it has answered no request, if the last one found it unreachable. The wait for that one counts.
     pub fn silent_for(&self) -> Option<Duration> {
         self.connection.as_ref().ok()?.silent_for()
@@ -350,6 +356,17 @@ impl ClusterClient {
         let collection = Collection {
             plural: plural.to_owned().into(),
             ..Collection::of_manifest(manifest)
+        };
+        self.requests(collection).into()
+    }
+
+    /// The objects of a kind that discovery has listed.
+    pub fn of_kind(&self, resource: &Resource, namespace: &str) -> Objects<Value> {
+        let collection = Collection {
+            api_version: resource.api_version.clone().into(),
+            kind: resource.kind.clone().into(),
+            plural: resource.plural.clone().into(),
+            namespace: namespace.into(),
         };
         self.requests(collection).into()
     }

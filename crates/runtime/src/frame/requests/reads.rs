@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use farshore_common::Cause;
+use farshore_common::inventory::Discovery;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use kube::api::{GetParams, ListParams};
@@ -142,6 +143,25 @@ impl Requests {
         let request = http::Request::get(path).body(Vec::new());
         self.send_for_value(request.map_err(request::Error::BuildRequest), &["NotFound"])
             .await
+    }
+
+    /// All kinds below `/api` or `/apis`.
+    pub(in crate::frame) async fn discovery(&self, path: &str) -> Result<Value, Cause> {
+        let request = http::Request::get(path).header(http::header::ACCEPT, Discovery::ACCEPT);
+        let request = request.body(Vec::new());
+        let found = self.send_for_value(request.map_err(request::Error::BuildRequest), &[]);
+        // Without the kinds, a comparison would find nothing and look complete.
+        let found = found.await?.filter(|it| it["items"].is_array());
+        found.ok_or_else(|| format!("the response to {path} is no aggregated discovery").into())
+    }
+
+    /// The credential's permissions. The review is a POST, and stores nothing.
+    pub(in crate::frame) async fn own_rules(&self) -> Result<Value, Cause> {
+        let request = http::Request::post("/apis/authorization.k8s.io/v1/selfsubjectrulesreviews")
+            .header(http::header::CONTENT_TYPE, "application/json")
+            .body(Discovery::review().to_string().into_bytes());
+        let found = self.send_for_value(request.map_err(request::Error::BuildRequest), &[]);
+        Ok(found.await?.unwrap_or_default())
     }
 
     pub(in crate::frame) fn read<'a>(

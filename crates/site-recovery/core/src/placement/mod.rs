@@ -378,7 +378,7 @@ pub const NODE_LABEL: &str = "siterecovery.trilio.io/node";
 pub fn node_label(node: &str) -> String {
     match node.len() {
         ..=63 => node.into(),
-        _ => crate::digest::of(&node.into()),
+        _ => farshore_common::digest::of(&node.into()),
     }
 }
 

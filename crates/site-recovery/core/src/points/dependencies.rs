@@ -11,8 +11,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::record::{Dependencies, NAMESPACE, POINT, VmRecord};
-use crate::digest;
 use crate::needs::{self, Need};
+use farshore_common::digest;
 
 const KEY: &str = "objects";
 /// A Secret holds at most 1 MiB.

@@ -20,9 +20,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use crate::activity::{Activities, Activity};
-use crate::digest;
 use crate::drbd::options::Options;
 use crate::drbd::point_due::Due;
+use farshore_common::digest;
 
 /// What makes the snapshots of a VM consistent.
 #[derive(Debug, PartialEq)]

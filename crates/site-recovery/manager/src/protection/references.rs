@@ -1,10 +1,10 @@
 //! Reads what a VM needs beside its disks: the objects that it refers to, its Services and its revisions.
 
+use farshore_common::digest;
 use farshore_common::kind::{Kind, SERVICE, kind};
 use farshore_common::{Cause, CauseKind, Seen, conditions, object};
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
-use farshore_site_recovery_core::digest;
 use farshore_site_recovery_core::needs::{self, Need};
 use farshore_site_recovery_core::protection::manifest::{revisions, site_values};
 use farshore_site_recovery_core::protection::{Observed, Revision, Side};

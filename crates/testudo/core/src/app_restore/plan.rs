@@ -214,14 +214,7 @@ fn takes_any(template: &RestoreSpec, names: &[&str]) -> bool {
 }
 
 pub(crate) fn fits(pattern: &str, name: &str) -> bool {
-    match pattern.split_once('*') {
-        None => pattern.eq_ignore_ascii_case(name),
-        Some((head, tail)) => name.strip_prefix(head).is_some_and(|rest| {
-            (0..=rest.len())
-                .filter_map(|at| rest.get(at..))
-                .any(|end| fits(tail, end))
-        }),
-    }
+    pattern.eq_ignore_ascii_case(name) || farshore_common::text::fits(pattern, name)
 }
 
 /// Whether a restore takes a namespace of the backup.

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::helm::Releases;
 use farshore_common::needs::{Api, problems, role_of};
 use farshore_common::object::{
-    Object, annotation, find, items, label, matches, name, namespace, owners, path, text,
+    Object, find, items, label, matches, name, namespace, owners, path, text,
 };
 use farshore_common::pod::Reference;
 use farshore_common::projection::Claim;
+use farshore_common::service::{chosen_ports, node_ports};
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
 use farshore_testudo_api::instance::DisasterInstance;
@@ -274,39 +275,6 @@ impl BackupNeeds {
             find(there, namespace, name).is_none()
         })
     }
-}
-
-fn node_ports(service: &Value) -> impl Iterator<Item = i64> {
-    let ports = items(&service["spec"]["ports"]).map(|port| &port["nodePort"]);
-    ports
-        .chain([&service["spec"]["healthCheckNodePort"]])
-        .filter_map(Value::as_i64)
-}
-
-/// The node ports that Velero keeps: those that you chose, not Kubernetes.
-fn chosen_ports(service: &Value) -> BTreeSet<i64> {
-    let applied = annotation(service, "kubectl.kubernetes.io/last-applied-configuration");
-    if let Ok(applied) = serde_json::from_str::<Value>(applied) {
-        return node_ports(&applied).collect();
-    }
-    let is_managed = |path: &str| {
-        items(&service["metadata"]["managedFields"])
-            .any(|entry| entry["fieldsV1"]["f:spec"].pointer(path).is_some())
-    };
-    let ports = items(&service["spec"]["ports"]).filter(|port| {
-        let key = format!(
-            r#"k:{{"port":{},"protocol":{}}}"#,
-            port["port"], port["protocol"]
-        );
-        is_managed(&format!("/f:ports/{key}/f:nodePort"))
-    });
-    let health =
-        is_managed("/f:healthCheckNodePort").then_some(&service["spec"]["healthCheckNodePort"]);
-    ports
-        .map(|port| &port["nodePort"])
-        .chain(health)
-        .filter_map(Value::as_i64)
-        .collect()
 }
 
 pub(super) fn judge(seen: &Observed, standby: &Standby, report: &mut Report) {

@@ -78,7 +78,7 @@ impl Blueprint {
     }
 
     pub fn hash(&self) -> String {
-        crate::digest::of(&self.as_manifest())
+        farshore_common::digest::of(&self.as_manifest())
     }
 
     /// The paths of the fields that `other` lacks, or has with another value.
