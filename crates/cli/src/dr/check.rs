@@ -171,7 +171,10 @@ impl Judge<'_> {
     }
 
     fn explain(&self) -> String {
-        self.run("explain", "")
+        match self.object.has_finding() {
+            true => self.run("explain", ""),
+            false => format!("Run: {}", self.object.describe()),
+        }
     }
 
     /// The advice to run a verb on the object.
@@ -206,7 +209,18 @@ impl Judge<'_> {
         };
         let message = format!("{title}: {}", check.message.replace('\n', " "));
         let readiness = self.place.check("readiness");
-        readiness.told(check.result, &message, self.explain())
+        // A plan can be ready and still have a warning, of which `explain` knows nothing.
+        let next = match self.object.kind {
+            Kind::RecoveryPlan if self.object.is_healthy() => {
+                let words = format!("run start {} --mode planned --dry-run", self.object.name);
+                format!(
+                    "A dry run checks every step. Run: {}",
+                    (self.command)(&words)
+                )
+            }
+            _ => self.explain(),
+        };
+        readiness.told(check.result, &message, next)
     }
 
     fn replica(&self) -> Option<Finding> {

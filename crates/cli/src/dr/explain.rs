@@ -108,7 +108,7 @@ fn causes(inventory: &Inventory, object: &Object, command: &dyn Fn(&str) -> Stri
             chains.push(chain);
         }
     }
-    if chains.is_empty() && !object.is_healthy() {
+    if chains.is_empty() && object.has_finding() {
         chains.push(vec![own]);
     }
     chains
@@ -157,6 +157,16 @@ mod tests {
         let found = causes(&inventory, object, &|words| words.into());
         let objects = |chain: Chain| chain.into_iter().map(|link| link.object).collect();
         found.into_iter().map(objects).collect()
+    }
+
+    #[test]
+    fn a_protected_instance_that_is_not_recoverable_is_a_cause() {
+        let mut shop = instance("shop");
+        let left = condition("Recoverable", "False", "StandbyDiffers", "It lacks a PVC.");
+        shop["status"]["conditions"] = serde_json::json!([left]);
+        let all = [config(), shop, plan("night", "shop")];
+        assert_eq!(chains(&all, "shop"), [["di/shop"]]);
+        assert_eq!(chains(&all, "night"), [["di/shop"]]);
     }
 
     #[test]

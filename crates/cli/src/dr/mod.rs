@@ -24,6 +24,7 @@ mod ramen;
 mod restore;
 mod scope;
 mod sites;
+mod snapshots;
 mod status;
 mod test_failover;
 mod testudo;

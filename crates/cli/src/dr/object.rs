@@ -188,6 +188,11 @@ impl Object {
         self.verdict.health == Health::Ok
     }
 
+    /// Whether something is wrong with it. A healthy workload has a message if a failover would leave something behind.
+    pub fn has_finding(&self) -> bool {
+        !self.is_healthy() || (self.is_workload() && self.verdict.message.is_some())
+    }
+
     /// Whether it is protected by itself: not through its members, nor as a part of a Site Recovery group.
     pub fn is_workload(&self) -> bool {
         match self.kind {

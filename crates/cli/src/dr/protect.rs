@@ -15,7 +15,7 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Proposal, Submission, submit};
-use super::{overlap, ramen, sites, testudo};
+use super::{overlap, ramen, sites, snapshots, testudo};
 use crate::cluster::name;
 use crate::exit::{Exit, advise};
 use crate::lookup::{self, Lookup};
@@ -56,6 +56,9 @@ pub struct Protect {
     /// DisasterPolicy that schedules the resource sync [default: the config's, or the only one]
     #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
     resource_sync_policy: Option<String>,
+    /// Copy each volume from a CSI snapshot, from which a database can recover
+    #[arg(long, help_heading = NAMESPACES)]
+    snapshots: bool,
     /// Labels of the PVCs to protect, such as app=shop [default: all PVCs of the namespace]
     #[arg(long, value_name = "KEY=VALUE", value_delimiter = ',', value_parser = label, help_heading = "Placements (Ramen)")]
     pvc_selector: Vec<(String, String)>,
@@ -163,6 +166,7 @@ impl Protect {
                 self.resource_sync_policy.is_some(),
                 is_namespace,
             ),
+            ("--snapshots", self.snapshots, is_namespace),
             (
                 "--pvc-selector",
                 !self.pvc_selector.is_empty(),
@@ -302,11 +306,14 @@ impl Protect {
                         self.data_sync_policy.as_deref(),
                         self.resource_sync_policy.as_deref(),
                     ],
+                    from_snapshots: self.snapshots,
                 };
                 let mut proposal = testudo::protect(inventory, &policies, &new)?;
                 let sites = sites::contents(&cx.hub, inventory, Some(namespace)).await;
                 overlap::check_namespace(inventory, &sites, namespace, &mut proposal);
                 let source = &new.config(inventory)?.spec.source_cluster;
+                let storage = snapshots::observe(&cx.hub, inventory, source, namespace).await;
+                storage.add_to(&mut proposal, self.snapshots);
                 let site = sites::connect(&cx.hub, inventory, source).await;
                 match lookup::on_site(site, source, "namespace", namespace).await {
                     Lookup::Found => {}

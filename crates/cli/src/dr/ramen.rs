@@ -6,6 +6,7 @@ use farshore_api::ramen::meta::annotations::SCHEDULING_DISABLED;
 
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::{meta, object, spelling, words};
+use farshore_ramen_core::drpc::is_removed_by_user;
 use farshore_workloads::assess::ramen::{self, Request};
 use farshore_workloads::board::objects::id_of;
 use serde_json::{Value, json};
@@ -65,6 +66,11 @@ pub fn failover(
         }
     }
     proposal.add(name, &found);
+    if !planned && all.iter().any(|it| is_removed_by_user(it)) {
+        let purpose =
+            "You must delete the application on the old site, which still runs it if it is up.";
+        proposal.next = Some((format!("explain {name}"), purpose.into()));
+    }
     Ok(proposal)
 }
 

@@ -151,6 +151,7 @@ pub struct NewInstance<'a> {
     pub config: Option<&'a str>,
     /// For data, and for resources.
     pub policies: [Option<&'a str>; 2],
+    pub from_snapshots: bool,
 }
 
 /// The name that was given, or else the only one there is.
@@ -199,6 +200,9 @@ pub fn protect(
     let title = format!("Protect namespace {namespace} of {source} with Testudo");
     let mut proposal = Proposal::new(&format!("namespace/{namespace}"), title);
     let mut spec = json!({ "config": chosen, "namespaces": [namespace] });
+    if new.from_snapshots {
+        spec["syncFromSnapshots"] = json!(true);
+    }
     let syncs = [
         (
             PolicyType::DataSync,
@@ -393,6 +397,7 @@ mod tests {
             namespace: "shop",
             config: None,
             policies: [None, None],
+            from_snapshots: false,
         };
         let policy = |type_: &str| {
             let spec = json!({ "type": type_, "schedule": "@hourly", "state": "Enabled" });

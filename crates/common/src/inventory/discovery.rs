@@ -1,11 +1,11 @@
 //! The kinds that a cluster serves, and which of them a credential may list.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
 use super::Rules;
-use crate::kind::{CLUSTER_ROLE, SECRET};
+use crate::kind::SECRET;
 use crate::object::{items, text};
 
 /// A kind in its cluster's preferred version.
@@ -121,21 +121,4 @@ fn may_list(review: &Value, resource: &Resource) -> bool {
             && has("resources", &resource.plural)
             && items(&rule["resourceNames"]).next().is_none()
     })
-}
-
-/// The ClusterRole that lets a credential compare these kinds, without Secrets. None if no other kind is among them.
-pub fn reader_role(name: &str, resources: &[Resource]) -> Option<Value> {
-    let mut groups = BTreeMap::<&str, BTreeSet<&str>>::new();
-    for resource in resources.iter().filter(|it| !it.is_secret()) {
-        let plurals = groups.entry(resource.group()).or_default();
-        plurals.insert(&resource.plural);
-    }
-    if groups.is_empty() {
-        return None;
-    }
-    let rules = groups.into_iter().map(|(group, plurals)| {
-        json!({"apiGroups": [group], "resources": plurals, "verbs": ["get", "list"]})
-    });
-    let role = json!({"metadata": {"name": name}, "rules": Vec::from_iter(rules)});
-    Some(CLUSTER_ROLE.manifest(role))
 }

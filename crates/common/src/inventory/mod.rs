@@ -21,7 +21,7 @@ mod rules;
 mod tests;
 
 pub use compare::{ACCEPT, Difference, Entry, OBJECTS_NOT_CARRIED, State, is_accepted, problem};
-pub use discovery::{Discovery, Resource, reader_role};
+pub use discovery::{Discovery, Resource};
 pub use item::{Id, Item, content};
 pub use members::{Inventory, Site};
 pub use rules::{Class, HeldField, Rule, Rules};

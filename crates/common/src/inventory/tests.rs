@@ -289,14 +289,3 @@ fn a_wrong_table_is_refused_with_the_field() {
         assert!(why.contains(error), "{why}");
     }
 }
-
-#[test]
-fn the_proposed_role_has_no_secrets() {
-    let secret = resource(&object("v1", "Secret", "a", json!({})));
-    assert_eq!(reader_role("r", std::slice::from_ref(&secret)), None);
-    let role = reader_role("r", &[secret, resource(&ingress("a", "b"))]).unwrap();
-    assert_eq!(
-        role["rules"],
-        json!([{"apiGroups": ["networking.k8s.io"], "resources": ["ingresses"], "verbs": ["get", "list"]}])
-    );
-}

@@ -10,7 +10,7 @@ use farshore_common::meta::path;
 use farshore_common::progress::rounded;
 use farshore_common::spelling;
 use farshore_common::words;
-use farshore_ramen_core::drpc::{downtime, removal_notice};
+use farshore_ramen_core::drpc::{downtime, is_removed_by_user, removal_notice};
 use farshore_ramen_core::fence;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -125,6 +125,8 @@ pub fn assess(
     let leaving = Vec::from_iter(all.into_iter().filter(|it| !asked.keeps(it)));
     if planned {
         add_downtime(&mut out, objects, &leaving, now);
+    } else if leaving.iter().any(|it| is_removed_by_user(it)) {
+        out.add(Warning, "It keeps running on the old site. You must delete its workloads and PVCs there, or it gets no replica again.");
     }
     let at_risk = match source.filter(|_| policy.is_some_and(shares_storage)) {
         _ if planned => "None: the last writes are sent before the target is promoted.".into(),
@@ -272,9 +274,10 @@ pub fn steps(drpc: &DRPlacementControl, asked: Request) -> Vec<String> {
         asked.target
     );
     match asked.action {
+        Action::Failover if is_removed_by_user(drpc) => vec![start],
         Action::Failover => vec![
             start,
-            "Remove it from the old site once that is reachable.".into(),
+            "GitOps removes it from the old site once that is reachable.".into(),
         ],
         Action::Relocate => vec![
             format!(

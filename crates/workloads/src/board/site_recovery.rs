@@ -20,6 +20,7 @@ use farshore_api::zone::{ZoneClusterStatus, ZonePhase};
 use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::object::{annotation, label};
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
@@ -303,6 +304,10 @@ impl<'a> ZoneView<'a> {
         let unrecoverable = unmet(conditions, &[RECOVERABLE]).is_some_and(|c| c.status == "False");
         let own = || match (phase, symptom::request(request)) {
             (Protected, None) => Health::Ok.is(phase),
+            // The VM would start, so a script that waits for its protection goes on.
+            (Protected, Some(why)) if why.reason == OBJECTS_NOT_CARRIED => {
+                Health::Ok.is(phase).by(why)
+            }
             (Protected, Some(why)) if unrecoverable => {
                 Health::Warning.is("Not recoverable").by(why)
             }
@@ -401,8 +406,10 @@ impl<'a> ZoneView<'a> {
             if HARMS.contains(&&*vm.subject.verdict.state) {
                 harm = Some(vm.subject.verdict.clone());
             }
-            if vm.subject.verdict.health < worst.as_ref().map_or(Health::Ok, |v| v.health) {
-                worst = Some(vm.subject.verdict.clone());
+            let own = &vm.subject.verdict;
+            let has_finding = own.health != Health::Ok || own.message.is_some();
+            if has_finding && worst.as_ref().is_none_or(|it| own.health < it.health) {
+                worst = Some(own.clone());
             }
         }
         let active = status.active_cluster.as_deref();

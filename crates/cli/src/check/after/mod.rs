@@ -1,6 +1,7 @@
 //! `check`: whether an installation works.
 
 mod access;
+mod kinds;
 mod observe;
 mod settings;
 
@@ -50,6 +51,7 @@ fn decide(seen: &Observed, chosen: &[Component]) -> Report {
         }));
     }
     checks.extend(seen.credentials.iter().map(|it| access::judge(it, seen)));
+    checks.extend(kinds::judge(&seen.unread));
 
     let has = |component| seen.operator(component).is_some();
     let limits = [

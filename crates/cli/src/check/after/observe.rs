@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::super::finding::Place;
 use super::super::read::{self, List, Server, all};
+use super::kinds::{self, Unread};
 use crate::cluster::host;
 use crate::install::component::{AGENT, CHART, Component, MANAGER, RAMEN_SITE};
 use crate::install::credentials::{self, Source};
@@ -34,6 +35,7 @@ pub const SETTINGS: [(Component, &str, &str); 7] = [
     (Component::Ramen, "DRPolicy", "drpolicies"),
     (Component::Plans, "RecoveryPlan", "recoveryplans"),
 ];
+const RAMEN_OPERATOR: &str = "Ramen's operator";
 const WEBHOOKS: &str = "/apis/admissionregistration.k8s.io/v1";
 
 pub struct Observed {
@@ -48,6 +50,7 @@ pub struct Observed {
     pub webhooks: Vec<Webhook>,
     pub credentials: Vec<Credential>,
     pub sites: Vec<SiteState>,
+    pub unread: Vec<Unread>,
 }
 
 /// A dry run through a webhook of the hub.
@@ -109,6 +112,7 @@ pub async fn installation(hub: &Site, own: &[Site], chosen: &[Component]) -> Obs
         webhooks: Vec::new(),
         credentials: Vec::new(),
         sites: Vec::new(),
+        unread: Vec::new(),
     };
     if seen.server.is_err() {
         return seen;
@@ -160,13 +164,49 @@ pub async fn installation(hub: &Site, own: &[Site], chosen: &[Component]) -> Obs
     for Site { place, cluster } in own {
         sites.push(site_state(&seen, place.clone(), &cluster.client, None));
     }
-    let sites = join_all(sites).await;
+    let (sites, unread) = futures::join!(join_all(sites), unread(client, &seen, &tried));
+    let unread = Vec::from_iter(unread.into_iter().chain(unread_by_ramen(own, &sites).await));
     Observed {
+        unread,
         webhooks,
         sites,
         credentials: tried.into_iter().map(|it| it.0).collect(),
         ..seen
     }
+}
+
+/// Site Recovery and Testudo compare the sites from the hub, with their stored credentials.
+async fn unread(
+    hub: &Client,
+    seen: &Observed,
+    tried: &[(Credential, Option<Client>)],
+) -> Vec<Unread> {
+    let asked = tried.iter().map(async |(credential, client)| {
+        let mut zones = seen.of_kind("ProtectionZone").iter();
+        let home = match (credential.component, &credential.server) {
+            (Component::SiteRecovery, Some(Ok(_))) => zones.find(|it| name(it) == credential.scope),
+            (Component::Testudo, Some(Ok(_))) => seen.operator(Component::Testudo),
+            _ => None,
+        };
+        let rules = kinds::rules(hub, namespace(home?)).await;
+        kinds::observe(&credential.site, client.as_ref()?, None, &rules).await
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Ramen's operator reads its own site, as its ServiceAccount.
+async fn unread_by_ramen(own: &[Site], states: &[SiteState]) -> Vec<Unread> {
+    let asked = own.iter().map(async |Site { place, cluster }| {
+        let states = states.iter().filter(|it| it.place.name == place.name);
+        let mut workloads = states.flat_map(|it| &it.workloads);
+        let operator = workloads.find(|it| it.0 == RAMEN_OPERATOR)?.1.present()?;
+        let (home, pod) = (namespace(operator), &operator["spec"]["template"]["spec"]);
+        let account = text(&pod["serviceAccountName"]);
+        let user = format!("system:serviceaccount:{home}:{account}");
+        let rules = kinds::rules(&cluster.client, home).await;
+        kinds::observe(&place.name, &cluster.client, Some(&user), &rules).await
+    });
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Component, site, scope and source of each credential. Plans that share one name it once.
@@ -264,7 +304,7 @@ async fn site_state(
             Seen::Present(found) => found.into_iter().next().map_or(Seen::Absent, Seen::Present),
             other => other.map_into(Value::from),
         };
-        workloads.push(("Ramen's operator", found));
+        workloads.push((RAMEN_OPERATOR, found));
         pods.extend_from_slice(all(
             &read::list(client, &format!("/api/v1/pods?{query}")).await
         ));

@@ -36,6 +36,7 @@ fn healthy() -> Observed {
             server: Some(Ok(server)),
         }],
         sites: vec![],
+        unread: vec![],
     }
 }
 
