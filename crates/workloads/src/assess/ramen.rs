@@ -6,6 +6,7 @@ use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::meta::path;
 use farshore_common::progress::rounded;
 use farshore_common::spelling;
@@ -13,6 +14,7 @@ use farshore_common::words;
 use farshore_ramen_core::drpc::{downtime, is_removed_by_user, removal_notice};
 use farshore_ramen_core::fence;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::{Value, json};
 
 use super::Severity::{Refused, Stalls, Unknown, Warning};
@@ -232,8 +234,9 @@ pub(crate) fn check_member(
         let why = "It has no protected PVC, and starts only if its resources have been captured.";
         found.push(Finding::new(Warning, &own, why));
     }
-    // Protected repeats it if it is False.
-    if get(all, RECOVERABLE).is_some_and(|it| it.status != "False" || is_source_lost) {
+    // Protected repeats it if it is False, unless it only names objects.
+    let is_repeated = |it: &Condition| it.status == "False" && it.reason != OBJECTS_NOT_CARRIED;
+    if get(all, RECOVERABLE).is_some_and(|it| !is_repeated(it) || is_source_lost) {
         found.push(Finding::quoting(Warning, &own, all, RECOVERABLE));
     }
     let unmet = [PEER_READY, PROTECTED]
