@@ -155,6 +155,14 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - ""
+  resourceNames:
+  - farshore-kinds
+  resources:
+  - configmaps
+  verbs:
+  - get
+- apiGroups:
   - siterecovery.trilio.io
   resources:
   - drbdreplicationpolicies

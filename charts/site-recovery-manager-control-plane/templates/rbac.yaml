@@ -45,6 +45,11 @@ rules:
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["protectionrequests"]
     verbs: ["create"]
+  # Your table of kinds. A controller whose role lacks RestoreRequests cannot grant this either.
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["farshore-kinds"]
+    verbs: ["get"]
   {{- end }}
   # To own what they make: Kubernetes asks for this verb of whoever blocks an owner's deletion.
   - apiGroups: ["siterecovery.trilio.io"]

@@ -66,6 +66,12 @@ spec:
                   or changed on the standby cluster is not overwritten, unless it is such a copy.
                   Without it, the condition Recoverable lists what the standby lacks.
                 type: boolean
+              copyNetworking:
+                description: >-
+                  Whether copyDependencies also copies network policies, Ingresses, Routes and
+                  LoadBalancers.
+                nullable: true
+                type: boolean
               paused:
                 default: false
                 description: Pauses replication. When it resumes, only changed blocks are synced.
@@ -164,7 +170,7 @@ spec:
                 description: Whether the VM bypassed DRBD or was recreated. A full resync is then required.
                 type: boolean
               conditions:
-                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, MovingNode, Strict, VMStopped, RolledBack, Unprotected, StateTooSmall, FieldsIgnored."
+                description: "Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing, DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, MovingNode, Strict, VMStopped, RolledBack, Unprotected, StateTooSmall, FieldsIgnored, ObjectsNotCarried, InsufficientCapacity, ManagedElsewhere, BackupLabelsMissing."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -214,6 +220,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              copyNetworkingDefault:
+                description: >-
+                  The default of spec.copyNetworking. It is absent if an earlier release protected
+                  the VM.
+                nullable: true
+                type: boolean
               copyRanOn:
                 description: >-
                   The cluster where the VM was seen running although the annotation

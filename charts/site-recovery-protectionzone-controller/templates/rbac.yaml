@@ -59,6 +59,10 @@ rules:
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["replicationgroupstatuses", "rpoevents"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  - apiGroups: [""]
+    resources: ["configmaps"]
+    resourceNames: ["farshore-kinds"]
+    verbs: ["get"]
   # What else it does in a zone's namespace: the default policy. The manager creates the groups that it adopts,
   # and the requests of restored VMs.
   - apiGroups: ["siterecovery.trilio.io"]

@@ -63,6 +63,29 @@ webhooks:
         resources: ["persistentvolumeclaims"]
         operations: ["UPDATE"]
         scope: Namespaced
+  # Makes ordinary volumes of those that Velero restores, and keeps a restored frontend away from DRBD's devices.
+  - name: restored.volumes.siterecovery.trilio.io
+    failurePolicy: Ignore
+    {{- include "site-recovery.webhook" . | nindent 4 }}
+    objectSelector:
+      matchExpressions:
+        - key: siterecovery.trilio.io/protection-request
+          operator: Exists
+        - key: velero.io/restore-name
+          operator: Exists
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: workload-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /restoredvolumes
+    rules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        resources: ["persistentvolumeclaims", "persistentvolumes"]
+        operations: ["CREATE"]
+        scope: "*"
   # Adds a protected VM's replicated disks to its snapshot. Without an answer the snapshot would succeed and lack them.
   - name: virtualmachinesnapshotcontents.siterecovery.trilio.io
     failurePolicy: Fail

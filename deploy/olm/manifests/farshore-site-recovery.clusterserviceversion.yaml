@@ -311,6 +311,14 @@ spec:
           - patch
           - delete
         - apiGroups:
+          - ""
+          resourceNames:
+          - farshore-kinds
+          resources:
+          - configmaps
+          verbs:
+          - get
+        - apiGroups:
           - siterecovery.trilio.io
           resources:
           - drbdreplicationpolicies

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use kube::core::{Selector, SelectorExt};
+use serde_json::Value;
 
-use super::{Class, Discovery, Id, Item};
+use super::{Class, Discovery, Id, Item, links};
 
 /// Objects by their names. Two API groups may have a kind of the same name.
 type ById = BTreeMap<Id, Vec<Arc<Item>>>;
@@ -163,6 +165,12 @@ impl Inventory {
             .chain((workload.deployer.iter()).map(|by| format!("is deployed by {by}")))
             .chain(scalers.map(|by| format!("is scaled by {}", by.id)))
             .collect()
+    }
+
+    /// Whether an object, such as a Service, selects the pods of a workload of this kind. For objects that no inventory has.
+    pub fn selects(object: &Value, kind: &str, workload: &Value) -> bool {
+        let selector = links::selector(object).and_then(|it| Selector::try_from(it).ok());
+        selector.is_some_and(|it| it.matches(&links::pod_labels(kind, workload)))
     }
 
     /// The objects that select one or refer to it, other than workloads: those share it, and do not belong to it.

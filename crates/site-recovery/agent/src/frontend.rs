@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::quantity;
+use farshore_common::{CauseKind, quantity};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::options::{Options, Origin};
-use farshore_site_recovery_core::placement::{HOSTNAME, hostname, inherited_labels};
+use farshore_site_recovery_core::placement::{
+    FRONTEND_CLASS, HOSTNAME, frontend_requests, hostname, inherited_labels,
+};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::claims::{self, owned};
 use crate::context::Agent;
-
-/// Storage class of frontend volumes; a name that keeps provisioners away, no object.
-const CLASS: &str = "site-recovery-drbd";
 
 struct Names {
     namespace: String,
@@ -95,7 +94,11 @@ pub(crate) async fn ensure(
         let (name, resource) = (&names.claim, resource.name_any());
         let mut owners = claim.metadata.owner_references.iter().flatten();
         let earlier = owners.any(|o| o.name == resource);
-        let what = if earlier || claim.metadata.deletion_timestamp.is_some() {
+        let is_restored = is_restored(claim);
+        if is_restored && claim.metadata.deletion_timestamp.is_none() {
+            claims.delete_exactly(name, claim.uid(), None).await?;
+        }
+        let what = if earlier || is_restored || claim.metadata.deletion_timestamp.is_some() {
             "belongs to an earlier DRBDResource and is recreated when nothing uses it. Run: kubectl describe pvc"
         } else {
             "has the name that the VM's DRBD disk needs, but belongs to something else. Delete or rename it. Run: kubectl describe pvc"
@@ -147,13 +150,39 @@ pub(crate) async fn ensure(
             )));
         }
     }
-    let claim = claim(resource, volume, &names, &labels);
-    if is_new {
-        volumes.apply(&manifest).await?;
-        return claims.apply(&claim).await.map(drop);
+    match is_new {
+        true => volumes.apply(&manifest).await.map(drop)?,
+        false => volumes.ensure(&manifest).await?,
     }
-    volumes.ensure(&manifest).await?;
-    claims.ensure(&claim).await
+    let claim = |request: &str| claim(resource, volume, &names, &labels, request);
+    // A request cannot shrink, and earlier releases asked for the whole disk.
+    if let Some(request) = existing.as_ref().and_then(request_of) {
+        return claims.ensure(&claim(request)).await;
+    }
+    let mut created = Ok(());
+    for bytes in frontend_requests(volume.size_bytes) {
+        created = claims.apply(&claim(&quantity::text(bytes))).await.map(drop);
+        if !matches!(&created, Err(error) if error.0.kind == CauseKind::Forbidden) {
+            break;
+        }
+    }
+    created
+}
+
+fn request_of(claim: &PersistentVolumeClaim) -> Option<&str> {
+    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+    Some(&requests.get("storage")?.0)
+}
+
+/// Whether it is what Velero has made of an earlier frontend. That holds no data.
+fn is_restored(claim: &PersistentVolumeClaim) -> bool {
+    let class = claim
+        .spec
+        .as_ref()
+        .and_then(|s| s.storage_class_name.as_deref());
+    class == Some(FRONTEND_CLASS)
+        && claim.labels().contains_key(labels::RESTORED_BY_VELERO)
+        && claim.owner_references().is_empty()
 }
 
 /// Whether a PV that no PVC uses can never be what is wanted: Kubernetes changes neither its device nor its node, and
@@ -185,7 +214,7 @@ fn pv(
             "volumeMode": mode(resource, volume),
             // The data is on the backing volume; the device goes with the DRBDResource.
             "persistentVolumeReclaimPolicy": "Retain",
-            "storageClassName": CLASS,
+            "storageClassName": FRONTEND_CLASS,
             "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": names.namespace, "name": names.claim},
             "local": {"path": device(volume)},
             // By label: the scheduler and the kubelet match a PV against a node's labels alone, never its name.
@@ -194,6 +223,9 @@ fn pv(
             ]}]}},
         },
     });
+    // Restored, it would lead to whichever disk has its device number then. The claim must stay in backups: KubeVirt's
+    // plugin refuses a VM that names an excluded one.
+    pv["metadata"]["labels"][labels::NO_BACKUP] = json!("true");
     if mode(resource, volume) == VolumeMode::Filesystem {
         // The kubelet formats a device that it cannot open, such as a Secondary, and succeeds if that is promoted meanwhile.
         // There is no mkfs.auto.
@@ -217,6 +249,7 @@ fn claim(
     volume: &DRBDVolumeSpec,
     names: &Names,
     labels: &BTreeMap<String, String>,
+    request: &str,
 ) -> Value {
     json!({
         "apiVersion": "v1",
@@ -233,9 +266,9 @@ fn claim(
         "spec": {
             "accessModes": ["ReadWriteOnce"],
             "volumeMode": mode(resource, volume),
-            "storageClassName": CLASS,
+            "storageClassName": FRONTEND_CLASS,
             "volumeName": names.volume,
-            "resources": {"requests": {"storage": quantity::text(volume.size_bytes)}},
+            "resources": {"requests": {"storage": request}},
         },
     })
 }

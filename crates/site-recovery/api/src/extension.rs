@@ -49,8 +49,18 @@ impl Extensible for crate::ProtectionGroup {
 }
 
 impl Extensible for crate::ProtectionRequest {
-    type SpecExtension = NoFields;
+    type SpecExtension = ProtectionSpecExtension;
     type StatusExtension = ProtectionStatusExtension;
+}
+
+/// The later fields of a ProtectionRequest's spec.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ProtectionSpecExtension {
+    /// Whether copyDependencies also copies network policies, Ingresses, Routes and LoadBalancers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_networking: Option<bool>,
 }
 
 /// The later fields of a ProtectionRequest's status.
@@ -58,6 +68,9 @@ impl Extensible for crate::ProtectionRequest {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ProtectionStatusExtension {
+    /// The default of spec.copyNetworking. It is absent if an earlier release protected the VM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_networking_default: Option<bool>,
     /// The sync of the disks, while one runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,

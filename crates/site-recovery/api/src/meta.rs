@@ -17,6 +17,10 @@ pub mod labels {
     pub const FAILOVER_REQUEST: &str = "siterecovery.trilio.io/failover-request";
     /// "true" on a ProtectionGroup that is the copy of the hub's on a workload cluster.
     pub const MIRROR: &str = "siterecovery.trilio.io/mirror";
+    /// Velero's: "true" on what must not be restored, because it leads to a DRBD device.
+    pub const NO_BACKUP: &str = "velero.io/exclude-from-backup";
+    /// Velero's: on each object that it restores.
+    pub const RESTORED_BY_VELERO: &str = "velero.io/restore-name";
     /// Component of a pod or workload.
     pub const COMPONENT: &str = "app.kubernetes.io/component";
 }
@@ -88,6 +92,10 @@ pub mod annotations {
     pub const ROLE_EPOCH: &str = "siterecovery.trilio.io/role-epoch";
     /// On what was copied for a VM from the other side: `<cluster>/<uid>/<resourceVersion>` of the original.
     pub const COPIED_FROM: &str = "siterecovery.trilio.io/copied-from";
+    /// On a copy of a policy, route or Service: identifies the content of its original at that time.
+    pub const COPIED_CONTENT: &str = "siterecovery.trilio.io/copied-content";
+    /// On a backing claim: the labels that it got from its VM, as `key=value,key=value`.
+    pub const BACKUP_LABELS: &str = "siterecovery.trilio.io/backup-labels";
     /// "true" on a FailoverRequest that is a failback: a second failback must not move the group away again.
     pub const FAILBACK: &str = "siterecovery.trilio.io/failback";
     /// On a ProtectionRequest: the node that the standby leaves for another, or `primary/<node>` for the primary.

@@ -186,7 +186,7 @@ pub struct ProtectionRequestStatus {
     /// Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present
     /// only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing,
     /// DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, MovingNode, Strict, VMStopped, RolledBack, Unprotected,
-    /// StateTooSmall, FieldsIgnored.
+    /// StateTooSmall, FieldsIgnored, ObjectsNotCarried, InsufficientCapacity, ManagedElsewhere, BackupLabelsMissing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -11,6 +11,7 @@ farshore_common::kinds! {
     VM_CLONE_ALPHA = "clone.kubevirt.io/v1alpha1" "VirtualMachineClone" "virtualmachineclones";
     SNAPSHOT_CLASS = "snapshot.storage.k8s.io/v1" "VolumeSnapshotClass" "volumesnapshotclasses";
     STORAGE_PROFILE = "cdi.kubevirt.io/v1beta1" "StorageProfile" "storageprofiles";
+    QUOTA = "v1" "ResourceQuota" "resourcequotas";
     DRBD_RESOURCE = "siterecovery.trilio.io/v1alpha1" "DRBDResource" "drbdresources";
     POLICY = "siterecovery.trilio.io/v1alpha1" "DRBDReplicationPolicy" "drbdreplicationpolicies";
 }

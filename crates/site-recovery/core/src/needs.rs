@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::ObjectRef;
+use farshore_common::inventory::{self, Inventory, Rules};
 use farshore_common::kind::{
     CONFIG_MAP, Kind, PERSISTENT_VOLUME_CLAIM, PRIORITY_CLASS, SECRET, SERVICE, SERVICE_ACCOUNT,
     kind,
@@ -10,7 +11,10 @@ use farshore_common::kind::{
 use farshore_common::kubevirt::{Volume, VolumeSource};
 use farshore_common::object::items;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
+
+use crate::kinds::VM;
+use crate::ownership;
 
 const INSTANCETYPES: &str = "instancetype.kubevirt.io/v1beta1";
 const INSTANCETYPE: Kind = kind(
@@ -81,33 +85,7 @@ impl Need {
     /// The fields of such an object that a copy has. A Service goes without the addresses and ports that its cluster has
     /// assigned, and without fixed addresses, which two sites would both announce.
     pub fn content(&self, object: &Value) -> Value {
-        let mut content = object.clone();
-        for field in ["apiVersion", "kind", "metadata", "status"] {
-            crate::vm::remove(&mut content, &[field]);
-        }
-        if self.is_service() {
-            let spec = &mut content["spec"];
-            let headless = spec["clusterIP"] == "None";
-            for field in [
-                "clusterIP",
-                "clusterIPs",
-                "ipFamilies",
-                "ipFamilyPolicy",
-                "healthCheckNodePort",
-                "loadBalancerIP",
-                "externalIPs",
-            ] {
-                crate::vm::remove(spec, &[field]);
-            }
-            let ports = spec.get_mut("ports").and_then(Value::as_array_mut);
-            for port in ports.into_iter().flatten() {
-                crate::vm::remove(port, &["nodePort"]);
-            }
-            if headless {
-                spec["clusterIP"] = json!("None");
-            }
-        }
-        content
+        inventory::content(Rules::built_in().get(self.kind.plural), object)
     }
 
     /// Whether it means the same elsewhere, so that a copy serves a VM there. Networks, accounts with their rights and
@@ -207,36 +185,21 @@ pub fn of(vm: &Value) -> Vec<Need> {
 
 /// Whether a Service's selector matches the pod of this VM.
 pub fn selects(service: &Value, vm: &Value) -> bool {
-    let (template, name) = (&vm["spec"]["template"], &vm["metadata"]["name"]);
-    let hostname = template["spec"].get("hostname").unwrap_or(name);
-    let matches = |(key, value): (&String, &Value)| match key.as_str() {
-        // KubeVirt adds these to the pod.
-        "vm.kubevirt.io/name" => {
-            value.as_str() == hostname.as_str().and_then(|h| h.split('.').next())
-        }
-        "vmi.kubevirt.io/id" => value == name,
-        "kubevirt.io" => value == "virt-launcher",
-        key => template["metadata"]["labels"][key] == *value,
-    };
-    let selector = service["spec"]["selector"].as_object();
-    selector.is_some_and(|all| !all.is_empty() && all.iter().all(matches))
+    Inventory::selects(service, VM.kind, vm)
 }
 
 /// The labels of a VM's namespace that a namespace for its standby or a test VM gets: all but those that name the
 /// namespace itself, or the tool that owns it there.
 pub fn namespace_labels(all: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    const LOCAL: [&str; 8] = [
+    const LOCAL: [&str; 3] = [
         "kubernetes.io/metadata.name",
         "siterecovery.trilio.io/",
         "olm.operatorgroup.uid/",
-        "argocd.argoproj.io/instance",
-        "app.kubernetes.io/instance",
-        "app.kubernetes.io/managed-by",
-        "kustomize.toolkit.fluxcd.io/",
-        "helm.toolkit.fluxcd.io/",
     ];
     let mut copied = all.clone();
-    copied.retain(|key, _| !LOCAL.iter().any(|local| key.starts_with(local)));
+    copied.retain(|key, _| {
+        !ownership::is_mark(key) && !LOCAL.iter().any(|local| key.starts_with(local))
+    });
     copied
 }
 

@@ -29,6 +29,7 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use crate::findings::Findings;
 use crate::heartbeats::Heartbeats;
 
 /// Pause between reads of the zone at start.
@@ -60,6 +61,7 @@ pub struct Hub {
     /// The last round of a failover that stops or starts VMs, by the name of each of its ProtectionRequests.
     moved: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
+    pub(crate) findings: Arc<Findings>,
 }
 
 impl Deref for Hub {
@@ -95,6 +97,7 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
             Some(_),
             "DRBDResource" | "ProtectionGroup" | "Service" | "Namespace" | "VirtualMachine",
         ) => all(),
+        (Some(_), "NetworkPolicy" | "Ingress") => all().without(&["/status"]),
         (Some(_), "VirtualMachineInstance") => all().without(&["/status/guestOSInfo"]),
         (Some(_), "PersistentVolumeClaim") => all().text_only(),
         (Some(_), "Node") => all().without(&["/status/images"]),
@@ -134,6 +137,7 @@ impl Hub {
             claims: Arc::default(),
             moved: Arc::default(),
             heartbeats: Arc::default(),
+            findings: Arc::default(),
         })
     }
 

@@ -6,6 +6,7 @@
 
 pub mod admission;
 pub mod failover;
+mod findings;
 mod group;
 mod heartbeats;
 pub mod hub;
@@ -21,6 +22,7 @@ mod reads;
 mod restore_request;
 mod site_groups;
 mod status;
+mod surroundings;
 mod test_failover;
 
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};
@@ -57,6 +59,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             biased;
             () = frame::run(&hub, all) => {}
             () = liveness::follow(&hub) => {}
+            () = Box::pin(surroundings::follow(&hub)) => {}
             () = Box::pin(restore_request::orphans::follow(&hub)), if restores => {}
         }
         Ok(())

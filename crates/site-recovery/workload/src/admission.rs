@@ -13,7 +13,7 @@ use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::admission::{
     Asked, Change, OwnIdentities, Requester, Subjects, Verdict, claim, deletion, drbd_resource,
-    manifest, migration, unasked, virtual_machine,
+    manifest, migration, restored_volume, unasked, virtual_machine,
 };
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::VM;
@@ -59,6 +59,7 @@ pub fn webhooks(frame: &Frame) -> Webhooks {
         }};
     }
     let manifests = with!(apply_manifest);
+    let volumes = with!(restore_volume);
     let contents = with!(snapshots::complete);
     let clones = with!(snapshots::begin_clone);
     Webhooks::new()
@@ -70,6 +71,9 @@ pub fn webhooks(frame: &Frame) -> Webhooks {
         })
         .mutating("/virtualmachinemanifests", move |asked: Asked<Value>, _| {
             manifests(asked)
+        })
+        .mutating("/restoredvolumes", move |asked: Asked<Value>, _| {
+            volumes(asked)
         })
         .on("/drbdresources", with!(resource))
         .on("/virtualmachines", with!(machine))
@@ -213,6 +217,11 @@ async fn apply_manifest(look: &Look, asked: Asked<Value>) -> Mutation {
         stopped_group: None,
     };
     manifest::admit(&asked, &facts, is_copy)
+}
+
+async fn restore_volume(look: &Look, asked: Asked<Value>) -> Mutation {
+    let patch = restored_volume::admit(&asked, &look.ours(&asked.by));
+    (Verdict::default(), patch)
 }
 
 async fn machine(look: &Look, asked: Asked<Value>) -> Verdict {

@@ -9,6 +9,7 @@ use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::GROUP;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels, managers};
 use farshore_site_recovery_core::admission::protection_group::is_label;
+use farshore_site_recovery_core::placement::METADATA_MIN_BYTES;
 use farshore_site_recovery_core::points::record;
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use farshore_site_recovery_core::zone::network::Cidr;
@@ -16,9 +17,6 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use crate::findings::Findings;
-
-/// Holds the metadata of a disk of 500 GiB, so that few disks outgrow theirs.
-const METADATA_MIN_BYTES: i64 = 16 << 20;
 
 /// What a reconcile is given.
 #[derive(Clone)]
@@ -58,7 +56,11 @@ fn watch(read: &Collection) -> Option<Watch> {
         // A group reads and patches only the run strategy.
         "VirtualMachine" => Some(all.without(&["/spec/template", "/spec/dataVolumeTemplates"])),
         "VirtualMachineInstance" => Some(all.without(&[
-            "/spec/domain",
+            "/spec/domain/clock",
+            "/spec/domain/devices",
+            "/spec/domain/features",
+            "/spec/domain/firmware",
+            "/spec/domain/machine",
             "/spec/affinity",
             "/spec/networks",
             "/status/interfaces",

@@ -41,6 +41,8 @@ const MOST_RECHECKS: usize = 20;
 /// What a process remembers.
 #[derive(Default)]
 pub(super) struct Inventories {
+    /// The table without the user's entries, if the engine has changed it.
+    own_rules: Option<Arc<Rules>>,
     rules: Option<(Timestamp, Arc<Rules>)>,
     clusters: BTreeMap<Option<Arc<ClusterRef>>, Arc<tokio::sync::Mutex<Known>>>,
 }
@@ -69,24 +71,31 @@ struct Namespace {
 type Listed = (Vec<Arc<Item>>, Vec<Resource>);
 
 impl Frame {
+    /// Replaces the built-in table of kinds for this process, before its first inventory.
+    pub fn set_kind_rules(&self, rules: Rules) {
+        lock(&self.shared.inventories).own_rules = Some(Arc::new(rules));
+    }
+
     /// The table of kinds, with the user's entries from the process's namespace. If those cannot be used, the last that
     /// could stay in effect, and [`Rules::fault`] is set.
     pub fn kind_rules(&self) -> BoxFuture<'_, Arc<Rules>> {
         Box::pin(async move {
             let now = self.now();
             let known = lock(&self.shared.inventories).rules.clone();
+            let own = lock(&self.shared.inventories).own_rules.clone();
+            let own = own.unwrap_or_else(Rules::built_in);
             let last = match known {
                 Some((read, rules)) if now < read + RULES_PERIOD => return rules,
                 Some((_, rules)) => rules,
-                None => Rules::built_in(),
+                None => own.clone(),
             };
             let (frame, namespace) = (self.unwatched().live(), &self.process().namespace);
             let maps = frame.local::<Value>(CONFIG_MAP, namespace);
             let read = match maps.look(Rules::CONFIG_MAP).await {
-                Seen::Absent => Ok(Rules::clone(&Rules::built_in())),
+                Seen::Absent => Ok(Rules::clone(&own)),
                 Seen::Unknown(why) => Err(why.to_string()),
                 Seen::Present(map) => match map["data"][Rules::KEY].as_str() {
-                    Some(table) => Rules::built_in().extended(table),
+                    Some(table) => own.extended(table),
                     None => Err(format!("it has no key {}", Rules::KEY)),
                 },
             };

@@ -67,6 +67,18 @@ pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
 pub const NAMESPACE_DIFFERS: &str = "NamespaceDiffers";
 pub const VOLUMES_LEFT_BEHIND: &str = "VolumesLeftBehind";
 pub const SERVICE_MISSING: &str = "ServiceMissing";
+/// A reason of `Recoverable=False` that blocks nothing, and a condition that is there while it applies: the standby
+/// site differs in objects around the VM. That condition is Unknown until the sites were compared once.
+pub const OBJECTS_NOT_CARRIED: &str = farshore_common::inventory::OBJECTS_NOT_CARRIED;
+/// Reason of `Recoverable=Unknown` and `ObjectsNotCarried=Unknown`.
+pub const NOT_COMPARED: &str = "NotCompared";
+/// A reason of `Recoverable=False`, and a condition that is there while it applies: the standby's node or quota is too
+/// small for all VMs that would run there.
+pub const INSUFFICIENT_CAPACITY: &str = "InsufficientCapacity";
+/// There while something else controls, deploys or scales the VM.
+pub const MANAGED_ELSEWHERE: &str = "ManagedElsewhere";
+/// There while a backup that selects the VM by one of its labels would lack a disk.
+pub const BACKUP_LABELS_MISSING: &str = "BackupLabelsMissing";
 /// There while an object that the VM refers to has other content on the standby side.
 pub const DEPENDENCIES_DIFFER: &str = "DependenciesDiffer";
 /// There while protection or unprotection keeps the VM down, with one of the next five reasons.

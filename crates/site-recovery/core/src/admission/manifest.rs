@@ -26,6 +26,7 @@ pub fn admit(asked: &Asked<Value>, facts: &Facts, is_copy: bool) -> (Verdict, Ve
     // Marks are ours to add, but a copy's manifest brings them along each time that it is applied.
     let is_marked = old.is_some_and(|old| disks::owner(old).is_some());
     if is_copy || !is_marked && facts.resource.is_absent() {
+        copy::use_restored_disks(&mut new);
         copy::release(&mut new);
     } else if let Some(old) = old {
         match update(old, &mut new, &asked.by, facts) {
@@ -33,6 +34,11 @@ pub fn admit(asked: &Asked<Value>, facts: &Facts, is_copy: bool) -> (Verdict, Ve
             Err(denial) => return (super::verdict(Err(denial), Vec::new()), Vec::new()),
         }
     }
+    (super::verdict(Ok(()), warnings), json_patch(sent, &new))
+}
+
+/// The operations that turn the labels, annotations and spec of `sent` into those of `new`.
+pub(super) fn json_patch(sent: &Value, new: &Value) -> Vec<Value> {
     let parts = ["/metadata/labels", "/metadata/annotations", "/spec"];
     let changed = parts
         .into_iter()
@@ -41,7 +47,7 @@ pub fn admit(asked: &Asked<Value>, facts: &Facts, is_copy: bool) -> (Verdict, Ve
         Some(value) => json!({"op": "add", "path": at, "value": value}),
         None => json!({"op": "remove", "path": at}),
     });
-    (super::verdict(Ok(()), warnings), patch.collect())
+    patch.collect()
 }
 
 /// Returns warnings where the VM does not get what the user may have meant.

@@ -37,6 +37,7 @@ pub mod policy;
 pub mod protection_group;
 pub mod protection_request;
 mod request_facts;
+pub mod restored_volume;
 pub mod rpo_event;
 pub mod snapshot;
 mod source_cluster;

@@ -29,10 +29,10 @@ use super::{
 };
 use crate::MOST_DISKS;
 use crate::activity::Activity;
-use crate::ignored;
 use crate::protection::manifest::disks;
 use crate::protection::{SIDE_EFFECTS, policy};
 use crate::vm::Source;
+use crate::{ignored, surroundings};
 
 /// Answers.
 pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
@@ -142,6 +142,8 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
             new.spec.source_cluster
         ));
     }
+    let managers = facts.vm.present().map(surroundings::managers);
+    warnings.extend(surroundings::managed_warning(&managers.unwrap_or_default()));
     warnings.extend(ignored::of_request(new));
     warnings.extend(SIDE_EFFECTS.map(String::from));
     warnings

@@ -236,6 +236,8 @@ fn last_findings(seen: &Observed, member: &ProtectionRequest) -> Vec<String> {
         with(request::STANDBY_IN_STEP, "False"),
         with(request::UNREPLICATED_STATE, "True"),
         with(request::DEPENDENCIES_DIFFER, "True").filter(|_| member.spec.copy_dependencies),
+        with(request::INSUFFICIENT_CAPACITY, "True"),
+        with(request::OBJECTS_NOT_CARRIED, "True"),
     ];
     // The advice after the first sentence is for a source that still runs.
     let fact = |c: &Condition| quoted(c).split(". ").next().map(String::from);

@@ -23,7 +23,7 @@ pub struct Placed {
     pub name: String,
     /// Name of its node.
     pub node: String,
-    /// Its anti-affinity and its labels. Caches hold one for each VM, so the rest is left out.
+    /// Its anti-affinity, labels and requests. Caches hold one for each VM, so the rest is left out.
     pub constraints: Constraints,
     /// The ports of its disks.
     #[serde(default)]
@@ -80,6 +80,7 @@ impl Placed {
             constraints: Constraints {
                 anti_affinity: all.anti_affinity,
                 labels: all.labels,
+                requests: all.requests,
                 ..Constraints::default()
             },
             ports: resource.spec.all_volumes().map(|v| v.port).collect(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::quantity::millis;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::annotations;
 use k8s_openapi::api::core::v1::{
@@ -71,6 +72,20 @@ impl Constraints {
         let mut constraints = Self::of_vm(vm);
         constraints.node_selector.remove(HOSTNAME);
         constraints
+    }
+
+    /// The requests alone of a VirtualMachineInstance.
+    pub fn of_instance(instance: &Value) -> Self {
+        Self {
+            requests: requests(&instance["spec"]["domain"]),
+            ..Self::default()
+        }
+    }
+
+    /// What these VMs together request of a resource, in thousandths.
+    pub(super) fn total<'a>(vms: impl Iterator<Item = &'a Self>, resource: &str) -> i128 {
+        let requests = vms.filter_map(|vm| millis(vm.requests.get(resource)?));
+        requests.fold(0, i128::saturating_add)
     }
 
     /// Those that the manager has put on a DRBDResource.

@@ -192,10 +192,7 @@ impl Node {
     /// A resource of which these VMs together request more than is allocatable, as `memory=8Gi` of the node.
     pub fn exceeded_by(&self, vms: &[&Constraints]) -> Option<String> {
         self.allocatable.iter().find_map(|(resource, has)| {
-            let requests = vms
-                .iter()
-                .filter_map(|vm| millis(vm.requests.get(resource)?));
-            (requests.fold(0, i128::saturating_add) > millis(has)?)
+            (Constraints::total(vms.iter().copied(), resource) > millis(has)?)
                 .then(|| format!("{resource}={has}"))
         })
     }

@@ -10,6 +10,7 @@ mod constraints;
 mod fit;
 mod handover;
 mod liveness;
+mod load;
 mod node;
 mod observed;
 pub mod reasons;
@@ -36,6 +37,8 @@ pub use fit::{Misfit, Node, explain};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use liveness::Liveness;
+pub(crate) use load::Load;
+pub use load::Running;
 pub use observed::{
     AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning, handover_pod,
 };
@@ -44,11 +47,18 @@ use serde::{Deserialize, Serialize};
 use crate::drbd::restore::{Phase, RESTORING, Restore, is_detached};
 use crate::new_condition::NewCondition;
 
-pub use sizing::{FALLBACKS, REQUESTED_BYTES, is_outgrown, is_stuck, origin_claim, sizes_to_try};
+pub use sizing::{
+    FALLBACKS, METADATA_MIN_BYTES, REQUESTED_BYTES, frontend_requests, is_outgrown, is_stuck,
+    origin_claim, sizes_to_try,
+};
+pub(crate) use sizing::{FRONTEND_BYTES, least_metadata_claim};
 pub use step::{Fallback, Mount, NewAnchor, NewClaim, Step};
 pub use users::vm_of_launcher;
 
 pub use crate::drbd::model::metadata_bytes;
+
+/// Storage class of frontend volumes; a name that keeps provisioners away, no object.
+pub const FRONTEND_CLASS: &str = "site-recovery-drbd";
 
 /// Condition of a DRBDResource, only while it is False: its node would not be chosen now. The binding stays.
 pub const NODE_ELIGIBLE: &str = "NodeEligible";

@@ -8,7 +8,7 @@ use farshore_site_recovery_api::conditions::resource as condition;
 use farshore_site_recovery_api::meta::{annotations, taints};
 
 use super::{
-    Constraints, Decision, HOSTNAME, Misfit, NewCondition, Node, Observed, Step, conflicts,
+    Constraints, Decision, HOSTNAME, Load, Misfit, NewCondition, Node, Observed, Step, conflicts,
     explain, hostname, namespace, reasons, vm,
 };
 use farshore_common::text::shell;
@@ -123,8 +123,9 @@ fn said(node: &str, address: &str) -> String {
 }
 
 /// The hinted node, if it is eligible; else the node where the disks are in use; else the best eligible node: by
-/// anti-affinity to other VMs, the VM's preference, the number of resources bound, and name. Anti-affinity rules no node
-/// out, because the VM may already be stopped; validation and a planned failover refuse a conflict.
+/// anti-affinity to other VMs, room, the VM's preference, load, the number of resources bound, and name. Neither
+/// anti-affinity nor a lack of room rules a node out,
+/// because the VM may already be stopped; validation and a planned failover refuse a conflict.
 fn choose(seen: &Observed) -> Result<&Node, String> {
     let needs = Constraints::of_resource(&seen.resource).map_err(|error| {
         let annotation = annotations::NODE_CONSTRAINTS;
@@ -186,10 +187,14 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         };
     }
     let usable = seen.nodes.iter().filter(|n| unusable(n).is_none());
+    let load = Load::new(&seen.placed, &seen.running);
     let best = usable.min_by_key(|n| {
+        let fill = load.with(n, &needs);
         (
             conflict(n).is_some(),
+            fill.is_over,
             Reverse(n.preference(&needs)),
+            fill.tenths,
             n.bound,
             &n.name,
         )

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::names;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{Node, Placed, Topology};
+use super::{Node, Placed, Running, Topology};
 use crate::MOST_DISKS;
 use crate::drbd::node::was_up_to_date;
 use crate::drbd::options::Options;
@@ -28,6 +28,9 @@ pub struct Observed {
     /// The VMs of the other resources that are bound; read while any node may be chosen.
     #[serde(default)]
     pub placed: Vec<Arc<Placed>>,
+    /// The instances on this cluster; read while any node may be chosen.
+    #[serde(default, skip_serializing)]
+    pub running: Vec<Arc<Running>>,
     /// Where the PVCs and their classes allow the disks to be; read while no node is bound.
     #[serde(default)]
     pub topologies: Vec<Topology>,
@@ -80,6 +83,7 @@ impl Observed {
             cluster: cluster.into(),
             nodes: Vec::new(),
             placed: Vec::new(),
+            running: Vec::new(),
             topologies: Vec::new(),
             immediate_classes: BTreeSet::new(),
             fixed_classes: BTreeSet::new(),

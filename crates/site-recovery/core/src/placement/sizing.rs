@@ -18,6 +18,11 @@ const MIB: i64 = 1 << 20;
 const GIB: i64 = 1 << 30;
 /// XFS makes no file system below 300 MB.
 const SMALLEST_FILESYSTEM: i64 = 320 * MIB;
+/// The least size of a metadata PVC, unless the zone sets another. It serves a disk of 500 GiB, so that few outgrow theirs.
+pub const METADATA_MIN_BYTES: i64 = 16 * MIB;
+/// What the claim of a DRBD device requests. It is bound by name, and KubeVirt gives a guest the whole block device.
+/// With the disk's size, the disk would count twice against a quota.
+pub(crate) const FRONTEND_BYTES: i64 = MIB;
 /// The smallest volumes of drivers that do not round up.
 const DRIVER_MINIMA: [i64; 2] = [GIB, 4 * GIB];
 /// The event of a PVC whose provisioner has returned an error.
@@ -36,11 +41,32 @@ fn with_overhead(file_bytes: i64) -> i64 {
     file_bytes.saturating_add(file_bytes / 16 + 33 * MIB - 1) / MIB * MIB
 }
 
-/// The sizes to ask for in turn while the API server refuses a PVC. Only a LimitRange accepts a larger one, and no zone
-/// credential may read those.
+/// The sizes to ask for in turn while the API server refuses a PVC. Only a LimitRange accepts a larger one, and the site's
+/// processes may not read those.
 pub fn sizes_to_try(bytes: i64) -> impl Iterator<Item = i64> {
     let larger = [1, 2, 4, 8, 16].map(|n| n * GIB).into_iter();
     std::iter::once(bytes).chain(larger.filter(move |size| *size > bytes))
+}
+
+/// The same for the claim of a DRBD device, which cannot request more than the device has.
+pub fn frontend_requests(device_bytes: i64) -> impl Iterator<Item = i64> {
+    let smaller = sizes_to_try(FRONTEND_BYTES).filter(move |size| *size < device_bytes);
+    smaller.chain([device_bytes])
+}
+
+/// What DRBD's metadata needs of a PVC, and the least that can be provisioned for it.
+fn metadata_sizes(disk_bytes: i64, mode: VolumeMode) -> (i64, i64) {
+    let size = metadata_bytes(disk_bytes);
+    match mode {
+        VolumeMode::Block => (size, 0),
+        VolumeMode::Filesystem => (with_overhead(size), SMALLEST_FILESYSTEM),
+    }
+}
+
+/// The size of a disk's metadata PVC with the default settings.
+pub(crate) fn least_metadata_claim(disk_bytes: i64, mode: VolumeMode) -> i64 {
+    let (needs, least) = metadata_sizes(disk_bytes, mode);
+    needs.max(least).max(METADATA_MIN_BYTES)
 }
 
 /// Whether what was created then has waited long enough for its cause to be looked up and reported.
@@ -153,11 +179,7 @@ pub(super) fn data(seen: &Observed, volume: &DRBDVolumeSpec) -> Wanted {
 
 pub(super) fn metadata(seen: &Observed, volume: &DRBDVolumeSpec) -> Wanted {
     let name = names::metadata_pvc(&resource_name(seen), volume.index);
-    let size = metadata_bytes(volume.size_bytes);
-    let (needs, least) = match volume.volume_mode {
-        VolumeMode::Block => (size, 0),
-        VolumeMode::Filesystem => (with_overhead(size), SMALLEST_FILESYSTEM),
-    };
+    let (needs, least) = metadata_sizes(volume.size_bytes, volume.volume_mode);
     let new = NewClaim {
         owned: true,
         ..claim(volume, name, needs.max(least).max(seen.metadata_min_bytes))

@@ -482,3 +482,35 @@ fn a_recreated_standby_takes_only_its_own_claim_in_place_of_that_on_a_lost_node(
         assert_eq!(status.backing_uids["db01-root"] != "lost", is_taken);
     }
 }
+
+#[test]
+fn a_standby_goes_where_it_has_room_beside_other_standbys_and_running_vms() {
+    let memory = |size: &str| json!({"requests": {"memory": size}});
+    let placed = |node: &str, name: &str, size: &str| {
+        let placed =
+            json!({"namespace": "shop", "name": name, "node": node, "constraints": memory(size)});
+        serde_json::from_value::<Placed>(placed).unwrap().into()
+    };
+    let node = |name: &str, bound| Node {
+        allocatable: [("memory".into(), "32Gi".into())].into(),
+        bound,
+        ..eligible(name)
+    };
+    let mut seen = seen(
+        vec![node("n1", 1), node("n2", 2), node("n3", 0)],
+        None,
+        None,
+    );
+    let key = farshore_site_recovery_api::meta::annotations::NODE_CONSTRAINTS;
+    seen.resource.metadata.annotations = Some([(key.into(), memory("20Gi").to_string())].into());
+    seen.placed = vec![
+        placed("n1", "erp", "20Gi"),
+        placed("n2", "dns", "1Gi"),
+        placed("n2", "ntp", "1Gi"),
+    ];
+    let instance =
+        json!({"spec": {"domain": {"resources": memory("20Gi")}}, "status": {"nodeName": "n3"}});
+    seen.running = vec![Running::from(instance).into()];
+    let (chosen, _) = node::bind(&seen, &mut Decision::default());
+    assert_eq!(chosen.as_deref(), Some("n2"));
+}

@@ -58,13 +58,15 @@ use crate::activity::Lock;
 use crate::drbd::sync;
 use crate::ignored;
 use crate::needs::Need;
+use crate::surroundings::Checks;
 
 /// A condition that is True while the node in `NodeLost` is the standby's, and absent otherwise.
 pub const STANDBY_NODE_LOST: &str = "StandbyNodeLost";
 /// What every VM loses while it is protected. Admission and the CLI warn of it beforehand.
-pub const SIDE_EFFECTS: [&str; 2] = [
+pub const SIDE_EFFECTS: [&str; 3] = [
     "a VirtualMachineSnapshot cannot be restored over a protected VM, and lacks its TPM and EFI state",
     "a protected VM cannot live-migrate: adding CPU or memory and updating its virt-launcher and QEMU need a restart, and with evictionStrategy LiveMigrate the alert VMCannotBeEvicted fires",
+    "a Velero backup of a protected VM is crash-consistent, and lacks its TPM and EFI state",
 ];
 /// Pause while something moves; changes on either cluster are also watched.
 pub const MOVING: Duration = Duration::from_secs(5);
@@ -122,6 +124,9 @@ pub struct Observed {
     /// The name of its group; read only when the source has no VM.
     #[serde(default)]
     pub group: Option<String>,
+    /// What was last found of the VM's surroundings on the standby site.
+    #[serde(skip)]
+    pub checks: Checks,
 }
 
 /// One write. VMs and DRBDResources are those of the request's VM.
@@ -170,6 +175,15 @@ pub enum Step {
         name: String,
         /// A merge patch of its labels.
         labels: Value,
+    },
+    /// Changes the labels that a backing claim has from its VM.
+    LabelForBackups {
+        /// Where.
+        cluster: String,
+        /// Its name.
+        name: String,
+        /// A merge patch of its metadata, with its UID.
+        metadata: Value,
     },
     /// Copies a ControllerRevision of the primary VM for the standby VM, which owns the copy.
     CopyRevision {
@@ -435,6 +449,12 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
             unprotect::source_first::order(ctx, &mut decision.steps);
         }
     }
+}
+
+/// Whether a decision lets a new protection begin. The adoption of an existing pair does not.
+pub fn begins(request: &ProtectionRequest, decision: &Decision) -> bool {
+    request.status.as_ref().and_then(|status| status.phase) == Some(ProtectionPhase::Validating)
+        && decision.status.phase == Some(ProtectionPhase::CreatingDRBD)
 }
 
 /// Whether the request has given up a protection that failed after it had stopped the VM.

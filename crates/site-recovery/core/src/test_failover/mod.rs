@@ -22,6 +22,7 @@
 
 pub mod clean_up;
 pub mod isolation;
+mod network;
 pub mod objects;
 mod point;
 pub mod preflight;
@@ -126,6 +127,8 @@ pub struct Target {
     pub nodes: Seen<Vec<Node>>,
     /// The labels of the members' namespaces. Read until the test has its own.
     pub namespace_labels: Seen<BTreeMap<String, BTreeMap<String, String>>>,
+    /// The Services and NetworkPolicies of those namespaces. Read while the test VMs are created.
+    pub network: Vec<Value>,
     /// The group's mirror. Read while the test is pending.
     pub mirror: Seen<ProtectionGroup>,
     /// The recovery point that is tested: see [`Self::rewind_to`].
@@ -148,6 +151,7 @@ impl Target {
             snapshot_classes: Seen::Unknown(why.into()),
             nodes: Seen::Unknown(why.into()),
             namespace_labels: Seen::Unknown(why.into()),
+            network: Vec::new(),
             mirror: Seen::Unknown(why.into()),
             point: Seen::Unknown(why.into()),
             refused_by_restore: false,

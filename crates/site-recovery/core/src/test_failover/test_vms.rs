@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::objects::{
     ACCOUNT, CLAIM, CONTENT, INSTANCE, NAMESPACE, SNAPSHOT, TestObjects, VM, text, title,
 };
-use super::{Decision, Next, Step, TestContext, isolation, set, snapshots, state};
+use super::{Decision, Next, Step, TestContext, isolation, network, set, snapshots, state};
 use crate::drbd::options::Options;
 use crate::group::local::complaint;
 use crate::needs::{self, Need};
@@ -120,6 +120,7 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
             continue;
         }
         missing.extend(references(ctx, standby));
+        missing.extend(steps(made, network::objects(ctx, standby)));
         missing.push(Step::Create(copy(ctx, of, resource, standby)));
     }
     if !waits.is_empty() {

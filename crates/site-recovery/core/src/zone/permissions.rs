@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::inventory::{Class, Rules};
 use k8s_openapi::api::authorization::v1::ResourceRule;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,6 +16,25 @@ pub const MUTATING_WEBHOOKS: [&str; 3] = [
     "mutatingwebhookconfigurations",
     "storageprofiles",
     "virtualmachinesnapshots",
+];
+
+/// The compared resources of which a zone also reads or writes single objects.
+const USED_BY_NAME: [&str; 15] = [
+    "clusterrolebindings",
+    "clusterroles",
+    "configmaps",
+    "daemonsets",
+    "deployments",
+    "mutatingwebhookconfigurations",
+    "network-attachment-definitions",
+    "rolebindings",
+    "roles",
+    "serviceaccounts",
+    "validatingwebhookconfigurations",
+    "virtualmachineclusterinstancetypes",
+    "virtualmachineclusterpreferences",
+    "virtualmachineinstancetypes",
+    "virtualmachinepreferences",
 ];
 
 /// One verb on one resource, in all namespaces.
@@ -66,6 +86,24 @@ impl Permission {
         })
     }
 
+    /// Whether it only serves to compare or copy the objects around VMs. Nothing probes for it: a kind that may not be
+    /// read changes no condition, and a copy that is refused is named.
+    fn is_for_surroundings(&self) -> bool {
+        match (&*self.resource, &*self.verb) {
+            ("services" | "secrets" | "persistentvolumeclaims" | "virtualmachines" | "jobs", _) => {
+                false
+            }
+            ("networkpolicies", verb) => !["list", "create"].contains(&verb),
+            (resource, verb) if USED_BY_NAME.contains(&resource) => verb == "list",
+            ("apiservices", _) => true,
+            (resource, _) => {
+                let name = format!("{resource}.{}", self.group);
+                let class = Rules::built_in().get(name.trim_end_matches('.')).class;
+                class.is_compared() && class != Class::Unknown
+            }
+        }
+    }
+
     /// Whether a rule allows this on every object.
     pub fn is_allowed_by(&self, rule: &ResourceRule) -> bool {
         let resource = match self.subresource.as_str() {
@@ -100,7 +138,7 @@ impl std::fmt::Display for Permission {
 }
 
 /// What the roles among these manifests allow. Rules for objects of certain names are left out: they are no
-/// permission on the resource.
+/// permission on the resource. So is what only serves the surroundings of VMs.
 pub fn of_roles(manifests: &[Value]) -> BTreeSet<Permission> {
     let texts = |rule: &Value, field: &str| -> Vec<String> {
         let all = rule[field].as_array().into_iter().flatten();
@@ -120,6 +158,7 @@ pub fn of_roles(manifests: &[Value]) -> BTreeSet<Permission> {
             }
         }
     }
+    allowed.retain(|it| !it.is_for_surroundings());
     allowed
 }
 

@@ -96,6 +96,7 @@ impl World {
                 namespace_labels: Seen::Absent,
                 point: Seen::Absent,
                 refused_by_restore: false,
+                network: Vec::new(),
                 mirror: Seen::Absent,
             },
             progress: None,
@@ -1096,5 +1097,34 @@ fn a_test_clones_the_recorded_snapshots_and_verifies_only_a_point_that_a_restore
         assert_eq!(Vec::from_iter(handles), ["recorded"; 4]);
         let marks = |step: &Step| matches!(step, Step::AnnotatePoint { patch, .. } if patch["metadata"]["annotations"][VERIFIED].is_string());
         assert_eq!(world.steps.iter().any(marks), is_verified);
+    }
+}
+
+#[test]
+fn a_test_gets_internal_services_and_policies_only_where_they_cannot_open_its_isolation() {
+    for (isolation, policy) in [("Isolated", "isolated"), ("None", "office")] {
+        let mut world = World::new(json!({"networkIsolation": isolation}));
+        let metadata = |name: &str| json!({"name": name, "namespace": "shop", "annotations": {"example.com/host": "shop"}});
+        let selector = json!({"kubevirt.io": "virt-launcher"});
+        world.seen.target.network = vec![
+            json!({"kind": "NetworkPolicy", "metadata": metadata("office"), "spec": {"podSelector": {}, "ingress": [{}]}}),
+            json!({"kind": "Service", "metadata": metadata("other"), "spec": {"selector": {"app": "other"}}}),
+            json!({"kind": "Service", "metadata": metadata("web"), "spec": {
+                "type": "LoadBalancer", "externalIPs": ["192.0.2.1"], "selector": selector, "ports": [{"port": 80, "nodePort": 30080}]}}),
+        ];
+        world.until(TestPhase::Running);
+        let policies = world.objects(objects::POLICY);
+        assert_eq!(
+            Vec::from_iter(policies.iter().map(|it| text(it, "/metadata/name"))),
+            [policy]
+        );
+        let [service] = world.objects(farshore_common::kind::SERVICE)[..] else {
+            panic!("not one Service");
+        };
+        assert_eq!(
+            service["spec"],
+            json!({"selector": selector, "ports": [{"port": 80}]})
+        );
+        assert!(service["metadata"]["annotations"].is_null());
     }
 }

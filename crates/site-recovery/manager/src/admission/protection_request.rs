@@ -43,16 +43,18 @@ pub(super) async fn answer(look: &Look, asked: Asked<ProtectionRequest>) -> Verd
     {
         let unchecked = |why: &str| format!("the VM cannot be validated now: {why}");
         match timeout_at(deadline, precheck(&look.hub, new)).await {
-            Ok(Ok(Some(validated))) if validated.status == "False" => {
+            Ok(Ok((Some(validated), _))) if validated.status == "False" => {
                 verdict.refusal = Some(Refusal {
                     reason: Reason::Forbidden,
                     message: validated.message,
                     field: None,
                 });
             }
-            Ok(Ok(Some(validated))) if validated.status == "True" => {}
-            Ok(Ok(Some(validated))) => verdict.warnings.push(validated.message),
-            Ok(Ok(None)) => verdict
+            Ok(Ok((Some(validated), warnings))) if validated.status == "True" => {
+                verdict.warnings.extend(warnings)
+            }
+            Ok(Ok((Some(validated), _))) => verdict.warnings.push(validated.message),
+            Ok(Ok((None, _))) => verdict
                 .warnings
                 .push(unchecked("the manager would not begin yet")),
             Ok(Err(why)) => verdict.warnings.push(unchecked(&why.to_string())),

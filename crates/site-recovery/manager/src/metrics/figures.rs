@@ -12,6 +12,7 @@ use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, TestFailover, names};
 use farshore_site_recovery_core::failover::lock;
+use farshore_site_recovery_core::surroundings::ADVISORY;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -38,7 +39,8 @@ fn application<'a>(group: &'a ProtectionGroup, seen: &Seen) -> Application<'a> {
     Application {
         metadata: &group.metadata,
         is_protected: conditions::is_true(all, group::MEMBERS_PROTECTED)
-            && conditions::get(all, group::RECOVERABLE).is_none_or(|c| c.status != "False")
+            && conditions::get(all, group::RECOVERABLE)
+                .is_none_or(|c| c.status != "False" || ADVISORY.contains(&c.reason.as_str()))
             && matches!(rpo_status, Some(RpoStatus::Compliant | RpoStatus::AtRisk)),
         rpo_seconds: replication.and_then(rpo_seconds),
         last_verified: tests.filter_map(passed_at).max(),

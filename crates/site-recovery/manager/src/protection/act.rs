@@ -116,6 +116,14 @@ impl Actor<'_> {
                     .merge(name, &patch)
                     .await
             }
+            Step::LabelForBackups {
+                cluster,
+                name,
+                metadata,
+            } => {
+                let claims = self.json(cluster, PERSISTENT_VOLUME_CLAIM)?;
+                claims.merge(name, &json!({"metadata": metadata})).await
+            }
             Step::CopyRevision {
                 cluster,
                 original,
@@ -381,7 +389,7 @@ impl Actor<'_> {
                 })?)
             }
         };
-        let labels = json!({labels::ZONE: self.hub.zone, labels::PROTECTION_REQUEST: self.seen.request.name_any()});
+        let labels = json!({labels::ZONE: self.hub.zone, labels::PROTECTION_REQUEST: self.seen.request.name_any(), labels::NO_BACKUP: "true"});
         let shared = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "labels": labels}, "data": {SECRET_KEY: content}});
         for secrets in lacking {
             secrets.create_new(&shared).await?;

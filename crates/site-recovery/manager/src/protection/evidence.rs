@@ -91,7 +91,7 @@ fn changes_only_the_role(patch: &Value) -> bool {
 fn of_established(seen: &Observed, step: &Step) -> Evidence {
     let request = &seen.request;
     let is_routine = match step {
-        Step::ReportDrbdVolume { .. } => true,
+        Step::ReportDrbdVolume { .. } | Step::LabelForBackups { .. } => true,
         Step::PatchResource { patch, .. } if changes_only_the_role(patch) => {
             if super::is_forced(request) {
                 return Evidence::OWN | RESOURCES | OTHER_SIDE;
@@ -142,6 +142,7 @@ fn of_building(seen: &Observed, step: &Step) -> Evidence {
         | Step::CreateNamespace { .. }
         | Step::CreateDrbdVolume { .. }
         | Step::ReportDrbdVolume { .. }
+        | Step::LabelForBackups { .. }
         | Step::CreateResource { .. }
         | Step::CreateVm { .. } => Evidence::NONE,
         // The end of the staging is an annotation. It gives DRBD the disks, which the VM must have let go of.

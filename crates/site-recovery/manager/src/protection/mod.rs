@@ -20,6 +20,8 @@ use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{VALIDATED, VM_STOPPED};
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_core::protection::pair::backup;
+use farshore_site_recovery_core::protection::protect::quota;
 use farshore_site_recovery_core::protection::{self, roles};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -146,7 +148,8 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         .patch_status(
             &mut metadata,
             &WithProgress::new(&seen.request.status, seen.progress.as_ref()),
-            &WithProgress::new(&decision.status, decision.progress.as_ref()),
+            &WithProgress::new(&decision.status, decision.progress.as_ref())
+                .beginning(protection::begins(&seen.request, &decision)),
         )
         .await?;
     drop(ports);
@@ -204,15 +207,24 @@ pub(crate) async fn preview_move(
     protection::replace_node::preview(&seen, hub.now())
 }
 
-/// The condition `Validated` that a request would get. Nothing is written.
+/// The condition `Validated` that a request would get, and the warnings for a valid one. Nothing is written.
 pub(crate) async fn precheck(
     hub: &Hub,
     request: &ProtectionRequest,
-) -> Result<Option<Condition>, ReconcileError> {
+) -> Result<(Option<Condition>, Vec<String>), ReconcileError> {
     let mut request = request.clone();
     request.status.get_or_insert_default().phase = Some(ProtectionPhase::Validating);
-    let (mut seen, _) = Box::pin(observe::observe(hub, request)).await?;
+    let (mut seen, clusters) = Box::pin(observe::observe(hub, request)).await?;
     observe::add_others(hub, &mut seen).await?;
     let status = protection::decide(&seen, hub.now()).status;
-    Ok(conditions::get(&status.conditions, VALIDATED).cloned())
+    let mut warnings = Vec::new();
+    if conditions::is_true(&status.conditions, VALIDATED) {
+        let quotas = dry_runs::quotas(&seen, &clusters).await;
+        warnings.extend(quota::warning(&seen, &status.volumes, &quotas, hub.now()));
+        warnings.extend(backup::warning(&seen, &status.volumes, hub.now()));
+    }
+    Ok((
+        conditions::get(&status.conditions, VALIDATED).cloned(),
+        warnings,
+    ))
 }

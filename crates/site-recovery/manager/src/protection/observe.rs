@@ -38,7 +38,7 @@ use super::site::CLASSES_VALID;
 use super::{claims, dry_runs, is_forced, references};
 use crate::hub::{Clusters, Hub};
 use crate::indexes::FAILOVER_BY_GROUP;
-use crate::reads;
+use crate::{reads, surroundings};
 
 /// How long it is believed that a Secret exists. No watch reports those, and DRBD needs one only when a node configures it.
 const SECRET_VALID: Duration = Duration::from_mins(5);
@@ -214,6 +214,7 @@ pub async fn observe(
         metadata_classes: added.metadata_storage_classes,
         verify_schedule: added.verify_schedule,
         swept,
+        checks: hub.findings.get(&request),
         zone_namespace_uid: hub.namespace_uid().await?.to_owned(),
         request,
         zone,
@@ -261,7 +262,8 @@ pub async fn observe(
             references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
         }
     } else if needs.settled || needs.building {
-        references::observe(&mut seen, &reachable).await;
+        let has_services = !surroundings::copies_networking(hub, &seen.request).await?;
+        references::observe(&mut seen, &reachable, has_services).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }
     if (needs.settled || needs.changing_roles) && protection::replace_node::is_due(&seen) {

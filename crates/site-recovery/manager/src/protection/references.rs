@@ -16,8 +16,9 @@ use crate::hub::Clusters;
 
 pub const REVISION: Kind = kind("apps/v1", "ControllerRevision", "controllerrevisions");
 
-/// Looks for all of it on the standby side, and on the source for what can be compared with that.
-pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
+/// Looks for all of it on the standby side, and on the source for what can be compared with that. Without
+/// `has_services`, the Services are copied and named with the VM's other surroundings.
+pub async fn observe(seen: &mut Observed, clusters: &Clusters, has_services: bool) {
     let (source, namespace) = (
         &seen.request.spec.source_cluster,
         &seen.request.spec.vm_namespace,
@@ -41,7 +42,8 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
             CauseKind::Forbidden,
             "the credential may not list Services",
         )),
-        false => services(client, vm).await,
+        false if has_services => services(client, vm).await,
+        false => Seen::Present(Vec::new()),
     };
     let target = seen.sides.keys().find(|cluster| *cluster != source);
     let mut all = needs::of(&site_values::on(vm, target.unwrap_or(source)));

@@ -1,5 +1,6 @@
 //! Carries out a step of a test; each may be repeated.
 
+use farshore_common::kind::SERVICE;
 use farshore_common::object::{namespace, text};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
@@ -25,7 +26,7 @@ pub(super) async fn run(
     let objects = |api_version: &str, kind: &str, namespace: &str| {
         let known = KINDS
             .iter()
-            .chain([&ACCOUNT])
+            .chain([&ACCOUNT, &SERVICE])
             .find(|k| k.api_version == api_version && k.kind == kind);
         let known = known.ok_or_else(|| ReconcileError::new(format!("tests create no {kind}")))?;
         there().map(|cluster| cluster.json(*known, namespace))

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::Seen;
-use farshore_common::kind::PERSISTENT_VOLUME;
+use farshore_common::kind::{PERSISTENT_VOLUME, SERVICE};
 use farshore_common::object::text;
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::extension::Extended;
@@ -13,7 +13,7 @@ use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, TestFailover, VmRef};
 use farshore_site_recovery_core::kinds::{SNAPSHOT_CLASS, VM};
 use farshore_site_recovery_core::test_failover::objects::{
-    CLAIM, CONTENT, KINDS, NAMESPACE, SNAPSHOT, TestObjects, selector, volume_to_check,
+    CLAIM, CONTENT, KINDS, NAMESPACE, POLICY, SNAPSHOT, TestObjects, selector, volume_to_check,
 };
 use farshore_site_recovery_core::test_failover::{Observed, Target, target};
 use futures::future::join_all;
@@ -95,6 +95,10 @@ pub(super) async fn observe(
             seen.target.namespace_labels = namespace_labels(&cluster, &seen.requests).await;
         }
         if phase == Some(TestPhase::Provisioning) {
+            match network(&cluster, &seen.requests).await {
+                Ok(all) => seen.target.network = all,
+                Err(cause) => seen.target.vms = Seen::Unknown(cause),
+            }
             let names: Vec<&str> = made.of(CLAIM).filter_map(volume_to_check).collect();
             let volumes = cluster.json(PERSISTENT_VOLUME, "");
             for name in names {
@@ -148,6 +152,7 @@ async fn read_target(
         snapshot_classes,
         nodes,
         namespace_labels: Seen::Absent,
+        network: Vec::new(),
         mirror: Seen::Absent,
         point: Seen::Absent,
         refused_by_restore: false,
@@ -172,8 +177,30 @@ async fn namespace_labels(
     Seen::Present(all)
 }
 
+/// The Services and NetworkPolicies in the members' namespaces. A credential of release 0.1.0 may not list Services.
+async fn network(
+    cluster: &ClusterClient,
+    requests: &[ProtectionRequest],
+) -> Result<Vec<Value>, Cause> {
+    let names = BTreeSet::from_iter(requests.iter().map(|r| &r.spec.vm_namespace));
+    let (cluster, mut all) = (cluster.unwatched().live(), Vec::new());
+    for name in names {
+        for kind in [POLICY, SERVICE] {
+            match cluster.json(kind, name).look_all("").await.known() {
+                Ok(found) => all.extend(found.into_iter().flatten().map(|it| kind.manifest(it))),
+                Err(cause) if cause.kind == CauseKind::Forbidden => {}
+                Err(cause) => return Err(cause),
+            }
+        }
+    }
+    Ok(all)
+}
+
 async fn created(cluster: &ClusterClient, selector: &str) -> Seen<TestObjects> {
-    let kinds = Vec::from_iter(KINDS.iter().map(|kind| cluster.json(*kind, "")));
+    // An older credential may not watch policies.
+    let unwatched = cluster.unwatched().live();
+    let on = |kind| if kind == POLICY { &unwatched } else { cluster };
+    let kinds = Vec::from_iter(KINDS.iter().map(|kind| on(*kind).json(*kind, "")));
     let mut all = vec![];
     for found in join_all(kinds.iter().map(|kind| kind.look_if_served(selector))).await {
         match found {

@@ -571,8 +571,13 @@ impl World {
             .into_iter()
             .zip(marks)
             .flat_map(|(s, mark)| s.request_log().since(mark));
-        all.filter(|e| e.is_write() && e.resource != "leases" && e.manager != "fake")
-            .collect()
+        all.filter(|e| {
+            e.is_write()
+                && e.resource != "leases"
+                && !e.resource.ends_with("reviews")
+                && e.manager != "fake"
+        })
+        .collect()
     }
 
     pub fn marks(&self) -> [u64; 3] {

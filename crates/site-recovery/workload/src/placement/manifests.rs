@@ -45,6 +45,7 @@ pub fn claims(resource: &DRBDResource, new: &NewClaim) -> Vec<Variant> {
     });
     if new.owned {
         claim["metadata"]["ownerReferences"] = json!([owner(resource)]);
+        claim["metadata"]["labels"][labels::NO_BACKUP] = json!("true");
     } else {
         claim["metadata"]["annotations"] = json!({annotations::CREATED_FOR: resource.name_any()});
     }
@@ -119,6 +120,7 @@ pub fn with_selinux(variants: Vec<Variant>, others: &[Value]) -> Vec<Variant> {
 fn anchor(resource: &DRBDResource, new: &NewAnchor, image: &str) -> Value {
     let mut labels = inherited_labels(resource);
     labels.insert(labels::COMPONENT.into(), components::DRBD_ANCHOR.into());
+    labels.insert(labels::NO_BACKUP.into(), "true".into());
     let (mut volumes, mut devices, mut mounts) = (Vec::new(), Vec::new(), Vec::new());
     for (n, claim) in new.claims.iter().enumerate() {
         let (name, path) = (format!("volume-{n}"), format!("/volumes/{claim}"));

@@ -15,8 +15,8 @@ use farshore_site_recovery_core::drbd::options::{Options, Origin};
 use farshore_site_recovery_core::group::local::Instance;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE};
 use farshore_site_recovery_core::placement::{
-    Anchor, Binding, Claim, Node, Observed, Placed, Topology, VolumeClaims, Warning, handover_pod,
-    is_outgrown, is_stuck, origin_claim,
+    Anchor, Binding, Claim, Node, Observed, Placed, Running, Topology, VolumeClaims, Warning,
+    handover_pod, is_outgrown, is_stuck, origin_claim,
 };
 use k8s_openapi::api::core::v1::{
     self as core, Event, PersistentVolume, PersistentVolumeClaim, Pod,
@@ -83,6 +83,10 @@ pub async fn observe(cx: &Context, resource: DRBDResource) -> Result<Observed, R
         seen.consumer_node = consumer_node(&pods, &seen.resource, &anchor).await?;
     }
     seen.placed = placed(cx).await?;
+    if seen.vm_node.is_none() {
+        let instances = cx.cached().local::<Running>(INSTANCE, "").unwatched();
+        seen.running = instances.shared().list_if_served("").await?;
+    }
     seen.nodes = all_nodes(cx, &seen.resource.spec.zone).await?;
     let mut bound = BTreeMap::<&str, usize>::new();
     for placed in &seen.placed {

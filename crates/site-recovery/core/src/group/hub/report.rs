@@ -18,6 +18,7 @@ use crate::message;
 use crate::new_condition::NewCondition;
 use crate::protection::STANDBY_NODE_LOST;
 use crate::protection::settled::drain;
+use crate::surroundings::ADVISORY;
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {
@@ -280,12 +281,19 @@ impl Hub<'_> {
             Vec::from_iter(found.map(|(vm, c)| (vm, c.reason.clone())))
         };
         let (lacking, namespace) = (with("False"), self.namespace());
-        if !lacking.is_empty() {
+        if let Some((_, first)) = lacking.first() {
+            let reason = match lacking
+                .iter()
+                .all(|(_, it)| ADVISORY.contains(&it.as_str()))
+            {
+                true => first.clone(),
+                false => "MembersNotRecoverable".into(),
+            };
             let message = format!(
                 "Not every member would be recovered completely: {}. Run: kubectl -n {namespace} describe protectionrequests",
                 message::by_cause(lacking)
             );
-            NewCondition::unmet("MembersNotRecoverable", message)
+            NewCondition::unmet(&reason, message)
         } else if with("True").len() < members.len() {
             let message = format!(
                 "Not every member is known to be recoverable. Run: kubectl -n {namespace} get protectionrequests"

@@ -1,13 +1,38 @@
 //! A VM that was made from a protected VM's manifest, as by an export or a backup. The marks that it inherits describe the original.
 
-use farshore_common::words;
-use farshore_site_recovery_api::meta::annotations;
+use farshore_common::kubevirt::Volume;
+use farshore_common::{object, words};
+use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::names;
 use serde_json::Value;
 
-use super::originals::Originals;
+use super::originals::{Originals, stands_for};
 use super::{disks, identity};
 use crate::protection::context::RequestContext;
 use crate::vm;
+
+/// Moves a VM that Velero restores from its frontends to their backing claims, which the backup has with their data.
+/// A DataVolume that it once named may not be in the backup, and its template would import the disk again.
+pub fn use_restored_disks(copy: &mut Value) {
+    if object::label(copy, labels::RESTORED_BY_VELERO).is_empty() {
+        return;
+    }
+    let (kept, suffix) = (
+        Originals::of(copy).unwrap_or_default().volumes,
+        names::frontend_pvc(""),
+    );
+    let volumes = copy.pointer_mut("/spec/template/spec/volumes");
+    for volume in volumes.and_then(Value::as_array_mut).into_iter().flatten() {
+        let backing = Volume(volume)
+            .direct_claim()
+            .and_then(|it| it.strip_suffix(&suffix));
+        if let Some(backing) = backing
+            && kept.iter().any(|original| stands_for(volume, original))
+        {
+            *volume = Volume(volume).on_claim(backing);
+        }
+    }
+}
 
 /// Removes all that protection has added. The copy keeps its volumes: the recorded ones are the original's.
 pub fn release(copy: &mut Value) {

@@ -1,6 +1,7 @@
 //! The two DRBDResources of a VM, their storage and their health. Every activity builds on these.
 
 pub(super) mod backing;
+pub mod backup;
 pub(super) mod block_tracking;
 pub(super) mod drbd_volumes;
 pub mod health;

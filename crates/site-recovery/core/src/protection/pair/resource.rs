@@ -162,9 +162,11 @@ fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which, joi
     }
 }
 
-/// Labels of a DRBDResource, which the PVCs that are made for it inherit.
+/// Labels of a DRBDResource. The PVCs that are made for it inherit ours.
 fn labels_of(ctx: &RequestContext) -> BTreeMap<String, String> {
     let mut all = ctx.labels();
+    // A restored one would claim the ports and devices of the original.
+    all.insert(labels::NO_BACKUP.into(), "true".into());
     let uid = ctx.seen.request.metadata.uid.clone();
     all.extend(uid.map(|uid| (labels::PROTECTION_REQUEST_UID.to_string(), uid)));
     all

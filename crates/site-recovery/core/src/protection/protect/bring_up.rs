@@ -22,7 +22,7 @@ use crate::protection::context::{RequestContext, Which};
 use crate::protection::downtime::{self, AFTER_FAULT, Stage};
 use crate::protection::manifest::{disk_io, disks};
 use crate::protection::pair::health::{self, Health};
-use crate::protection::pair::{drbd_volumes, report, resource, state};
+use crate::protection::pair::{backup, drbd_volumes, report, resource, state};
 use crate::protection::standby::{dependencies, recoverable};
 use crate::protection::{Decision, MOVING, Side, Step, roles};
 use crate::{message, run_state};
@@ -91,6 +91,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     if staging::are_prepared(ctx) || swapped {
         decision.steps.extend(staging::make_standby(ctx, &volumes));
     }
+
+    backup::follow(ctx, decision);
 
     let synced = health.trouble.is_none() && drbd_volumes::all_reported(ctx, &volumes);
     let down = conditions::is_true(&decision.status.conditions, condition::VM_STOPPED);

@@ -19,6 +19,7 @@ use super::{claim_checks, staging};
 use crate::protection::context::{RequestContext, not_protected};
 use crate::protection::manifest::{disks, volumes};
 use crate::protection::pair::{backing, health, ports, state};
+use crate::protection::standby::checks;
 use crate::protection::{Decision, MOVING, SETTLED, roles};
 use crate::{age, vm};
 
@@ -53,6 +54,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             decision.status.drbd_resource_name = Some(ctx.resource.clone());
             decision.status.volumes = volumes;
             report_valid(ctx, decision);
+            checks::await_comparison(ctx, decision);
         }
         Err(Verdict::Wait(reason, told)) => {
             // What only waits has not failed.

@@ -15,7 +15,7 @@ use crate::activity::{Activities, Activity, Running};
 use crate::drbd::link_test;
 use crate::drbd::node_move::{NodeMove, Place, Stage};
 use crate::drbd::sync::Link;
-use crate::placement::{self, Constraints, Misfit, Node, OUT_OF_SERVICE, Topology};
+use crate::placement::{self, Constraints, Load, Misfit, Node, OUT_OF_SERVICE, Topology};
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::originals::Originals;
 use crate::protection::pair::backing;
@@ -391,7 +391,7 @@ impl<'a> Replica<'a> {
             .collect()
     }
 
-    /// The best other node: by the VM's preference, then with the fewest replicas.
+    /// The best other node: by room, the VM's preference, load, and the number of replicas.
     fn choose(&self, volumes: &[Topology]) -> Result<Place, Misfits<'a>> {
         let (site, spec) = (self.site, &self.resource.spec);
         let needs = Constraints::of_resource(self.resource).unwrap_or_default();
@@ -403,7 +403,9 @@ impl<'a> Replica<'a> {
         // A stored network may not be in force. Placement corrects the address if it is.
         let network = network.filter(|it| it.contains(&self.from.address));
         let (mut fitting, mut misfits) = (Vec::new(), Vec::new());
+        let load = Load::new(&site.placed, &[]);
         for node in site.nodes.iter().filter(|it| it.name != self.from.node) {
+            let fill = load.with(node, &needs);
             let mut informed = node.clone();
             informed.inform(None, network.as_ref());
             let others = || site.placed.iter().filter(|it| it.node == node.name);
@@ -423,7 +425,9 @@ impl<'a> Replica<'a> {
                 Some(misfit) => misfits.push((node, misfit)),
                 None => fitting.push((
                     (
+                        fill.is_over,
                         Reverse(node.preference(&needs)),
+                        fill.tenths,
                         others().count(),
                         &node.name,
                     ),

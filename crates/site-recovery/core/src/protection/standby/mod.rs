@@ -1,5 +1,6 @@
 //! The VM of the standby side follows its source, so that a failover starts the same machine.
 
+pub(super) mod checks;
 pub(super) mod dependencies;
 pub(super) mod lost_site;
 pub(super) mod namespace;

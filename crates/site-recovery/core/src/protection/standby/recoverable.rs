@@ -7,7 +7,7 @@ use farshore_site_recovery_api::restore::HALF_RESTORED;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::dependencies::Findings;
-use super::namespace;
+use super::{checks, namespace};
 use crate::drbd::restore::is_half_restored;
 use crate::message::without_command;
 use crate::new_condition::NewCondition;
@@ -17,11 +17,13 @@ use crate::protection::Decision;
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::volumes::{self, Fate};
 use crate::protection::pair::{backing, state};
+use crate::surroundings::Comparison;
 
 /// Sets the condition of a request whose VM is protected, and names everything that would be missing. One that is not
 /// protected is dealt with by [`not_protected`].
 pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies: &Findings) {
     track_state(ctx, decision);
+    checks::report(ctx, decision);
     let all = &decision.status.conditions;
     if !conditions::is_true(all, condition::PROTECTED) {
         return;
@@ -65,33 +67,75 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
             condition::DEPENDENCIES_DIFFER,
             stale.map(|all| format!("cluster {target} has another {}", all.join(", "))),
         ),
+        (condition::INSUFFICIENT_CAPACITY, shortage(all)),
     ];
     let found: Vec<(&str, String)> = found
         .into_iter()
         .filter_map(|(reason, text)| Some((reason, text?)))
         .collect();
     let type_ = condition::RECOVERABLE;
-    let Some((reason, _)) = found.first() else {
-        let mut message = format!("A failover to {target} would start the same machine.");
-        if !dependencies.unchecked.is_empty() {
-            message += &format!(
-                " Not checked, for lack of permission: {}.",
-                dependencies.unchecked.join(", ")
-            );
+    let objects = conditions::get(all, condition::OBJECTS_NOT_CARRIED);
+    let not_carried = objects
+        .filter(|it| it.status == "True")
+        .map(|it| &*it.message);
+    let (truth, reason, mut sentences) = match (found.first(), objects) {
+        (Some((reason, _)), _) => {
+            let clauses = Vec::from_iter(found.iter().map(|(_, text)| text.as_str())).join("; ");
+            (
+                Truth::False,
+                *reason,
+                vec![format!(
+                    "A failover would not recover everything: {clauses}."
+                )],
+            )
         }
-        return ctx.set(decision, type_, Truth::True, type_, message);
+        (None, Some(_)) if not_carried.is_some() => {
+            (Truth::False, condition::OBJECTS_NOT_CARRIED, Vec::new())
+        }
+        (None, Some(pending)) => (
+            Truth::Unknown,
+            condition::NOT_COMPARED,
+            vec![pending.message.clone()],
+        ),
+        (None, None) => {
+            let mut sentences = vec![format!(
+                "A failover to {target} would start the same machine."
+            )];
+            if !dependencies.unchecked.is_empty() {
+                sentences.push(format!(
+                    "Not checked, for lack of permission: {}.",
+                    dependencies.unchecked.join(", ")
+                ));
+            }
+            (Truth::True, type_, sentences)
+        }
     };
-    let clauses: Vec<&str> = found.iter().map(|(_, text)| text.as_str()).collect();
-    let message = format!(
-        "A failover would not recover everything: {}.",
-        clauses.join("; ")
-    );
-    let told = conditions::get(all, type_).is_some_and(|c| c.reason == *reason);
-    // The condition of that name has an event of its own.
-    if !told && *reason != condition::DEPENDENCIES_MISSING {
-        decision.notes.push(Note::warning(*reason, &message));
+    if let Some(Ok(Comparison {
+        fault: Some(fault), ..
+    })) = &ctx.seen.checks.objects
+    {
+        sentences.push(without_command(&fault.to_string()).into());
     }
-    ctx.set(decision, type_, Truth::False, reason, message);
+    // Last, because it ends with a command.
+    sentences.extend(not_carried.map(String::from));
+    let message = sentences.join(" ");
+    let told = conditions::get(all, type_).is_some_and(|c| c.reason == reason);
+    // The condition of that name has an event of its own.
+    if truth == Truth::False && !told && reason != condition::DEPENDENCIES_MISSING {
+        decision.notes.push(Note::warning(reason, &message));
+    }
+    ctx.set(decision, type_, truth, reason, message);
+}
+
+/// The fact of the condition `InsufficientCapacity`, as a clause.
+fn shortage(all: &[Condition]) -> Option<String> {
+    let found = conditions::get(all, condition::INSUFFICIENT_CAPACITY)?;
+    Some(
+        found
+            .message
+            .trim_end_matches('.')
+            .replacen("The standby", "the standby", 1),
+    )
 }
 
 /// Sets the condition of a request whose VM is not protected.

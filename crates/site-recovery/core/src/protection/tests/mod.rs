@@ -14,5 +14,6 @@ mod restored;
 mod safety;
 mod settings;
 mod source_first;
+mod surroundings;
 mod unprotect;
 mod world;

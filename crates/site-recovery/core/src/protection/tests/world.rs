@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 use crate::drbd::options::Options;
 use crate::protection::{Decision, Found, Namespace, Observed, Side, Step, decide};
 use crate::run_state::{self, Guest};
+use crate::surroundings::{Checks, Comparison};
 use crate::vm;
 
 pub const EAST: &str = "east";
@@ -124,6 +125,10 @@ pub fn observed() -> Observed {
         metadata_classes: BTreeMap::new(),
         verify_schedule: None,
         swept: false,
+        checks: Checks {
+            objects: Some(Ok(Comparison::default())),
+            shortages: None,
+        },
     }
 }
 
@@ -299,6 +304,16 @@ impl World {
                 let live = self.side(cluster).pvcs.get_mut(name).ok_or("gone")?;
                 let mut claim = json!(live.present().ok_or("gone")?);
                 merge(&mut claim["metadata"]["labels"], labels);
+                *live = Seen::Present(from_json(claim));
+            }
+            Step::LabelForBackups {
+                cluster,
+                name,
+                metadata,
+            } => {
+                let live = self.side(cluster).pvcs.get_mut(name).ok_or("gone")?;
+                let mut claim = json!(live.present().ok_or("gone")?);
+                merge(&mut claim["metadata"], metadata);
                 *live = Seen::Present(from_json(claim));
             }
             Step::CopyRevision { .. } | Step::DetachDisk { .. } => {}

@@ -125,7 +125,7 @@ impl Step {
         use ProtectionPhase::{Degraded, FailingOver, Protected};
         let phase = request.status.as_ref().and_then(|status| status.phase);
         match self {
-            Self::CopyNeed { .. } => false,
+            Self::CopyNeed { .. } | Self::LabelForBackups { .. } => false,
             // A standby that cannot be rebuilt must not hold up the running VM's edits. A new pair needs each of these.
             Self::ShareSecret
             | Self::CreateNamespace { .. }

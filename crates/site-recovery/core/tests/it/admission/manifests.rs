@@ -2,7 +2,9 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_core::admission::{Asked, Change, Refusal, manifest, virtual_machine};
+use farshore_site_recovery_core::admission::{
+    Asked, Change, Refusal, manifest, restored_volume, virtual_machine,
+};
 use farshore_site_recovery_core::protection::manifest::disks;
 use farshore_site_recovery_core::run_state::{self, Guest};
 use farshore_site_recovery_core::vm;
@@ -220,4 +222,35 @@ fn the_copy_of_a_read_only_claim_stays_read_only() {
             }
         }
     }
+}
+
+#[test]
+fn a_vm_that_velero_restores_gets_its_backing_claims() {
+    let mut backed_up = protected_machine();
+    vm::label(&mut backed_up, "velero.io/restore-name", Some("copy"));
+    let mut restored = admit(create(&backed_up), None).unwrap();
+    let claims = [0, 1]
+        .map(|n| pod(&mut restored)["volumes"][n]["persistentVolumeClaim"]["claimName"].clone());
+    assert_eq!(claims, ["root", "data"]);
+    assert!(disks::is_restored(&restored));
+}
+
+#[test]
+fn a_restored_frontend_leads_to_no_drbd_device_and_holds_no_state() {
+    let admit = |spec: Value| {
+        let labels = json!({"velero.io/restore-name": "copy", "siterecovery.trilio.io/zone": "metro1", "persistent-state-for": "db01"});
+        let asked = create(&json!({"metadata": {"labels": labels}, "spec": spec}));
+        let patch = restored_volume::admit(&asked, &vm_facts(Seen::Absent).ours);
+        assert_eq!(patch[0]["value"], json!({"velero.io/restore-name": "copy"}));
+        patch[1]["value"].to_string()
+    };
+    let class = "site-recovery-drbd";
+    assert!(
+        !admit(json!({"storageClassName": class, "volumeName": "production"}))
+            .contains("production")
+    );
+    assert!(
+        !admit(json!({"storageClassName": class, "local": {"path": "/dev/drbd7"}}))
+            .contains("/dev/drbd")
+    );
 }

@@ -192,6 +192,7 @@ fn told(
         metadata_classes: [].into(),
         verify_schedule: None,
         swept: false,
+        checks: Default::default(),
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);
     let decision = protection::decide(&seen, jiff::Timestamp::UNIX_EPOCH);

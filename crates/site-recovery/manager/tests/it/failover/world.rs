@@ -473,7 +473,9 @@ impl World {
         let mut all = Vec::new();
         for (name, server) in self.servers() {
             let since = marks.get(name).copied().unwrap_or(0);
-            let own = |e: &LogEntry| e.user.ends_with(":tsr-manager") && e.is_write();
+            let own = |e: &LogEntry| {
+                e.user.ends_with(":tsr-manager") && e.is_write() && !e.resource.ends_with("reviews")
+            };
             let told = |e: &LogEntry| {
                 format!(
                     "{name} {} {}/{} by {}",

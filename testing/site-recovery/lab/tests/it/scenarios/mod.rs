@@ -48,6 +48,7 @@ mod run_state;
 mod shapes;
 mod site_groups;
 mod strict;
+mod surroundings;
 mod test_failover;
 mod unplanned;
 mod unprotecting;

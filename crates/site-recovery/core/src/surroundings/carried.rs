@@ -1,0 +1,329 @@
+//! The copies of what leads to a VM: its network policies, its Services, the routes to those, and their TLS Secrets.
+//!
+//! | primary site | standby site | what happens |
+//! | --- | --- | --- |
+//! | any object | none, or a copy | the copy follows |
+//! | none | a copy | the copy is deleted |
+//! | a copy | its original | the original follows, unless it was changed too |
+//! | none, or your own | your own | it is left alone, and a difference is named |
+
+use std::collections::BTreeMap;
+
+use farshore_common::inventory::{self, Class, Id, Inventory, Item, Resource, Rule, State};
+use farshore_common::kind::{SECRET, SERVICE};
+use farshore_common::object::{annotation, is_deleted, label, name, resource_version, uid};
+use farshore_common::{digest, service};
+use farshore_site_recovery_api::meta::{annotations, labels};
+use serde_json::{Value, json};
+
+use crate::{ownership, vm};
+
+/// external-dns ignores an object on which this annotation has another value than [`PUBLISHED`].
+const DNS_CONTROLLER: &str = "external-dns.alpha.kubernetes.io/controller";
+const PUBLISHED: &str = "dns-controller";
+/// Its value on the standby site, where nothing answers at the host name.
+const HELD: &str = "site-recovery-standby";
+/// OpenShift has chosen the host name of a Route with this annotation, in the domain of its cluster.
+const GENERATED_HOST: &str = "openshift.io/host.generated";
+
+/// Routes that take an address, a DNS record or a shared load balancer as soon as they exist.
+const CLAIMING: [&str; 3] = ["Gateway", "DNSEndpoint", "TargetGroupBinding"];
+
+/// Labels and annotations that belong to one site, by a part of their key in lower case.
+const OF_ONE_SITE: [&str; 26] = [
+    "siterecovery.trilio.io/",
+    "kubectl.kubernetes.io/",
+    "velero.io/backup-name",
+    "velero.io/restore-name",
+    // Fixed addresses and shared load balancers, which two sites would both announce.
+    "loadbalancerips",
+    "load-balancer-ip",
+    "lb-ipam-ips",
+    "lbipam.cilium.io/ips",
+    "eip-allocations",
+    "private-ipv4-addresses",
+    "static-ip",
+    "pip-name",
+    "load-balancer-id",
+    "load-balancer-name",
+    "alb.ingress.kubernetes.io/group.name",
+    "virtual-server.f5.com/ip",
+    "external-dns.alpha.kubernetes.io/target",
+    // What the controllers of a site record.
+    GENERATED_HOST,
+    "ip-allocated-from-pool",
+    "kube-vip.io/",
+    "cloud.google.com/neg-status",
+    "field.cattle.io/publicendpoints",
+    "ingress.kubernetes.io/backends",
+    "forwarding-rule",
+    "target-proxy",
+    "ingress.kubernetes.io/url-map",
+];
+
+/// Whether an object around a VM can be copied.
+pub fn is_carried(item: &Item) -> bool {
+    let is_kind = match item.class {
+        Class::Policy => true,
+        Class::Route => !CLAIMING.contains(&&*item.id.kind),
+        _ => is_service(&item.resource),
+    };
+    is_kind && item.resource.is_namespaced && !item.is_derived
+}
+
+/// Whether it is the kind Service.
+pub fn is_service(kind: &Resource) -> bool {
+    kind.api_version == SERVICE.api_version && kind.kind == SERVICE.kind
+}
+
+/// What to keep equal for a VM: the objects that either site has, of the kinds that both let be read.
+pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<(Id, Resource)> {
+    let is_read = |kind: &Resource| {
+        let has = |site: &&Inventory| {
+            (site.site.discovery.readable.iter()).any(|it| it.name() == kind.name())
+        };
+        sites.iter().all(has)
+    };
+    let mut all = BTreeMap::new();
+    for item in sites.iter().flat_map(|site| super::members(site, vm)) {
+        if !is_carried(item) || !is_read(&item.resource) {
+            continue;
+        }
+        // A route may name a Secret of another namespace, which its author need not be allowed to read.
+        let is_own_secret = |it: &&Id| it.kind == SECRET.kind && it.namespace == item.id.namespace;
+        let secrets = item.links.iter().filter(is_own_secret);
+        // The request keeps those that the VM itself refers to.
+        for id in secrets.filter(|it| item.class == Class::Route && !vm.links.contains(it)) {
+            all.insert((false, id.clone(), String::new()), super::resource(SECRET));
+        }
+        // Secrets and policies come first, so that nothing leads to the VM without them.
+        let order = (
+            item.class != Class::Policy,
+            item.id.clone(),
+            item.resource.group().into(),
+        );
+        all.entry(order)
+            .or_insert_with(|| Resource::clone(&item.resource));
+    }
+    all.into_iter()
+        .map(|((_, id, _), kind)| (id, kind))
+        .collect()
+}
+
+/// One object, as both sites have it now.
+pub struct Pair<'a> {
+    /// Its kind.
+    pub kind: &'a Resource,
+    /// The rule for that.
+    pub rule: &'a Rule,
+    /// The name of the zone.
+    pub zone: &'a str,
+    /// The names of the primary site and of the standby site.
+    pub clusters: [&'a str; 2],
+    /// The object on the primary site.
+    pub primary: Option<&'a Value>,
+    /// The object on the standby site.
+    pub standby: Option<&'a Value>,
+}
+
+/// The next write for a [`Pair`], or the end.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Next {
+    /// Creates this copy on the standby site.
+    Create(Value),
+    /// A merge patch for the standby site.
+    PatchStandby(Value),
+    /// A merge patch for the primary site.
+    PatchPrimary(Value),
+    /// Deletes the copy on the standby site.
+    Delete,
+    /// Nothing is to be written. This difference remains.
+    Done(Option<State>),
+}
+
+/// Whether Farshore has made it, and no deployment tool has taken it over.
+fn is_copy(object: &Value) -> bool {
+    let maps = ["labels", "annotations"].map(|map| object["metadata"][map].as_object());
+    let mut keys = maps.into_iter().flatten().flat_map(|all| all.keys());
+    !label(object, labels::ZONE).is_empty()
+        && !annotation(object, annotations::COPIED_FROM).is_empty()
+        && !keys.any(|key| ownership::is_mark(key))
+}
+
+/// The patch that lets external-dns publish a copy on the site where its VM runs.
+pub fn release(object: &Value) -> Option<Value> {
+    let mut released = object.clone();
+    if annotation(object, DNS_CONTROLLER) == HELD {
+        released["metadata"]["annotations"]
+            .as_object_mut()?
+            .remove(DNS_CONTROLLER);
+    }
+    vm::patch(object, &released)
+}
+
+impl Pair<'_> {
+    /// `is_in_use` tells whether another VM runs behind the object on the standby site.
+    pub fn next(&self, is_in_use: impl Fn() -> bool) -> Next {
+        let primary = self.primary.filter(|it| !is_deleted(*it));
+        // A token is valid on its own cluster only.
+        if primary.is_some_and(|it| it["type"] == "kubernetes.io/service-account-token") {
+            return Next::Done(None);
+        }
+        if let Some(patch) = primary.and_then(release) {
+            return Next::PatchPrimary(patch);
+        }
+        match (primary, self.standby) {
+            (None, None) => Next::Done(None),
+            (_, Some(standby)) if is_deleted(standby) => {
+                Next::Done(primary.map(|_| State::Missing))
+            }
+            (None, Some(standby)) if is_copy(standby) && !is_in_use() => Next::Delete,
+            (None, Some(_)) => Next::Done((!self.kind.is_secret()).then_some(State::Leftover)),
+            (Some(primary), None) => Next::Create(self.new_copy(primary)),
+            (Some(primary), Some(copy)) if is_copy(copy) => self.follow(primary, copy, is_in_use),
+            (Some(copy), Some(original)) if is_copy(copy) => self.write_back(copy, original),
+            (Some(primary), Some(standby)) => self.compare(primary, standby),
+        }
+    }
+
+    fn new_copy(&self, original: &Value) -> Value {
+        let mut copy = self.settings(original);
+        self.mark(&mut copy, self.clusters[0], original);
+        if self.is_published(&copy) {
+            vm::annotate(&mut copy, DNS_CONTROLLER, Some(HELD));
+        }
+        copy["metadata"]["name"] = json!(name(original));
+        (copy["apiVersion"], copy["kind"]) = (json!(self.kind.api_version), json!(self.kind.kind));
+        copy
+    }
+
+    fn follow(&self, primary: &Value, copy: &Value, is_in_use: impl Fn() -> bool) -> Next {
+        let (wanted, found) = (self.settings(primary), self.settings(copy));
+        // A copy that differs although it is current was changed there. It is named, and not fought over. Two equal copies
+        // must not mark each other for ever.
+        let is_current = self.is_made_from(copy, primary) || is_copy(primary) && wanted == found;
+        let mut patch = Value::Null;
+        if !is_current {
+            patch = changes(&found, &wanted);
+            self.mark(&mut patch, self.clusters[0], primary);
+        }
+        let is_held = annotation(copy, DNS_CONTROLLER) == HELD;
+        let after = if is_current { &found } else { &wanted };
+        if !is_held && self.is_published(after) && !is_in_use() {
+            vm::annotate(&mut patch, DNS_CONTROLLER, Some(HELD));
+        }
+        match patch.is_null() {
+            true => self.compare(primary, copy),
+            false => Next::PatchStandby(guarded(patch, copy)),
+        }
+    }
+
+    fn write_back(&self, copy: &Value, original: &Value) -> Next {
+        let (wanted, found) = (self.settings(copy), self.settings(original));
+        match (wanted == found, self.is_made_from(copy, original)) {
+            (false, true) => Next::PatchStandby(guarded(changes(&found, &wanted), original)),
+            (true, false) => {
+                let mut patch = Value::Null;
+                self.mark(&mut patch, self.clusters[1], original);
+                Next::PatchPrimary(guarded(patch, copy))
+            }
+            _ => self.compare(copy, original),
+        }
+    }
+
+    fn compare(&self, primary: &Value, standby: &Value) -> Next {
+        let differs = !self.rule.per_site && self.content(primary) != self.content(standby);
+        Next::Done(differs.then_some(State::Changed))
+    }
+
+    fn content(&self, object: &Value) -> Value {
+        let mut content = inventory::content(self.rule, object);
+        if annotation(object, GENERATED_HOST) == "true" {
+            vm::remove(&mut content, &["spec", "host"]);
+        }
+        content
+    }
+
+    /// What its owner chose, as far as that holds on both sites.
+    fn settings(&self, object: &Value) -> Value {
+        let mut settings = self.content(object);
+        for map in ["labels", "annotations"] {
+            let mut all = object["metadata"][map]
+                .as_object()
+                .cloned()
+                .unwrap_or_default();
+            all.retain(|key, value| {
+                let (is_hold, lower) = (
+                    *value == HELD || *value == PUBLISHED,
+                    key.to_ascii_lowercase(),
+                );
+                let is_local = key == DNS_CONTROLLER && is_hold
+                    || ownership::is_mark(key)
+                    || OF_ONE_SITE.iter().any(|part| lower.contains(part));
+                !is_local
+            });
+            settings["metadata"][map] = all.into();
+        }
+        if is_service(self.kind) {
+            let chosen = service::chosen_ports(object);
+            let is_chosen = |port: &&Value| port.as_i64().is_some_and(|it| chosen.contains(&it));
+            let (spec, health) = (&mut settings["spec"], "healthCheckNodePort");
+            if let Some(port) = object["spec"].get(health).filter(is_chosen) {
+                spec[health] = port.clone();
+            }
+            let ports = spec.get_mut("ports").and_then(Value::as_array_mut);
+            for (index, port) in ports.into_iter().flatten().enumerate() {
+                if let Some(own) = object["spec"]["ports"][index]
+                    .get("nodePort")
+                    .filter(is_chosen)
+                {
+                    port["nodePort"] = own.clone();
+                }
+            }
+        }
+        settings
+    }
+
+    /// Whether external-dns could publish an object with these settings.
+    fn is_published(&self, settings: &Value) -> bool {
+        (self.rule.class == Class::Route || is_service(self.kind))
+            && annotation(settings, DNS_CONTROLLER).is_empty()
+    }
+
+    /// Identifies the settings of an object. A status changes its resourceVersion, and a hash could give a Secret away.
+    fn stamp(&self, object: &Value) -> String {
+        match self.kind.is_secret() {
+            true => format!("{}/{}", uid(object), resource_version(object)),
+            false => digest::of(&self.settings(object)),
+        }
+    }
+
+    fn is_made_from(&self, copy: &Value, original: &Value) -> bool {
+        annotation(copy, annotations::COPIED_CONTENT) == self.stamp(original)
+    }
+
+    fn mark(&self, copy: &mut Value, cluster: &str, original: &Value) {
+        let origin = format!("{cluster}/{}/{}", uid(original), resource_version(original));
+        vm::label(copy, labels::ZONE, Some(self.zone));
+        vm::annotate(copy, annotations::COPIED_FROM, Some(&origin));
+        vm::annotate(
+            copy,
+            annotations::COPIED_CONTENT,
+            Some(&self.stamp(original)),
+        );
+    }
+}
+
+fn changes(old: &Value, new: &Value) -> Value {
+    vm::difference(old, new).unwrap_or_default()
+}
+
+/// A patch that holds only while the object is as it was read.
+fn guarded(mut patch: Value, object: &Value) -> Value {
+    vm::set(
+        &mut patch,
+        &["metadata", "resourceVersion"],
+        json!(resource_version(object)),
+    );
+    patch
+}

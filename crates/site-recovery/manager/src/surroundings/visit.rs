@@ -1,0 +1,209 @@
+//! Compares the sites for one VM, after copying what its request wants copied.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::inventory::{self, Difference, Id, Inventory, Item};
+use farshore_common::kind::Kind;
+use farshore_common::{Cause, CauseKind};
+use farshore_runtime::frame::{ClusterClient, INVENTORY_PAUSE, INVENTORY_PERIOD};
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_core::kinds::{QUOTA, VM};
+use farshore_site_recovery_core::surroundings::{self, Comparison, carried};
+use jiff::Timestamp;
+
+use super::carry::{self, Carrier};
+use super::changes::{self, Changes};
+use crate::hub::{Clusters, Hub, named};
+
+/// How soon a difference is read again, or a site that could not be read.
+const AGAIN: Duration = Duration::from_mins(1);
+
+/// What one visit leaves for the next.
+#[derive(Clone, Default)]
+pub(super) struct Progress {
+    source: String,
+    copies: bool,
+    /// Whether the VM was visited before.
+    pub has_begun: bool,
+    /// The next verdict needs inventories from after this time.
+    pub since: Option<Timestamp>,
+    /// Whether the copies on the source are known to be published.
+    is_released: bool,
+    /// The watched objects that needed nothing, with their [`Changes::version`] at that time.
+    settled: BTreeMap<Id, u64>,
+    /// The kinds to watch for it.
+    pub watchable: Vec<Kind>,
+    /// The ResourceQuotas of its namespace on the standby site.
+    pub quotas: Vec<String>,
+}
+
+impl Progress {
+    /// For a request that is seen for the first time. What surrounds its VM may have been created a moment ago.
+    pub fn new(request: &ProtectionRequest, now: Timestamp) -> Self {
+        Self {
+            source: request.spec.source_cluster.clone(),
+            since: Some(now),
+            ..Self::default()
+        }
+    }
+
+    /// Forgets what does not hold after a failover, or after copying was turned on or off.
+    pub fn follow(&mut self, request: &ProtectionRequest, copies: bool, now: Timestamp) {
+        if self.source != request.spec.source_cluster || self.copies != copies {
+            *self = Self {
+                copies,
+                has_begun: self.has_begun,
+                since: if copies { Some(now) } else { self.since },
+                ..Self::new(request, now)
+            };
+        }
+    }
+}
+
+/// What all visits of a round share.
+pub(super) struct Visit<'a> {
+    pub hub: &'a Hub,
+    pub clusters: &'a Clusters,
+    pub requests: &'a [Arc<ProtectionRequest>],
+    pub changes: &'a Changes,
+}
+
+impl Visit<'_> {
+    /// Records the comparison, and returns when the next is due.
+    pub async fn run(
+        &self,
+        request: Arc<ProtectionRequest>,
+        mut progress: Progress,
+    ) -> (Arc<ProtectionRequest>, Progress, Timestamp) {
+        // Cached reads never wait, and the Lease's renewal runs in the same task.
+        tokio::task::yield_now().await;
+        progress.has_begun = true;
+        let due = Box::pin(self.compare(&request, &mut progress)).await;
+        let due = due.unwrap_or_else(|why| {
+            let is_first = !matches!(self.hub.findings.get(&request).objects, Some(Ok(_)));
+            if is_first {
+                super::record(self.hub, &request, |checks| checks.objects = Some(Err(why)));
+            }
+            self.hub.now() + if is_first { INVENTORY_PAUSE } else { AGAIN }
+        });
+        (request, progress, due)
+    }
+
+    async fn compare(
+        &self,
+        request: &ProtectionRequest,
+        progress: &mut Progress,
+    ) -> Result<Timestamp, Cause> {
+        let (hub, spec) = (self.hub, &request.spec);
+        let source = named(self.clusters, &spec.source_cluster).map_err(|it| it.0)?;
+        let target = (self.clusters.values().find(|it| it.name != source.name))
+            .ok_or("the zone has one cluster")?;
+        let namespaces = [spec.vm_namespace.as_str()];
+        let primary = hub.inventory(source, &namespaces, progress.since).await?;
+        let rules = hub.kind_rules().await;
+        let machine = source
+            .json(VM, &spec.vm_namespace)
+            .look(&spec.vm_name)
+            .await
+            .known()?;
+        let Some((machine, vm)) = machine
+            .as_ref()
+            .and_then(|it| Some((it, surroundings::root(&rules, it)?)))
+        else {
+            return Ok(hub.now() + AGAIN);
+        };
+        let is_fresh = |it: &Inventory| Some(it.read_at) >= progress.since;
+        // Before the other site is read, which may be lost.
+        if progress.copies && !progress.is_released {
+            carry::release(source, &primary, &vm).await?;
+            progress.is_released = is_fresh(&primary);
+        }
+        if !is_fresh(&primary) {
+            return Ok(primary.read_at + INVENTORY_PAUSE);
+        }
+        let standby = hub.inventory(target, &namespaces, progress.since).await?;
+        if !is_fresh(&standby) {
+            return Ok(standby.read_at + INVENTORY_PAUSE);
+        }
+        let mut found = Comparison {
+            differences: surroundings::differences(&primary, &standby, &vm),
+            fault: rules.fault.clone(),
+            managers: primary.managers(&vm),
+            ..Comparison::default()
+        };
+        let mut of_copies = Vec::new();
+        if progress.copies {
+            let carrier = Carrier {
+                zone: &hub.zone,
+                rules: &rules,
+                source,
+                target,
+                vm: machine,
+            };
+            let mut settled = BTreeMap::new();
+            for (id, kind) in carried::objects([&primary, &standby], &vm) {
+                let version = self.changes.version(&id, &kind);
+                let is_in_use = || self.is_in_use(target, &standby, &id);
+                let remains =
+                    match version.is_some() && progress.settled.get(&id) == version.as_ref() {
+                        true => Ok(Some(Vec::new())),
+                        false => carrier.follow(&id, &kind, &is_in_use).await,
+                    };
+                let remains = match remains {
+                    Ok(Some(remains)) => remains,
+                    Ok(None) => continue,
+                    // The inventories' verdict stands.
+                    Err(why) if matches!(why.kind, CauseKind::Forbidden | CauseKind::Other) => {
+                        found.differences.extend(carry::unlisted(&id, &kind));
+                        found.refusal.get_or_insert(why);
+                        continue;
+                    }
+                    Err(why) => return Err(why),
+                };
+                found.differences.retain(|it| it.entry.id() != id);
+                settled.extend(version.filter(|_| remains.is_empty()).map(|it| (id, it)));
+                of_copies.extend(remains);
+            }
+            (progress.settled, progress.watchable) =
+                (settled, changes::watchable([&primary, &standby]));
+        }
+        let is_open = |it: &Difference| !inventory::is_accepted(&request.metadata, &it.entry.id());
+        found.differences.retain(is_open);
+        found.differences = hub.recheck(target, found.differences).await;
+        found
+            .differences
+            .extend(of_copies.into_iter().filter(is_open));
+        found.could_copy = !progress.copies
+            && (found.differences.iter())
+                .any(|it| primary.find(&it.entry).is_some_and(carried::is_carried));
+        let members = surroundings::members(&standby, &vm).into_iter();
+        let quotas = members.filter(|it| it.id.kind == QUOTA.kind);
+        (progress.quotas, progress.since) = (quotas.map(|it| it.id.name.clone()).collect(), None);
+        let due = match found.differences.is_empty() {
+            true => primary.read_at.min(standby.read_at) + INVENTORY_PERIOD,
+            false => hub.now() + AGAIN,
+        };
+        super::record(hub, request, |checks| checks.objects = Some(Ok(found)));
+        Ok(due)
+    }
+
+    /// Whether another VM runs behind an object on this cluster.
+    fn is_in_use(&self, cluster: &ClusterClient, site: &Inventory, object: &Id) -> bool {
+        let uses = |vm: &Item| {
+            let members = surroundings::members(site, vm);
+            members
+                .iter()
+                .any(|it| it.id == *object || it.links.contains(object))
+        };
+        let mut others = self.requests.iter().map(|it| &it.spec);
+        others.any(|it| {
+            it.source_cluster == cluster.name
+                && it.vm_namespace == object.namespace
+                && site
+                    .resolve(&Id::new(VM.kind, &it.vm_namespace, &it.vm_name))
+                    .any(uses)
+        })
+    }
+}

@@ -1,0 +1,261 @@
+//! What a VM has around it arrives or is named, and its neighbours keep working.
+
+use std::time::Duration;
+
+use farshore_lab::lab::namespace;
+use farshore_lab::objects::{annotation, label, or_null, text};
+use farshore_lab::wait::{TIMEOUT, eventually};
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::Vm;
+use serde_json::{Value, json};
+
+use super::{dependencies, lab_with_zone, pass, request, request_says, user, with_vms};
+
+const DNS: &str = "external-dns.alpha.kubernetes.io/controller";
+
+async fn create(lab: &SiteRecoveryLab, cluster: &str, kind: &str, mut object: Value) {
+    object["metadata"]["name"] = json!("db");
+    lab.objects(cluster, kind, "shop")
+        .create(object)
+        .await
+        .unwrap();
+}
+
+fn policy(cidr: &str) -> Value {
+    json!({"spec": {"podSelector": {"matchLabels": {"vm": "db01"}}, "ingress": [{"from": [{"ipBlock": {"cidr": cidr}}]}]}})
+}
+
+/// A LoadBalancer, an Ingress with its certificate, and a policy.
+async fn surround(lab: &SiteRecoveryLab) {
+    let backend = json!({"service": {"name": "db", "port": {"number": 80}}});
+    let service = json!({"metadata": {"labels": {"team": "a"}}, "spec": {
+        "type": "LoadBalancer", "selector": {"vm": "db01"}, "ports": [{"port": 80, "nodePort": 30080}]}});
+    for (kind, object) in [
+        ("Service", service),
+        ("Secret", json!({"data": {"tls.key": "eA=="}})),
+        (
+            "Ingress",
+            json!({"spec": {"defaultBackend": backend, "tls": [{"secretName": "db"}]}}),
+        ),
+        ("NetworkPolicy", policy("192.0.2.0/24")),
+    ] {
+        create(lab, "east", kind, object).await;
+    }
+}
+
+/// Waits until the object `db` of a kind, or null, is like this.
+async fn until(lab: &SiteRecoveryLab, cluster: &str, kind: &str, is: impl Fn(&Value) -> bool) {
+    let objects = lab.objects(cluster, kind, "shop");
+    let look = || async { Ok(is(&or_null(objects.get("db").await)?).then_some(())) };
+    eventually(&format!("the {kind} on {cluster}"), look)
+        .await
+        .unwrap();
+}
+
+async fn fail_over(lab: &SiteRecoveryLab, to: &str) {
+    user(lab).group_ready("shop").await.unwrap();
+    user(lab)
+        .fail_over(&format!("to-{to}"), "shop", to)
+        .await
+        .unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_leads_to_a_vm_is_copied_and_follows_through_a_failover_and_a_failback() {
+    let lab = lab_with_zone().await;
+    let vms = [Vm::new("shop", "db01", 1, 32)];
+    user(&lab).create_vm("east", &vms[0]).await.unwrap();
+    user(&lab).vm_runs("east", &vms[0]).await.unwrap();
+    surround(&lab).await;
+    request(&lab, &vms[0], "Online").await;
+    dependencies::copy(&lab, "db01").await;
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+    let copy = async |kind| lab.objects("west", kind, "shop").get("db").await.unwrap();
+    let service = copy("Service").await;
+    assert_eq!(label(&service, "team"), "a");
+    assert_eq!(service["spec"]["ports"][0]["nodePort"], 30080);
+    assert_eq!(copy("Secret").await["data"]["tls.key"], "eA==");
+    assert_eq!(annotation(&copy("NetworkPolicy").await, DNS), "");
+    assert_ne!(annotation(&copy("Ingress").await, DNS), "");
+
+    user(&lab).create_group("shop", &vms).await.unwrap();
+    fail_over(&lab, "west").await;
+    until(&lab, "west", "Ingress", |it| annotation(it, DNS).is_empty()).await;
+    let policies = lab.objects("west", "NetworkPolicy", "shop");
+    policies
+        .patch("db", policy("198.51.100.0/24"))
+        .await
+        .unwrap();
+    until(&lab, "east", "NetworkPolicy", |it| {
+        it["spec"].to_string().contains("198.51")
+    })
+    .await;
+
+    fail_over(&lab, "east").await;
+    until(&lab, "west", "Ingress", |it| {
+        !annotation(it, DNS).is_empty()
+    })
+    .await;
+    lab.objects("east", "Ingress", "shop")
+        .delete("db")
+        .await
+        .unwrap();
+    until(&lab, "west", "Ingress", Value::is_null).await;
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_of_an_earlier_release_names_new_kinds_until_it_asks_for_them_and_never_gets_a_permission()
+ {
+    let lab = lab_with_zone().await;
+    user(&lab).apply("east", &namespace("shop")).await.unwrap();
+    create(&lab, "east", "NetworkPolicy", policy("192.0.2.0/24")).await;
+    let role =
+        json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "edit"});
+    let team = json!([{"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "team"}]);
+    create(
+        &lab,
+        "east",
+        "RoleBinding",
+        json!({"roleRef": role, "subjects": team}),
+    )
+    .await;
+    let (lab, _) = with_vms(lab, vec![Vm::new("shop", "db01", 1, 32)]).await;
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests
+        .merge_status("db01", json!({"copyNetworkingDefault": null}))
+        .await
+        .unwrap();
+    dependencies::copy(&lab, "db01").await;
+    pass(30).await;
+    let told = request_says(
+        &lab,
+        "db01",
+        ("Recoverable", "False"),
+        "lacks NetworkPolicy shop/db, RoleBinding shop/db",
+    )
+    .await;
+    assert!(told.contains("spec.copyNetworking"), "{told}");
+
+    requests
+        .patch("db01", json!({"spec": {"copyNetworking": true}}))
+        .await
+        .unwrap();
+    request_says(
+        &lab,
+        "db01",
+        ("Recoverable", "False"),
+        "west lacks RoleBinding shop/db.",
+    )
+    .await;
+    fail_over(&lab, "west").await;
+    until(&lab, "west", "NetworkPolicy", Value::is_object).await;
+    let accept = json!({"metadata": {"annotations": {"farshore.io/accept": "RoleBinding/db"}}});
+    requests.patch("db01", accept).await.unwrap();
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+    until(&lab, "west", "RoleBinding", Value::is_null).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_standbys_get_nodes_of_their_own_and_those_without_room_are_not_recoverable() {
+    let lab = lab_with_zone().await;
+    let mut nodes = Vec::new();
+    for (name, memory) in [
+        ("erp", "20Gi"),
+        ("dns", "1Gi"),
+        ("sql", "20Gi"),
+        ("crm", "20Gi"),
+    ] {
+        let vm = Vm::new("shop", name, 1, 16);
+        let sized = |vm: &mut Value| {
+            vm["spec"]["template"]["spec"]["domain"]["resources"] =
+                json!({"requests": {"memory": memory}})
+        };
+        user(&lab)
+            .create_vm_with("east", &vm, |_| {}, sized)
+            .await
+            .unwrap();
+        user(&lab).vm_runs("east", &vm).await.unwrap();
+        request(&lab, &vm, "Online").await;
+        user(&lab).protected(&vm).await.unwrap();
+        let request = user(&lab).hub("ProtectionRequest").get(name).await.unwrap();
+        nodes.push(text(&request["status"]["nodes"]["west"]).to_owned());
+    }
+    assert_ne!(nodes[0], nodes[2]);
+    let full = format!("Node {} (cluster west)", nodes[3]);
+    for name in ["erp", "crm"] {
+        request_says(&lab, name, ("Recoverable", "False"), &full).await;
+    }
+    request_says(&lab, "sql", ("Recoverable", "True"), "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_counts_once_against_a_quota_and_a_backup_by_label_restores_a_vm_that_runs() {
+    let lab = lab_with_zone().await;
+    let vm = Vm::new("shop", "db01", 1, 64);
+    let labelled = |vm: &mut Value| vm["metadata"]["labels"] = json!({"nightly": "yes"});
+    user(&lab)
+        .create_vm_with("east", &vm, |_| {}, labelled)
+        .await
+        .unwrap();
+    user(&lab).vm_runs("east", &vm).await.unwrap();
+    create(
+        &lab,
+        "east",
+        "ResourceQuota",
+        json!({"spec": {"hard": {"requests.storage": "100Mi"}}}),
+    )
+    .await;
+    pass(1).await;
+    request(&lab, &vm, "Online").await;
+    user(&lab).protected(&vm).await.unwrap();
+
+    // What Velero with KubeVirt's plugin restores: the selected objects, and the claim that the VM names.
+    user(&lab)
+        .apply("east", &namespace("restored"))
+        .await
+        .unwrap();
+    let claims = lab.objects("east", "PersistentVolumeClaim", "shop");
+    let mut disk = claims.list("nightly=yes").await.unwrap().remove(0);
+    disk["spec"]["volumeName"].take();
+    let machine = lab
+        .objects("east", "VirtualMachine", "shop")
+        .get("db01")
+        .await
+        .unwrap();
+    let frontend = claims.get("db01-0-drbd").await.unwrap();
+    let mut restored = Vec::new();
+    for (kind, object) in [
+        ("PersistentVolumeClaim", disk),
+        ("PersistentVolumeClaim", frontend),
+        ("VirtualMachine", machine),
+    ] {
+        let old = &object["metadata"];
+        let mut metadata = json!({"name": old["name"], "labels": old["labels"]});
+        metadata["labels"]["velero.io/restore-name"] = json!("copy");
+        if kind == "VirtualMachine" {
+            metadata["annotations"] = old["annotations"].clone();
+        }
+        let objects = lab.objects("east", kind, "restored");
+        restored.push(
+            objects
+                .create(json!({"metadata": metadata, "spec": object["spec"]}))
+                .await
+                .unwrap(),
+        );
+    }
+    assert!(restored[1]["spec"]["volumeName"].is_null());
+    let instances = lab.objects("east", "VirtualMachineInstance", "restored");
+    let runs = |it: &Value| it["status"]["phase"] == "Running";
+    instances
+        .until("db01", (Duration::from_millis(500), TIMEOUT), &runs)
+        .await
+        .unwrap();
+
+    // The restored VM is protected like any other, although its frontend's name is taken.
+    let copy = Vm::new("restored", "db01", 1, 64);
+    let mut second = user(&lab).protection_manifest(&copy, "east", "Online");
+    second["metadata"]["name"] = json!("copy");
+    user(&lab).apply("hub", &second).await.unwrap();
+    request_says(&lab, "copy", ("Protected", "True"), "").await;
+}
