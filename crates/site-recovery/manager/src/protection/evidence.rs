@@ -91,7 +91,7 @@ fn changes_only_the_role(patch: &Value) -> bool {
 fn of_established(seen: &Observed, step: &Step) -> Evidence {
     let request = &seen.request;
     let is_routine = match step {
-        Step::ReportDrbdVolume { .. } | Step::LabelForBackups { .. } => true,
+        Step::ReportDrbdVolume { .. } => true,
         Step::PatchResource { patch, .. } if changes_only_the_role(patch) => {
             if super::is_forced(request) {
                 return Evidence::OWN | RESOURCES | OTHER_SIDE;
@@ -124,6 +124,7 @@ fn of_established(seen: &Observed, step: &Step) -> Evidence {
                     .iter()
                     .all(|f| patch["spec"].get(f).is_none())
         }
+        Step::LabelForBackups { .. } => true,
         _ => false,
     };
     match is_routine {
