@@ -156,37 +156,53 @@ async fn a_request_of_an_earlier_release_names_new_kinds_until_it_asks_for_them_
     until(&lab, "west", "RoleBinding", Value::is_null).await;
 }
 
+async fn running(lab: &SiteRecoveryLab, cluster: &str, name: &str, memory: &str) -> Vm {
+    let vm = Vm::new("shop", name, 1, 16);
+    let sized = |vm: &mut Value| {
+        vm["spec"]["template"]["spec"]["domain"]["resources"] =
+            json!({"requests": {"memory": memory}})
+    };
+    user(lab)
+        .create_vm_with(cluster, &vm, |_| {}, sized)
+        .await
+        .unwrap();
+    user(lab).vm_runs(cluster, &vm).await.unwrap();
+    vm
+}
+
 #[tokio::test(start_paused = true)]
-async fn large_standbys_get_nodes_of_their_own_and_those_without_room_are_not_recoverable() {
+async fn large_standbys_get_nodes_of_their_own_and_one_without_room_is_not_recoverable() {
     let lab = lab_with_zone().await;
     let mut nodes = Vec::new();
-    for (name, memory) in [
-        ("erp", "20Gi"),
-        ("dns", "1Gi"),
-        ("sql", "20Gi"),
-        ("crm", "20Gi"),
-    ] {
-        let vm = Vm::new("shop", name, 1, 16);
-        let sized = |vm: &mut Value| {
-            vm["spec"]["template"]["spec"]["domain"]["resources"] =
-                json!({"requests": {"memory": memory}})
-        };
-        user(&lab)
-            .create_vm_with("east", &vm, |_| {}, sized)
-            .await
-            .unwrap();
-        user(&lab).vm_runs("east", &vm).await.unwrap();
+    for (name, memory) in [("erp", "20Gi"), ("dns", "1Gi"), ("sql", "20Gi")] {
+        let vm = running(&lab, "east", name, memory).await;
         request(&lab, &vm, "Online").await;
         user(&lab).protected(&vm).await.unwrap();
         let request = user(&lab).hub("ProtectionRequest").get(name).await.unwrap();
         nodes.push(text(&request["status"]["nodes"]["west"]).to_owned());
     }
     assert_ne!(nodes[0], nodes[2]);
-    let full = format!("Node {} (cluster west)", nodes[3]);
-    for name in ["erp", "crm"] {
-        request_says(&lab, name, ("Recoverable", "False"), &full).await;
-    }
-    request_says(&lab, "sql", ("Recoverable", "True"), "").await;
+
+    running(&lab, "west", "own", "20Gi").await;
+    let own = lab
+        .objects("west", "VirtualMachineInstance", "shop")
+        .get("own")
+        .await
+        .unwrap();
+    let node = text(&own["status"]["nodeName"]);
+    let (crowded, other) = if node == nodes[0] {
+        ("erp", "sql")
+    } else {
+        ("sql", "erp")
+    };
+    request_says(
+        &lab,
+        crowded,
+        ("Recoverable", "False"),
+        &format!("Node {node} (cluster west)"),
+    )
+    .await;
+    request_says(&lab, other, ("Recoverable", "True"), "").await;
 }
 
 #[tokio::test(start_paused = true)]
