@@ -98,6 +98,7 @@ fn a_grown_disk_grows_on_both_sides_while_the_vm_stays_protected() {
         let mut grown = claim("db01-data", "Block");
         grown["spec"]["resources"]["requests"]["storage"] = json!(asked);
         grown["status"]["capacity"]["storage"] = json!(has);
+        grown["metadata"] = json!(world.seen.sides[EAST].claim("db01-data").unwrap().metadata);
         let grown = serde_json::from_value(grown).unwrap();
         let pvcs = &mut world.side(EAST).pvcs;
         pvcs.insert("db01-data".into(), Seen::Present(grown));
