@@ -124,6 +124,7 @@ fn of_established(seen: &Observed, step: &Step) -> Evidence {
                     .iter()
                     .all(|f| patch["spec"].get(f).is_none())
         }
+        Step::LabelForBackups { .. } => true,
         _ => false,
     };
     match is_routine {
@@ -142,6 +143,7 @@ fn of_building(seen: &Observed, step: &Step) -> Evidence {
         | Step::CreateNamespace { .. }
         | Step::CreateDrbdVolume { .. }
         | Step::ReportDrbdVolume { .. }
+        | Step::LabelForBackups { .. }
         | Step::CreateResource { .. }
         | Step::CreateVm { .. } => Evidence::NONE,
         // The end of the staging is an annotation. It gives DRBD the disks, which the VM must have let go of.
