@@ -50,6 +50,20 @@ impl Connector {
         Self(Kind::InProcess(factory))
     }
 
+    /// The same, with a further layer around each client.
+    #[must_use]
+    pub fn wrapped(self, outer: Arc<Wrap>) -> Self {
+        Self(match self.0 {
+            Kind::Network(None) => Kind::Network(Some(outer)),
+            Kind::Network(Some(inner)) => Kind::Network(Some(Arc::new(move |url, client| {
+                outer(url, inner(url, client))
+            }))),
+            Kind::InProcess(factory) => Kind::InProcess(Arc::new(move |url, token| {
+                Some(outer(url, factory(url, token)?))
+            })),
+        })
+    }
+
     /// A client for the current context of a kubeconfig that a cluster holds: see [`Stored`]. Nothing is sent yet.
     pub async fn connect(
         &self,

@@ -13,6 +13,7 @@ pub mod dry_run;
 mod endpoint;
 mod error;
 pub mod events;
+pub mod exec;
 pub mod failure;
 pub mod frame;
 pub mod health;

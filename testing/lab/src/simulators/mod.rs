@@ -5,6 +5,7 @@ pub mod access_modes;
 mod addresses;
 pub mod apps;
 pub mod crds;
+pub mod exec;
 pub mod group_snapshots;
 pub(crate) mod kubelet;
 mod nodes;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::{Frame, Own};
 use crate::connection::{Connection, lock};
+use crate::exec::Exec;
 use crate::failure;
 use crate::frame::Result;
 use crate::frame::object::Readable;
@@ -374,6 +375,14 @@ impl ClusterClient {
     /// What the API server has at a path, such as `/version`, live.
     pub async fn at(&self, path: &str) -> Result<Option<Value>, Cause> {
         self.requests(Collection::default()).at(path).await
+    }
+
+    /// Runs a command in a container. The future can outlive the reconcile.
+    pub fn exec(&self, exec: Exec) -> BoxFuture<'static, Result<(), String>> {
+        match &self.connection {
+            Ok(connection) => exec.run(connection.client.clone()),
+            Err(why) => Box::pin(std::future::ready(Err(why.to_string()))),
+        }
     }
 
     /// The log of a pod in [`Self::namespace`]. A kubelet serves it, so a failure does not count against the connection:

@@ -2,7 +2,6 @@
 
 mod hub;
 mod install;
-mod kubelet;
 mod velero;
 
 use std::collections::BTreeMap;
@@ -11,9 +10,9 @@ use std::sync::{Arc, Mutex};
 use farshore_lab::lab::Plugin;
 use farshore_lab::processes::Program;
 use farshore_lab::recording::Recording;
+use farshore_lab::simulators::exec::Kubelets;
 use farshore_ramen_api::meta::{CLUSTER_IMAGE, HUB_IMAGE};
 use farshore_velero_sim::{S3, Velero};
-use kubelet::Kubelets;
 use tokio::sync::watch;
 
 use crate::knobs::Setting;

@@ -10,13 +10,12 @@ use farshore_ramen_core::kinds::{JOB, POD, REPLICA_SET};
 use farshore_ramen_core::recipe::hook::{
     self, HOOK_NAME, Operation, Purpose, Scale, Targets, Work,
 };
+use farshore_runtime::exec::Exec;
 use farshore_runtime::frame::{Frame, Objects};
 use futures::future::BoxFuture;
 use kube::core::ObjectMeta;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
-
-use super::exec;
 
 const POLL: Duration = Duration::from_secs(2);
 /// Annotation of a Job: the step that created it. After a restart of the operator, that step waits for the same Job.
@@ -59,11 +58,14 @@ pub(super) async fn run(
                 } else {
                     container
                 };
-                let ran = timeout(
-                    hook.timeout(),
-                    exec::run(&hook.frame.process().client, pod, container, command),
-                )
-                .await;
+                let exec = Exec {
+                    namespace: farshore_common::object::namespace(pod).into(),
+                    pod: name(pod).into(),
+                    container: container.into(),
+                    command: command.clone(),
+                };
+                let client = hook.frame.process().client.clone();
+                let ran = timeout(hook.timeout(), exec.run(client)).await;
                 let ran = ran.unwrap_or_else(|_| {
                     Err(format!("{}, and may still be running", hook.timed_out()))
                 });

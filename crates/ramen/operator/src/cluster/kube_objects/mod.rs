@@ -1,6 +1,5 @@
 //! Reads and writes for `kubeObjectProtection`. A failure here is reported by the next decision, and fails no reconcile.
 
-mod exec;
 mod hook;
 
 use std::collections::BTreeMap;

@@ -1,12 +1,14 @@
 //! Runs a command in a container, over the API server's WebSocket protocol. Nothing is sent to the command, and its output
 //! is discarded, since it may hold secrets.
 
-use farshore_common::object::{name, namespace, text};
+use farshore_common::object::text;
 use farshore_common::text::line;
+use futures::future::BoxFuture;
 use http::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use kube::Client;
 use kube::client::Body;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::io::{self, AsyncRead, AsyncReadExt};
 
@@ -16,24 +18,30 @@ const LARGEST_RESULT: u64 = 16 << 10;
 const CONTINUATION: u8 = 0;
 const CLOSE: u8 = 8;
 
-pub(super) async fn run(
-    client: &Client,
-    pod: &Value,
-    container: &str,
-    command: &[String],
-) -> Result<(), String> {
-    let query = form_urlencoded::Serializer::new(String::new())
-        .extend_pairs([
-            ("container", container),
-            ("stdout", "true"),
-            ("stderr", "true"),
-        ])
-        .extend_pairs(command.iter().map(|word| ("command", word)))
-        .finish();
+/// A command in a container.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Exec {
+    pub namespace: String,
+    pub pod: String,
+    pub container: String,
+    pub command: Vec<String>,
+}
+
+impl Exec {
+    /// Ends with the command. An error is a clause that does not quote the command.
+    pub fn run(self, client: Client) -> BoxFuture<'static, Result<(), String>> {
+        Box::pin(async move { run(&client, &self).await })
+    }
+}
+
+async fn run(client: &Client, exec: &Exec) -> Result<(), String> {
+    let field =
+        |key: &str, value: &str| format!("&{key}={}", utf8_percent_encode(value, NON_ALPHANUMERIC));
+    let mut query = field("container", &exec.container);
+    query.extend(exec.command.iter().map(|word| field("command", word)));
     let request = Request::get(format!(
-        "/api/v1/namespaces/{}/pods/{}/exec?{query}",
-        namespace(pod),
-        name(pod)
+        "/api/v1/namespaces/{}/pods/{}/exec?stdout=true&stderr=true{query}",
+        exec.namespace, exec.pod
     ))
     .header("Connection", "Upgrade")
     .header("Upgrade", "websocket")
@@ -46,7 +54,7 @@ pub(super) async fn run(
     let response = client
         .send(request)
         .await
-        .map_err(|error| farshore_runtime::failure::cause_of(&error).to_string())?;
+        .map_err(|error| crate::failure::cause_of(&error).to_string())?;
     let code = response.status();
     if code != StatusCode::SWITCHING_PROTOCOLS {
         let body = response

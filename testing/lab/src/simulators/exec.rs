@@ -17,9 +17,10 @@ const UPGRADED: &str =
 
 /// Remembers each command with its cluster.
 #[derive(Clone, Default)]
-pub(super) struct Kubelets(Arc<Mutex<Vec<(String, String)>>>);
+pub struct Kubelets(Arc<Mutex<Vec<(String, String)>>>);
 
 impl Kubelets {
+    /// The commands that have run on a cluster, in order.
     pub fn commands(&self, cluster: &str) -> Vec<String> {
         let all = self.0.lock().expect("no panic while held");
         all.iter()
