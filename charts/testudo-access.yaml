@@ -127,6 +127,63 @@ rules:
   - apiGroups: ["rbac.authorization.k8s.io"]
     resources: ["rolebindings", "clusterrolebindings"]
     verbs: ["list"]
+  # What would start, scale or change a standby is held there, and released by a failover.
+  - apiGroups: ["helm.toolkit.fluxcd.io", "kustomize.toolkit.fluxcd.io", "image.toolkit.fluxcd.io"]
+    resources: ["helmreleases", "kustomizations", "imageupdateautomations"]
+    verbs: ["get", "list", "patch"]
+  - apiGroups: ["fluxcd.controlplane.io", "infra.contrib.fluxcd.io", "flagger.app"]
+    resources: ["resourcesets", "terraforms", "canaries"]
+    verbs: ["get", "list", "patch"]
+  - apiGroups: ["argoproj.io"]
+    resources: ["applications", "cronworkflows"]
+    verbs: ["get", "list", "patch"]
+  - apiGroups: ["kappctrl.k14s.io", "packaging.carvel.dev", "fleet.cattle.io"]
+    resources: ["apps", "packageinstalls", "gitrepos"]
+    verbs: ["get", "list", "patch"]
+  - apiGroups: ["keda.sh"]
+    resources: ["scaledobjects", "scaledjobs"]
+    verbs: ["get", "list", "patch"]
+  - apiGroups: ["postgresql.cnpg.io", "volsync.backube", "stash.appscode.com"]
+    resources: ["scheduledbackups", "replicationsources", "replicationdestinations", "backupconfigurations"]
+    verbs: ["get", "list", "patch"]
+  # Compared between the sites, and read as the owners of other objects. `kubectl dr check` names further kinds.
+  - apiGroups: [""]
+    resources: ["configmaps", "serviceaccounts", "limitranges", "podtemplates", "persistentvolumeclaims"]
+    verbs: ["get", "list"]
+  - apiGroups: ["rbac.authorization.k8s.io"]
+    resources: ["roles", "clusterroles", "clusterrolebindings"]
+    verbs: ["get", "list"]
+  - apiGroups: ["networking.k8s.io", "policy"]
+    resources: ["networkpolicies", "poddisruptionbudgets"]
+    verbs: ["list"]
+  - apiGroups: ["resource.k8s.io"]
+    resources: ["resourceclaims", "resourceclaimtemplates"]
+    verbs: ["get", "list"]
+  - apiGroups:
+      - admissionregistration.k8s.io
+      - apiregistration.k8s.io
+      - autoscaling.k8s.io
+      - bitnami.com
+      - cert-manager.io
+      - external-secrets.io
+      - externaldns.k8s.io
+      - gateway.networking.k8s.io
+      - k8s.cni.cncf.io
+      - keda.sh
+      - monitoring.coreos.com
+      - networking.istio.io
+      - projectcontour.io
+      - security.istio.io
+      - source.toolkit.fluxcd.io
+      - traefik.io
+    resources: ["*"]
+    verbs: ["get", "list"]
+  - apiGroups: ["apps.openshift.io", "route.openshift.io", "argoproj.io"]
+    resources: ["deploymentconfigs", "routes", "rollouts", "applicationsets"]
+    verbs: ["get", "list"]
+  - apiGroups: ["cilium.io", "k8s.ovn.org", "elbv2.k8s.aws"]
+    resources: ["ciliumnetworkpolicies", "egressfirewalls", "targetgroupbindings"]
+    verbs: ["get", "list"]
   # Deleted on a standby: objects that must be recreated or were replaced on the source, and others with spec.propagateDeletions.
   - apiGroups: [""]
     resources: ["configmaps", "secrets", "services", "endpoints", "serviceaccounts", "resourcequotas", "limitranges", "replicationcontrollers"]
@@ -206,7 +263,7 @@ rules:
   - apiGroups: ["apps"]
     resources: ["deployments", "daemonsets"]
     verbs: ["get"]
-  # Resource modifiers, and the copy of the hub's objects.
+  # Resource modifiers, the volume policy, and the copy of the hub's objects.
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["get", "create", "patch", "delete"]

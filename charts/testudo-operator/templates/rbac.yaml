@@ -75,7 +75,7 @@ rules:
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get"]
-  # The replicas that each workload has on its primary.
+  # The records of syncs and instances, and your table of kinds.
   - apiGroups: [""]
     resources: ["configmaps"]
     verbs: ["get", "create", "patch"]

@@ -58,6 +58,8 @@ pub struct Item {
     pub resource: Arc<Resource>,
     pub id: Id,
     pub uid: String,
+    /// By its cluster's clock.
+    pub created: Option<jiff::Timestamp>,
     pub class: Class,
     pub labels: Labels,
     /// The owner that controls it.
@@ -107,6 +109,7 @@ impl Item {
             resource: resource.clone(),
             id: Id::new(kind, home, name(object)),
             uid: uid(object).into(),
+            created: crate::object::creation_time(object),
             class: rule.class,
             labels: labels(object).into_owned(),
             controller: owner.map(|it| Id::new(it.kind, home, it.name)),

@@ -14,8 +14,6 @@
     - replicasets.apps
     - controllerrevisions.apps
     - leases.coordination.k8s.io
-    - resourceclaims.resource.k8s.io
-    - podcertificaterequests.certificates.k8s.io
     - "*.metrics.k8s.io"
 
 # So do these add-ons. A copy of a request would repeat it, and a copy of a report would be false.
@@ -156,6 +154,8 @@
     - configmaps
     - services
     - podtemplates
+    - resourceclaims.resource.k8s.io
+    - resourceclaimtemplates.resource.k8s.io
     - poddisruptionbudgets.policy
     - roles.rbac.authorization.k8s.io
     - clusterroles.rbac.authorization.k8s.io
@@ -203,6 +203,7 @@
   secret: [/spec/secretName]
 - resources: [sealedsecrets.bitnami.com]
   secret: [/metadata/name]
+  adopt: sealedsecrets.bitnami.com/managed
 - resources: [externalsecrets.external-secrets.io]
   secret: [/spec/target/name, /metadata/name]
 
@@ -216,9 +217,30 @@
 - class: scaler
   resources: [scaledobjects.keda.sh, scaledjobs.keda.sh]
   hold: [{path: /metadata/annotations/autoscaling.keda.sh~1paused, value: "true"}]
+- class: scaler
+  resources: [canaries.flagger.app]
+  hold: [{path: /spec/suspend, value: "true"}]
 
+# These apply manifests that are kept elsewhere, and that can name any namespace or cluster.
 - class: deployer
   resources:
+    - "*.helm.toolkit.fluxcd.io"
+    - "*.kustomize.toolkit.fluxcd.io"
+    - "*.fluxcd.controlplane.io"
+    - applicationsets.argoproj.io
+    - "*.helm.cattle.io"
+    - "*.fleet.cattle.io"
+    - "*.kappctrl.k14s.io"
+    - "*.packaging.carvel.dev"
+    - "*.apps.open-cluster-management.io"
+    - "*.configsync.gke.io"
+- resources: [apps.kappctrl.k14s.io, packageinstalls.packaging.carvel.dev, gitrepos.fleet.cattle.io]
+  hold: [{path: /spec/paused, value: "true"}]
+- resources: [resourcesets.fluxcd.controlplane.io]
+  hold: [{path: /metadata/annotations/fluxcd.controlplane.io~1reconcile, value: disabled}]
+- class: deployer
+  resources:
+    - terraforms.infra.contrib.fluxcd.io
     - helmreleases.helm.toolkit.fluxcd.io
     - kustomizations.kustomize.toolkit.fluxcd.io
     - imageupdateautomations.image.toolkit.fluxcd.io
@@ -230,5 +252,8 @@
 # These act on a schedule.
 - resources: [cronworkflows.argoproj.io, scheduledbackups.postgresql.cnpg.io]
   hold: [{path: /spec/suspend, value: "true"}]
-- resources: [replicationsources.volsync.backube]
+- resources:
+    - replicationsources.volsync.backube
+    - replicationdestinations.volsync.backube
+    - backupconfigurations.stash.appscode.com
   hold: [{path: /spec/paused, value: "true"}]

@@ -72,6 +72,8 @@ pub struct Rule {
     pub secret: Vec<String>,
     /// The fields that are set on a standby, and restored in a failover.
     pub hold: Vec<HeldField>,
+    /// The annotation that, set to `true` on an object without an owner, lets this kind's controller adopt it.
+    pub adopt: Option<String>,
 }
 
 /// One entry of a table. What it leaves out stays as earlier entries have it.
@@ -85,6 +87,7 @@ struct Row {
     assigned: Option<Vec<String>>,
     secret: Option<Vec<String>>,
     hold: Option<Vec<HeldField>>,
+    adopt: Option<String>,
 }
 
 /// The rules for all kinds.
@@ -195,6 +198,13 @@ impl Row {
                 return Err(format!("{field}[{index}] must be a JSON pointer"));
             }
         }
+        let is_key = |key: &String| {
+            let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
+            !key.is_empty() && key.chars().all(is_allowed)
+        };
+        if !self.adopt.iter().all(is_key) {
+            return Err("adopt must be the key of an annotation".into());
+        }
         for (index, field) in self.hold.iter().flatten().enumerate() {
             let places = ["/spec/", "/metadata/annotations/", "/metadata/labels/"];
             let rest = places.iter().find_map(|at| field.path.strip_prefix(at));
@@ -220,5 +230,6 @@ impl Row {
         set(&mut rule.assigned, self.assigned.as_ref());
         set(&mut rule.secret, self.secret.as_ref());
         set(&mut rule.hold, self.hold.as_ref());
+        rule.adopt = self.adopt.clone().or(rule.adopt.take());
     }
 }

@@ -27,18 +27,22 @@ pub fn lacks(source: &str, target: &str, object: &Reference, users: &str) -> Pro
     }
 }
 
-/// The command that copies an object to another cluster.
+/// The command that copies an object to another cluster, and then its field managers. If `kubectl-create` kept the
+/// fields, the next server-side apply of them, such as Helm's, would conflict.
 pub fn copy_command(source: &str, target: &str, object: &Reference) -> String {
     let scope = match object.namespace.as_str() {
         "" => String::new(),
         namespace => format!("-n {} ", shell(namespace)),
     };
-    format!(
-        "kubectl --context {} {scope}get {} {} -o yaml | kubectl --context {} create -f -",
-        shell(source),
+    let [from, to] = [source, target].map(|it| format!("kubectl --context {}", shell(it)));
+    let it = format!(
+        "{} {}",
         object.kind.kind.to_lowercase(),
-        shell(&object.name),
-        shell(target),
+        shell(&object.name)
+    );
+    let managers = format!("{from} {scope}get {it} -o jsonpath='{{.metadata.managedFields}}'");
+    format!(
+        r#"{from} {scope}get {it} -o yaml | {to} create -f - && {to} {scope}patch {it} --type merge -p "{{\"metadata\":{{\"managedFields\":$({managers})}}}}""#
     )
 }
 

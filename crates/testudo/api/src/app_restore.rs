@@ -44,6 +44,13 @@ pub const BACKUP_IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
 pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
 /// Further keys of `status.differences`, which become conditions of the sync.
 pub const NOTICES: [&str; 2] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS];
+/// Key of `status.differences`, and condition of a ResourceSync: objects such as HelmReleases are active on the standby,
+/// because Testudo could not release them in a failover.
+pub const AUTOMATION_NOT_HELD: &str = "AutomationNotHeld";
+/// The same for objects that have no owner on the standby, because Testudo may not read the owner's kind.
+pub const OWNERS_UNREAD: &str = "OwnersUnread";
+/// Key of `status.differences`: the owners of these objects did not exist before the restore. The next one links them.
+pub const OWNERS_PENDING: &str = "OwnersPending";
 /// Key of `status.differences`, and condition of a DataSync: a volume has a `.kopiaignore` or `CACHEDIR.TAG` that is not
 /// marked as accepted, or the search for them was incomplete. Only a sync from snapshots and a last sync search for the tag.
 pub const FILES_IGNORED: &str = "FilesIgnored";

@@ -64,6 +64,14 @@ pub struct InstanceSpecExtension {
     /// ends. Without this field, `all` is `0s`. A change also applies to the points that exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point_thinning: Option<Thinning>,
+    /// Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is true, except for an instance that
+    /// release 0.2.0 or an earlier one has created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_unmounted_volumes: Option<bool>,
+    /// Runs the command in a pod's annotation `post.hook.restore.velero.io/command` once, when a failover or drill has
+    /// started the pod from a backup whose backup hooks ran. It needs the permission for `pods/exec` on both clusters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub run_restore_hooks: bool,
 }
 
 /// The later fields of a DisasterInstance's status.
@@ -98,6 +106,16 @@ pub struct InstanceStatusExtension {
     /// The same for its restore, without waiting for those of other instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_restore_seconds: Option<i64>,
+    /// The default of spec.copyUnmountedVolumes for this instance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub copies_unmounted_volumes_by_default: bool,
+}
+
+/// Whether an instance's syncs copy the PVCs that no pod mounts.
+pub fn copies_unmounted_volumes(instance: &Extended<crate::DisasterInstance>) -> bool {
+    let later = &instance.extension;
+    let by_default = later.status.copies_unmounted_volumes_by_default || instance.status.is_none();
+    later.spec.copy_unmounted_volumes.unwrap_or(by_default)
 }
 
 /// The released view has the rules for which points can be tested and restored.
@@ -138,6 +156,12 @@ pub struct SyncStatusExtension {
     /// data is `Pending`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub undo_volumes: Vec<Volume>,
+    /// The PVCs that only Jobs use, or nothing, as `namespace/name`. The run in progress does not fail without them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub idle_claims: Vec<String>,
+    /// How often the run in progress has begun its backup again, because a pod started or ended on one of those PVCs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_retries: Option<i32>,
 }
 
 /// How long the parts of a sync take, without the time in Velero's queues.
@@ -257,6 +281,39 @@ pub struct OperationStatusExtension {
     /// While the application is stopped: when the current step times out, whatever its progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback_deadline: Option<Time>,
+    /// The restore hooks of the pods that it has started, with the instance's spec.runRestoreHooks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restore_hooks: Vec<RestoreHook>,
+}
+
+/// The restore hook of one pod.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RestoreHook {
+    /// The pod, as `namespace/name`.
+    pub pod: String,
+    /// The pod's workload.
+    pub workload: String,
+    /// Whether the command has run.
+    pub state: HookState,
+    /// Why it failed or was skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Whether its failure fails the operation, as the pod's annotation `on-error: Fail` asks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub required: bool,
+}
+
+/// The state of a restore hook. No hook is started twice.
+#[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum HookState {
+    #[default]
+    Running,
+    Succeeded,
+    Failed,
+    Skipped,
 }
 
 impl Extensible for crate::DisasterDrill {

@@ -374,6 +374,10 @@ impl DisasterOperation {
 
 /// Types of its conditions.
 pub mod condition {
+    /// Whether the restore hook of every started pod has succeeded. Present only if a pod has one.
+    pub const RESTORE_HOOKS: &str = "RestoreHooks";
+    /// Names the objects, such as HelmReleases, that a failover could not release.
+    pub const AUTOMATION_NOT_RELEASED: &str = "AutomationNotReleased";
     /// True when it did what was asked.
     pub const COMPLETE: &str = "Complete";
     /// True when it ended otherwise.

@@ -193,7 +193,7 @@ fn manifest(object: &Value) -> Value {
 }
 
 fn roles(status: &Value) -> Value {
-    const KEPT: [&str; 12] = [
+    const KEPT: [&str; 13] = [
         "primaryCluster",
         "secondaryCluster",
         "standbyLock",
@@ -206,6 +206,7 @@ fn roles(status: &Value) -> Value {
         "recoveryPointClaims",
         "onDemandPoints",
         "restoringPoint",
+        "copiesUnmountedVolumesByDefault",
     ];
     let mut kept = only(status, |key| KEPT.contains(&key));
     if let Some(overlap) = items(&status["conditions"]).find(|c| c["type"] == OVERLAP) {

@@ -1,6 +1,7 @@
 //! The entries of `status.volumes`, which restores, syncs and operations all report on.
 
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_testudo_api::velero::HookStatus;
 use farshore_velero::errors;
 
 /// The entry of a PVC.
@@ -24,4 +25,9 @@ pub(crate) fn failure(volume: &Volume) -> String {
 pub(crate) fn left_behind(all: &[Volume]) -> Vec<&Volume> {
     let wanted = |v: &&Volume| !matches!(v.state, VolumeState::Excluded | VolumeState::Gone);
     Vec::from_iter(all.iter().filter(wanted).filter(|v| !v.state.is_carried()))
+}
+
+/// Whether a backup had hooks, and all of them succeeded.
+pub(crate) fn have_run(hooks: Option<&HookStatus>) -> bool {
+    hooks.is_some_and(|it| it.hooks_attempted > Some(0) && it.hooks_failed.unwrap_or(0) == 0)
 }

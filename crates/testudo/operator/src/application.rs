@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use farshore_common::extension::Extended;
+use farshore_common::inventory::Resource;
 use farshore_common::kind::Kind;
-use farshore_common::{CauseKind, Seen};
+use farshore_common::object::{is_deleted, matches};
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::lock;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::Target;
 use farshore_testudo_core::application::{
-    Application, FurtherKinds, ListedKind, Unusable, WorkloadKind,
+    Application, Automation, FurtherKinds, ListedKind, Unusable, WorkloadKind,
 };
 use farshore_testudo_core::instance::overlap::Contents;
 use farshore_testudo_core::kinds::{self, AUTOSCALER, DEFINITION};
@@ -23,7 +25,7 @@ use kube::api::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{ClusterClient, Context, Result};
+use crate::{ClusterClient, Context, Result, served};
 
 /// How much of it is read.
 #[derive(Clone, Copy, PartialEq)]
@@ -32,7 +34,7 @@ pub(crate) enum Depth {
     Replicas,
     /// These and all pods, of which a standby should have none.
     Standby,
-    /// All workloads, pods, autoscalers and PVCs.
+    /// All workloads, pods, automation, autoscalers and PVCs.
     Pods,
 }
 
@@ -92,6 +94,9 @@ async fn read(
         let pods = remote.view(kinds::POD, namespace).list(&selector).await?;
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);
         if depth == Depth::Pods {
+            let read = add_automation(cx, &remote, instance, &further, namespace, &mut application);
+            let failure = Box::pin(read).await.err();
+            application.automation_unread = application.automation_unread.take().or(failure);
             let autoscalers = remote.json(AUTOSCALER, namespace);
             let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
             let (claims, autoscalers) = join(claims.list(""), autoscalers.look_all("")).await;
@@ -106,6 +111,43 @@ async fn read(
     application.unusable = further.unusable;
     application.velero_namespace = remote.namespace;
     Ok(application)
+}
+
+/// A kind in `holdKinds` is a workload instead. One kind that cannot be listed does not hide the others.
+async fn add_automation(
+    cx: &Context,
+    cluster: &ClusterClient,
+    instance: &DisasterInstance,
+    further: &FurtherKinds,
+    namespace: &str,
+    application: &mut Application,
+) -> Result<(), Cause> {
+    let (served, table) = (
+        served::kinds(cx, cluster, served::USUAL_AGE).await?,
+        served::table(cx).await,
+    );
+    let is_workload = |it: &Resource| {
+        (further.usable.iter()).any(|kind| kinds::group_resource(kind.api()) == it.name())
+    };
+    let resources = Vec::from_iter(served.holdable.iter().filter(|it| !is_workload(it)));
+    let mut lists = Vec::new();
+    for resource in &resources {
+        let objects = cluster.of_kind(resource, namespace);
+        lists.push(async move { objects.list_if_served("").await });
+    }
+    let (selector, mut outcome) = (instance.spec.label_selector.as_ref(), Ok(()));
+    for (resource, list) in resources.into_iter().zip(join_all(lists).await) {
+        let fields = &table.get(&resource.name()).hold;
+        let own = list
+            .iter()
+            .flatten()
+            .filter(|it| !is_deleted(*it) && selector.is_none_or(|own| matches(own, *it)));
+        application
+            .automation
+            .extend(own.map(|it| Automation::read(resource, fields, it)));
+        outcome = outcome.and(list.map(drop).map_err(Cause::from));
+    }
+    outcome
 }
 
 async fn list(cluster: &ClusterClient, kind: Kind, namespace: &str) -> Result<Vec<Value>> {

@@ -1,5 +1,6 @@
 //! What a reconcile is given: the frame, the settings and the object stores.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -17,16 +18,21 @@ use farshore_testudo_api::meta::{MANAGER, labels};
 use farshore_testudo_api::{
     API_VERSION, Cluster, DisasterInstance, GROUP, StorageRepository, names, velero,
 };
+use farshore_testudo_core::served::Served;
 use farshore_testudo_core::settings::Settings;
 use farshore_testudo_core::{kinds, readiness};
 use futures::future::BoxFuture;
 use kube::{Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::Result;
 use crate::hub_access::Copies;
 use crate::store::{Store, Stores};
+
+type HookResults = BTreeMap<String, Option<Result<(), String>>>;
+type KnownKinds = (Instant, Arc<Served>);
 
 /// The context of one reconcile. Objects of Testudo and Velero wake who has read them; other kinds must be polled.
 #[derive(Clone)]
@@ -35,6 +41,10 @@ pub(crate) struct Context {
     settings: Arc<Mutex<Settings>>,
     stores: Arc<Mutex<Stores>>,
     pub copies: Arc<Copies>,
+    /// The kinds of each cluster, and when they were read.
+    pub served: Arc<Mutex<BTreeMap<String, KnownKinds>>>,
+    /// The restore hooks that this process has started, by the UID of their operation and by pod. None while one runs.
+    pub hooks: Arc<Mutex<BTreeMap<String, HookResults>>>,
 }
 
 impl Deref for Context {
@@ -76,6 +86,8 @@ impl Context {
             settings: Arc::default(),
             stores: Arc::default(),
             copies: Arc::default(),
+            served: Arc::default(),
+            hooks: Arc::default(),
         }
     }
 

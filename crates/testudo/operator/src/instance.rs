@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use farshore_common::extension::Extended;
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Seen, conditions, meta};
 use farshore_runtime::metrics::{self, Application, Figures};
 use farshore_testudo_api::app_restore::Part;
@@ -17,7 +18,7 @@ use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
-use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, lost_points};
+use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, lost_points, notices};
 use farshore_testudo_core::sync::downtime::Contention;
 use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
@@ -77,6 +78,14 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     let mut decision = decide(&seen, cx.now());
     decision.notes.extend(discarded(&before, false));
     let mut later = stored.clone();
+    later.copies_unmounted_volumes_by_default |= seen.instance.status.is_none();
+    notices::set(
+        &seen,
+        &read.extension.spec,
+        later.copies_unmounted_volumes_by_default,
+        &mut decision.status,
+        cx.now(),
+    );
     if let Some(listing) = &listing {
         decision
             .notes
@@ -337,7 +346,9 @@ pub(crate) fn export_metrics(
     }
     fn recoverable(instance: &DisasterInstance) -> Option<bool> {
         let known = conditions::get(instance.conditions(), condition::RECOVERABLE)?;
-        (known.status != "Unknown").then(|| known.status == "True")
+        // The application would start, and an upgrade must not fire the alerts on this.
+        let would_start = known.status == "True" || known.reason == OBJECTS_NOT_CARRIED;
+        (known.status != "Unknown").then_some(would_start)
     }
     let rpo_seconds =
         |i: &DisasterInstance| Some(now.duration_since(i.recovery_point()?).as_secs());

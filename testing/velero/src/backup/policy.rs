@@ -7,7 +7,7 @@ use crate::filter::selects;
 use crate::object::{Object, from_yaml, only_value};
 use crate::process::Process;
 
-const CONDITIONS: [&str; 3] = ["volumeTypes", "storageClass", "pvcLabels"];
+const CONDITIONS: [&str; 4] = ["volumeTypes", "storageClass", "pvcLabels", "csi"];
 
 pub struct Policy(Value);
 
@@ -62,7 +62,10 @@ impl Policy {
                 rule.texts("conditions.volumeTypes"),
                 rule.list("conditions.storageClass"),
             );
-            (types.is_empty() || types.iter().any(|kind| source.has(kind)))
+            let driver = rule.text("conditions.csi.driver");
+            let has_driver = source.has("csi") && ["", source.text("csi.driver")].contains(&driver);
+            (rule.at("conditions.csi").is_null() || has_driver)
+                && (types.is_empty() || types.iter().any(|kind| source.has(kind)))
                 && (classes.is_empty() || classes.contains(&source["storageClassName"]))
                 && selects(
                     &json!({"matchLabels": rule.at("conditions.pvcLabels")}),

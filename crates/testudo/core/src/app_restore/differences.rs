@@ -2,8 +2,7 @@
 //! PVC, and cannot restore kinds that the target lacks.
 
 use farshore_common::object::{
-    Object, annotation, find, has_finished, is_deleted, items, label, name, namespace, owners,
-    path, text,
+    Object, find, has_finished, is_deleted, items, label, name, namespace, owners, path, text,
 };
 use farshore_common::{quantity, words};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RECREATED};
@@ -16,6 +15,7 @@ use serde_json::Value;
 
 use super::plan::mapped;
 use super::{Pass, Plan, Step, Target, placement};
+use crate::application::restore_hook;
 use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD, group_resource};
 
 impl Pass<'_> {
@@ -37,8 +37,8 @@ impl Pass<'_> {
             (
                 RESTORE_HOOKS_IGNORED,
                 &hooks,
-                "does not run the post.hook.restore.velero.io annotations of these pods, because their containers are not restored",
-                "Use an init container, or veleroHooks.dataRestore, whose commands run in the trafficless image after every sync",
+                "does not run the post.hook.restore.velero.io annotations of these pods",
+                "To run them once after a failover or drill, set spec.runRestoreHooks in the instance. They also need backup hooks that succeed",
             ),
             (
                 CLAIMS_MISSING,
@@ -100,9 +100,7 @@ impl Pass<'_> {
 
     fn ignored_hooks(&self, plan: &Plan) -> Vec<String> {
         let has_hook = |pod: &&Value| {
-            self.is_data()
-                && !has_finished(pod)
-                && !annotation(pod, "post.hook.restore.velero.io/command").is_empty()
+            self.is_data() && !has_finished(pod) && !restore_hook(*pod, "command").is_empty()
         };
         plan.contents
             .of(POD)

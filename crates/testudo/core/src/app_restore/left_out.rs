@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::inventory::Class;
 use farshore_common::object::{Object, is_owned_by, label, labels, path, text};
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
@@ -10,8 +11,9 @@ use farshore_testudo_api::velero::RestoreSpec;
 
 use super::plan::{Contents, fits, is_drill, takes_resource};
 use crate::application::FurtherKinds;
-use crate::kinds::group_resource;
+use crate::kinds::{AUTOSCALER, group_resource};
 use crate::selectors::require_in_restore;
+use crate::served::Table;
 
 const VMS: &str = "virtualmachines.kubevirt.io";
 const DISKS: &str = "datavolumes.cdi.kubevirt.io";
@@ -29,21 +31,16 @@ const RUNS_TWICE: [&str; 9] = [
     "*.replication.storage.openshift.io",
 ];
 
-/// Resources that apply and delete manifests which are kept elsewhere. Those can name any namespace or cluster.
-const DEPLOYERS: [&str; 12] = [
-    "*.helm.toolkit.fluxcd.io",
-    "*.kustomize.toolkit.fluxcd.io",
-    "imageupdateautomations.image.toolkit.fluxcd.io",
-    "*.fluxcd.controlplane.io",
-    "applications.argoproj.io",
-    "applicationsets.argoproj.io",
-    "*.helm.cattle.io",
-    "*.fleet.cattle.io",
-    "*.kappctrl.k14s.io",
-    "*.packaging.carvel.dev",
-    "*.apps.open-cluster-management.io",
-    "*.configsync.gke.io",
+/// Derived resources of which only some objects are: `held` and `endpoints` sort them.
+const PARTLY_DERIVED: [&str; 4] = [
+    "pods",
+    "replicasets.apps",
+    "endpoints",
+    "endpointslices.discovery.k8s.io",
 ];
+
+/// The label of the autoscalers that KEDA creates. Its webhook refuses a ScaledObject whose autoscaler has lost its owner.
+const OF_KEDA: (&str, &str) = ("app.kubernetes.io/managed-by", "keda-operator");
 
 /// The labels of Helm's and kapp's records. To uninstall a copied record deletes the original's objects.
 const RECORDS: [(&str, &str); 2] = [("owner", "helm"), ("kapp.k14s.io/is-app", "")];
@@ -63,6 +60,16 @@ pub(crate) fn could_run_twice(resource: &str) -> bool {
     RUNS_TWICE.iter().any(|pattern| fits(pattern, resource))
 }
 
+/// Whether all objects of a resource are left to their controllers. A copy of a request would repeat it.
+pub(crate) fn is_derived(table: &Table, resource: &str) -> bool {
+    table.get(resource).class == Class::Derived && !PARTLY_DERIVED.contains(&resource)
+}
+
+/// Whether it is an object that KEDA has created, and recreates.
+fn is_of_keda(object: &dyn Object) -> bool {
+    label(object, OF_KEDA.0) == OF_KEDA.1
+}
+
 /// Keeps a resource out of a Velero Restore.
 pub(crate) fn exclude(template: &mut RestoreSpec, resource: &str) {
     // Velero refuses a resource that is in both lists, and takes an empty list for all.
@@ -77,6 +84,7 @@ pub(super) fn narrow(
     spec: &mut AppRestoreSpec,
     contents: &Contents,
     kinds: &FurtherKinds,
+    table: &Table,
 ) -> Option<String> {
     if spec.standby != Some(Part::Resources) {
         return None;
@@ -100,7 +108,13 @@ pub(super) fn narrow(
             // A VM creates these again.
             let names = names.filter(|(it, _)| !is_owned_by(*it, "VirtualMachine"));
             twice.splice(at..at, names.map(|(_, name)| name));
-        } else if drill && DEPLOYERS.iter().any(|pattern| fits(pattern, resource)) {
+        } else if is_derived(table, resource) {
+            exclude(&mut spec.template, resource);
+        } else if resource == &group_resource(AUTOSCALER) {
+            if objects.iter().any(|it| is_of_keda(it)) {
+                records.insert(OF_KEDA);
+            }
+        } else if drill && table.get(resource).class == Class::Deployer {
             exclude(&mut spec.template, resource);
             deployers.extend(names.map(|(_, name)| name));
         } else if drill && matches!(resource.as_str(), "secrets" | "configmaps") {

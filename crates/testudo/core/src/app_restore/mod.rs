@@ -7,6 +7,7 @@
 mod batch;
 pub mod binding;
 pub mod clones;
+pub mod controllers;
 mod differences;
 mod drill_copy;
 pub mod endpoints;
@@ -30,7 +31,8 @@ mod storage;
 mod tests;
 mod verify;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::progress::Timeout;
@@ -57,6 +59,7 @@ use super::kinds::Kind;
 use super::readiness::{Fault, unavailable};
 use super::settings::Settings;
 use crate::application::{FurtherKinds, TrafficlessPod};
+use crate::served::{Served, Table};
 
 /// The shortest and the longest time between looks while pods are waited for, which wake nobody.
 const SOON: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -109,6 +112,12 @@ pub struct Target {
     pub workloads: Vec<(Kind, Value)>,
     /// The kinds among them beyond the basic ones. Read for a standby.
     pub further_kinds: FurtherKinds,
+    /// The table of kinds.
+    pub table: Table,
+    /// Read only if [`controllers::needs_kinds`]. None if that failed.
+    pub served: Option<Arc<Served>>,
+    /// The metadata of the objects of [`controllers::owners_to_read`], by resource.
+    pub owners: BTreeMap<String, Vec<Value>>,
     /// All PersistentVolumes if [`binding::has_unbound`], else those of [`binding::volumes_to_read`] and
     /// [`placement::volumes_to_read`].
     pub volumes: Vec<Value>,

@@ -65,13 +65,18 @@ impl Contents {
             self.objects.entry(kind.plural).or_default().push(object);
             return Ok(());
         }
+        let appliers = crate::field_managers::appliers(&object);
         if matches!(resource, "secrets" | "configmaps") {
             // An annotation can repeat the data.
             let metadata = ["name", "namespace", "labels", "ownerReferences"]
                 .map(|field| (field, object["metadata"][field].clone()));
             object = json!({"apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": BTreeMap::from(metadata)});
-        } else if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        }
+        if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("managedFields");
+            if !appliers.is_empty() {
+                metadata.insert("managedFields".into(), appliers.into());
+            }
         }
         self.others.entry(resource.into()).or_default().push(object);
         Ok(())
@@ -340,6 +345,8 @@ fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume 
         Some(((pod, _), _)) if !taken(pod) => VolumeState::Excluded,
         Some((_, backup)) if phase(backup) == COMPLETED => VolumeState::Pending,
         Some(_) => VolumeState::Failed,
+        // It waits for its first pod, such as that of a CronJob, and has no data yet.
+        None if users.is_empty() && phase(claim) == "Pending" => VolumeState::Excluded,
         None => why_skipped(&users),
     };
     let snapshot_id = Some(text(&status["snapshotID"])).filter(|id| !id.is_empty());

@@ -12,6 +12,7 @@ use farshore_testudo_api::sync::condition;
 use farshore_testudo_api::{names, velero};
 use serde_json::{Value, json};
 
+use super::controllers::Controllers;
 use super::held::Held;
 use super::placement::{self, Placements};
 use super::plan::{mapped, only_for, takes};
@@ -97,7 +98,12 @@ impl Pass<'_> {
         status.volumes.clone_from(&plan.volumes);
         status.replicas.clone_from(&plan.replicas);
         let mut narrowed = observed.restore.spec.clone();
-        let left_out = left_out::narrow(&mut narrowed, &plan.contents, &target.further_kinds);
+        let left_out = left_out::narrow(
+            &mut narrowed,
+            &plan.contents,
+            &target.further_kinds,
+            &target.table,
+        );
         let held = Held::new(&narrowed, &plan.contents, &target.further_kinds);
         status.replicas.extend(held.iter().flat_map(Held::replicas));
         for pod in &target.pods {
@@ -116,7 +122,7 @@ impl Pass<'_> {
         {
             return Err(fault);
         }
-        let bindings = match binding::rules(observed, plan, target) {
+        let mut last_rules = match binding::rules(observed, plan, target) {
             Ok(rules) => rules,
             Err(fault) => {
                 // Only the user can resolve this, and the instance reports it once the restore has failed.
@@ -133,8 +139,10 @@ impl Pass<'_> {
         }
         self.await_workloads(plan, target)?;
         let redirects = Redirects::new(&narrowed, &plan.contents);
+        let controllers = Controllers::new(&narrowed, &plan.contents, target);
+        last_rules.extend(controllers.rules);
         let modifiers = self
-            .modifiers(held.as_ref(), &redirects, bindings, plan, target)
+            .modifiers(held.as_ref(), &redirects, last_rules, plan, target)
             .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
         if modifiers.is_some() && observed.resource_modifier.is_some() {
             let why = "Velero takes one ConfigMap of modifiers. Remove either template.resourceModifier, or resourceModifierRules and imageRewrites";
@@ -156,6 +164,9 @@ impl Pass<'_> {
                 self.out.status.differences.insert(key.into(), message);
             }
         }
+        for (key, message) in controllers.messages {
+            self.out.status.differences.insert(key.into(), message);
+        }
         self.request(narrowed.template.clone(), held.as_ref(), plan, modifiers);
         Ok(())
     }
@@ -164,7 +175,7 @@ impl Pass<'_> {
         &self,
         held: Option<&Held>,
         redirects: &Redirects,
-        bindings: Vec<ResourceModifierRule>,
+        last_rules: Vec<ResourceModifierRule>,
         plan: &Plan,
         target: &Target,
     ) -> Result<Option<String>, Refusal> {
@@ -193,7 +204,7 @@ impl Pass<'_> {
             ));
         }
         rules.extend_from_slice(&spec.resource_modifier_rules);
-        rules.extend(bindings);
+        rules.extend(last_rules);
         rules.extend(held.into_iter().flat_map(Held::rules));
         if self.is_data() {
             let run = format!(

@@ -82,7 +82,7 @@ fn current<'a>(field: &HoldField, object: &'a Value) -> &'a Value {
 }
 
 /// Puts a value at a JSON pointer, with the parents that it needs.
-fn set(patch: &mut Value, pointer: &str, value: Value) {
+pub(super) fn set(patch: &mut Value, pointer: &str, value: Value) {
     let mut at = patch;
     for key in pointer.split('/').skip(1) {
         if !at.is_object() {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::fields::HoldFields;
 use crate::kinds::{self, Kind, group_resource};
+use crate::served::grant_resource;
 use crate::velero_install::grant;
 
 /// The kinds that are stopped.
@@ -248,9 +249,8 @@ impl Unusable {
         let why = match self {
             Self::Forbidden(WorkloadKind::Listed(_)) => {
                 let role = format!("testudo-{resource}");
-                format!(
-                    "Testudo may not list them. Run: {kubectl} create clusterrole {role} --verb=list,patch --resource={resource} && {kubectl} create clusterrolebinding {role} --clusterrole={role} --serviceaccount=testudo-access:testudo"
-                )
+                let command = grant_resource(cluster, &role, "list,patch", &resource);
+                format!("Testudo may not list them. Run: {command}")
             }
             Self::Forbidden(_) => format!("Testudo may not list them. {upgrade}"),
             Self::DefinitionForbidden(_) => {

@@ -4,6 +4,7 @@
 //! DaemonSet asks for a label that no node has. A standby's skeleton arrives in the same state. What cannot be held is
 //! named (`unheld`).
 
+pub(crate) mod automation;
 mod fields;
 mod kind;
 mod pod;
@@ -20,9 +21,10 @@ use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
 
+pub use automation::Automation;
 pub use kind::{FurtherKinds, ListedKind, Unusable, WorkloadKind, is_derived, resource};
-pub use pod::TrafficlessPod;
-pub(crate) use pod::{EXCLUDED_VOLUMES, excludes};
+pub(crate) use pod::{EXCLUDED_VOLUMES, excludes, restore_hook};
+pub use pod::{HookedPod, TrafficlessPod};
 use pod::{claims, is_trafficless};
 pub use unheld::{Restarter, UnheldPod};
 pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
@@ -47,6 +49,12 @@ pub struct Application {
     pub unmanaged_writes: Vec<(String, String)>,
     /// What would start a held workload again.
     pub restarters: Vec<Restarter>,
+    /// What is held with its workloads.
+    pub automation: Vec<Automation>,
+    /// Why it may have more of that.
+    pub automation_unread: Option<farshore_common::Cause>,
+    /// The pods of its workloads that have a restore hook. Those of Jobs do not count.
+    pub hooked_pods: Vec<HookedPod>,
     /// Whether the credential may not list autoscalers.
     pub autoscalers_unread: bool,
     /// The kinds that cannot be held here.
@@ -122,6 +130,14 @@ impl Application {
                     // An operator's Job, such as one that initializes a volume, is no replica.
                     let serves = !is_deleted(pod) && !object::is_owned_by(pod, "Job");
                     *ready += i64::from(serves && pod.is_ready());
+                    let is_new = (self.hooked_pods.last()).is_none_or(|it| it.pod != *pod);
+                    if serves && is_new && !restore_hook(pod, "command").is_empty() {
+                        self.hooked_pods.push(HookedPod {
+                            pod: pod.clone(),
+                            workload: workload.to_string(),
+                            replicas: workload.pod_count(),
+                        });
+                    }
                 }
             }
             let name = format!("Pod {}", path(pod));

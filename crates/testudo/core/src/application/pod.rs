@@ -32,6 +32,21 @@ impl TrafficlessPod {
     }
 }
 
+/// A pod with a restore hook.
+#[derive(Clone, Debug, PartialEq)]
+pub struct HookedPod {
+    pub pod: Pod,
+    /// Such as `Deployment shop/web`.
+    pub workload: String,
+    /// How many pods that has.
+    pub replicas: i64,
+}
+
+/// One of the annotations of a pod's restore hook, such as `command`.
+pub(crate) fn restore_hook<'a>(pod: &'a dyn Object, key: &str) -> &'a str {
+    annotation(pod, &format!("post.hook.restore.velero.io/{key}"))
+}
+
 /// A PVC as one pod has it.
 pub(super) struct Claim<'p> {
     pub name: &'p str,

@@ -71,8 +71,8 @@ impl Application {
         self.restarters.extend(new);
     }
 
-    /// Adds the HorizontalPodAutoscalers of one namespace, after its workloads. KEDA has one for each ScaledObject that is
-    /// not paused.
+    /// Adds the HorizontalPodAutoscalers of one namespace, after its workloads and its automation. KEDA has one for each
+    /// ScaledObject that is not paused.
     pub fn add_autoscalers(&mut self, autoscalers: &[Value]) {
         for autoscaler in autoscalers {
             let (spec, there) = (&autoscaler["spec"], namespace(autoscaler));
@@ -81,6 +81,10 @@ impl Application {
                 _ if spec["minReplicas"] == 0 => ("HorizontalPodAutoscaler", name(autoscaler)),
                 _ => continue,
             };
+            let named_in_full = format!("{kind} {there}/{named}");
+            if (self.automation.iter()).any(|held| held.to_string() == named_in_full) {
+                continue;
+            }
             let target = &spec["scaleTargetRef"];
             let scaled = self.workloads.iter().find(|w| {
                 w.namespace == there
@@ -89,7 +93,7 @@ impl Application {
             });
             self.restarters
                 .extend(scaled.map(|workload| Restarter::Autoscaler {
-                    name: format!("{kind} {there}/{named}"),
+                    name: named_in_full,
                     workload: workload.to_string(),
                     writes: workload.has_claims,
                 }));

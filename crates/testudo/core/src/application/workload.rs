@@ -95,6 +95,18 @@ impl Workload {
         self.kind.size(&self.object).unwrap_or(self.replicas)
     }
 
+    /// How many pods it has when it has started.
+    pub(crate) fn pod_count(&self) -> i64 {
+        let on_nodes = self.object["status"]["desiredNumberScheduled"].as_i64();
+        on_nodes.unwrap_or_else(|| self.wanted_pods())
+    }
+
+    /// Whether the template of its pods has a restore hook. A batch workload's does not count.
+    pub fn has_restore_hook(&self) -> bool {
+        let template = &self.object["spec"]["template"];
+        !self.kind.is_batch() && !super::pod::restore_hook(template, "command").is_empty()
+    }
+
     /// Whether a restore or an operation has set its `holdKinds[].fields`.
     pub fn has_held_fields(&self) -> bool {
         self.kind.fields().is_some() && !annotation(&self.object, ORIGINAL_FIELDS).is_empty()

@@ -10,6 +10,7 @@
 
 mod drift;
 pub mod lost_points;
+pub mod notices;
 pub mod overlap;
 pub mod points;
 pub mod recoverable;

@@ -1,5 +1,6 @@
 //! PreCheck: what can be known before anything is changed. The standby is checked again just before the source stops.
 
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Note, ObjectRef, conditions};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::annotations::ORIGINAL_REPLICAS;
@@ -149,6 +150,10 @@ impl Step<'_> {
         let (Some(report), target) = (&self.seen.standby, self.target.cluster) else {
             return Ok(());
         };
+        match report.lines(|severity| severity == Severity::NotCarried) {
+            Some(lines) => self.warn(OBJECTS_NOT_CARRIED, OBJECTS_NOT_CARRIED, lines),
+            None => conditions::remove(&mut self.out.status.conditions, OBJECTS_NOT_CARRIED),
+        }
         let lacks = report.lines(|severity| severity <= least);
         let unreachable = report.lines(|severity| severity == Severity::Unreachable);
         if self.may_refuse() {

@@ -65,6 +65,8 @@ pub struct Observed {
     pub isolated: BTreeSet<String>,
     /// Velero's namespace there, for the command that updates the credential's permissions.
     pub velero_namespace: String,
+    /// The table of kinds.
+    pub table: crate::served::Table,
 }
 
 /// The drill's label on an operation that a DisasterDrill has made.
@@ -255,6 +257,7 @@ impl<'a> Step<'a> {
             let replicas = *restored.replicas.get(&workload.key(from))?;
             (!workload.kind.is_batch()).then_some(replicas.into())
         })?;
+        let started = started + &self.run_restore_hooks()?;
         match self.check_replicas() {
             Ok(_) | Err(Halt::Skip(_)) if self.seen.point.is_some() => Ok(format!(
                 "{started} They are isolated if the cluster's network plugin enforces NetworkPolicies."
@@ -449,7 +452,7 @@ impl<'a> Step<'a> {
             AppRestore::new(restore, spec.or_else(|why| fail(reason::STEP_FAILED, why))?);
         if sync.part == Part::Resources {
             let template = &mut restore.spec.template;
-            let mut left_out = templates::shared_routes(&request);
+            let mut left_out = templates::shared_routes(&request, &self.seen.drill.table);
             if self.seen.point.is_some() {
                 left_out.extend(LEFT_OUT);
             }

@@ -7,10 +7,10 @@
 //! | PreCheck | both clusters answer, and the application would start on the target | `checks` |
 //! | PauseSchedules | both syncs are paused | `syncing` |
 //! | FinalSync | both have answered *this* operation's trigger; the source still runs, as file-system backup needs | `syncing` |
-//! | ScaleDownSource | the standby is locked and whole; then, the source's pods are gone | `standby`, `scaling` |
+//! | ScaleDownSource | the standby is locked and whole; then, the source's pods are gone | `standby`, `automation`, `scaling` |
 //! | Sync | with `spec.lossless` only: both syncs have restored a backup of the stopped source | `lossless` |
 //! | ScaleUpTarget | the target's workloads have the replicas of the last backup | `scaling` |
-//! | CheckReplicas | their pods are ready | `scaling` |
+//! | CheckReplicas | their pods are ready, and their restore hooks have ended | `scaling`, `restore_hooks` |
 //! | SwitchRoles | the instance names the target as its primary | `standby` |
 //!
 //! With `force`, FinalSync and the stop of the source are tried for a short time and then skipped. A failover that fails
@@ -23,6 +23,7 @@
 //! - A step acts only after status shows it Running, and ends only on what it has read back.
 //! - The lock on the standby is kept by the instance, so it outlasts an operation that is deleted.
 
+mod automation;
 pub mod checks;
 mod deadline;
 pub mod drill_steps;
@@ -31,6 +32,7 @@ pub mod levels;
 pub mod lossless;
 mod progress;
 mod restore;
+pub mod restore_hooks;
 mod scaling;
 pub mod source_pods;
 mod standby;
@@ -41,8 +43,9 @@ mod tests;
 mod trafficless_pods;
 mod warnings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::inventory::Resource;
 use farshore_common::{Note, Seen};
 use farshore_testudo_api::app_restore::{AppRestore, Part};
 use farshore_testudo_api::config::DisasterConfig;
@@ -57,7 +60,7 @@ pub use progress::{decide, poll_interval, step_at_work};
 pub use restore::{has_begun_to_restore, takes_undo_point, wants_undo_point};
 use serde_json::Value;
 
-use super::application::{Application, TrafficlessPod, Workload};
+use super::application::{Application, Automation, TrafficlessPod, Workload};
 use super::instance::Syncs;
 use super::recoverable::Report;
 use super::settings::Settings;
@@ -156,6 +159,9 @@ pub struct Observed {
     pub standby: Option<Report>,
     /// The source's [`Application::unheld_owners`], as last recorded. Read before a failover or drill begins.
     pub unheld_owners: Vec<String>,
+    /// The standby's objects that were deleted on the primary. Read when the target is started.
+    pub deleted: BTreeSet<crate::sync::follow::Id>,
+    pub hooks: restore_hooks::Observed,
     pub drill: drill_steps::Observed,
     pub lossless: lossless::Observed,
     pub settings: Settings,
@@ -172,6 +178,17 @@ pub enum Action {
         workload: Workload,
         patch: Value,
     },
+    /// Holds or releases automation on this cluster, with this merge patch.
+    PatchAutomation(String, Box<Automation>, Value),
+    /// Removes Testudo and Velero from the [`crate::field_managers`] of these objects.
+    GiveUpFields {
+        cluster: String,
+        resource: Resource,
+        namespace: String,
+        names: Vec<String>,
+    },
+    /// Starts a restore hook. Unlike other actions it must not be repeated, so it follows the status that records it.
+    RunHook(restore_hooks::Command),
     /// Keeps the manifests of the pods for a last sync.
     RecordPods(Vec<Value>),
     /// Creates one of them, or a drill's namespace, on this cluster.

@@ -13,8 +13,8 @@ use farshore_testudo_api::operation::{
 };
 use serde_json::{Value, json};
 
-use super::Action;
 use super::step::{Halt, Outcome, Side, Step, fail, skip, wait};
+use super::{Action, automation};
 use crate::application::{Application, Workload, WorkloadKind};
 
 /// How long a forced operation waits for pods to end on a cluster that answers. Those on a dead node never do.
@@ -69,6 +69,16 @@ impl Step<'_> {
                 .get(&workload.key(&workload.namespace))
                 .map(|n| (*n).into())
         })
+    }
+
+    /// A restore hook may be what makes its pod ready, so it does not wait for that.
+    pub(super) fn check_started(&mut self) -> Outcome {
+        let hooks = self.run_restore_hooks()?;
+        match self.check_replicas() {
+            Ok(found) => Ok(found + &hooks),
+            Err(Halt::Skip(why)) => skip(why + &hooks),
+            waiting => waiting,
+        }
     }
 
     pub(super) fn check_replicas(&self) -> Outcome {
@@ -178,6 +188,7 @@ impl Step<'_> {
         }
         self.check_uncontested(side)?;
         self.stop_without_operator(side)?;
+        let held = self.hold_automation(side, self.fencing_since(side).unwrap_or_default());
         // Listed kinds first: their operators would restore the replicas of what they own, and may refuse zero.
         let (listed, others): (Vec<_>, Vec<_>) = application
             .running()
@@ -194,6 +205,7 @@ impl Step<'_> {
                 side.show_pods(),
             );
         }
+        held?;
         wait_for_unmanaged()?;
         Ok(self.report_stopped(side, application))
     }
@@ -289,12 +301,14 @@ impl Step<'_> {
         }];
         sentences.extend(application.restarts(cluster));
         sentences.extend(application.unusable_kinds(cluster));
+        let active = automation::not_held(application, cluster);
+        sentences.extend(active.clone());
         let message = sentences.join(" ");
         match left {
             None => self.report(side.fenced, Truth::True, reason::STOPPED, &message),
             Some(_) => self.report(side.fenced, Truth::False, UNHELD_PODS_RUNNING, &message),
         }
-        if left.is_some() || !application.restarters.is_empty() {
+        if left.is_some() || active.is_some() || !application.restarters.is_empty() {
             self.out.notes.push(Note::warning("NotFenced", &message));
         }
         message
@@ -356,7 +370,15 @@ impl Step<'_> {
             // A note of replicas that was left behind would start the workload at some later undo.
             (starts || is_held || workload.original_replicas.is_some()).then_some((workload, patch))
         });
-        self.patch(side, patches.collect(), "starting")?;
+        let started = self.patch(side, patches.collect(), "starting");
+        // A drill's automation stays held: it would act on what production shares with it.
+        if self.is(OperationType::Drill) {
+            started?;
+        } else {
+            let released = self.release_automation(side);
+            started.and(released)?;
+            self.give_up_fields(application, side.cluster);
+        }
         let all = words::count(application.workloads.len(), "workload");
         Ok(format!(
             "Started {} of {all} on cluster {}.",

@@ -6,9 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{
-    Object, find, has_finished, label, matches, name, namespace, path, text,
-};
+use farshore_common::object::{Object, has_finished, label, matches, name, namespace, path, text};
 use farshore_common::projection::Claim;
 use farshore_common::{meta, quantity};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
@@ -121,7 +119,7 @@ impl<'a> Planner<'a> {
                 plan.pods.extend(self.replace(&template, false, &mut open));
             }
         }
-        // A sync from snapshots copies these, so the last one must too.
+        // Other syncs copy these, so the last one must too.
         for claim in &claims {
             if self.was_copied_idle(namespace(claim), name(claim)) {
                 let original = source_pod::for_unused(claim, pods, &source.contents.workloads);
@@ -199,18 +197,7 @@ impl<'a> Planner<'a> {
 
     fn can_copy(self, claim: &Claim, volumes: &[Value]) -> bool {
         let known = self.volume(namespace(claim), name(claim));
-        if known.is_some_and(|v| v.state.is_carried() || v.state == VolumeState::Excluded) {
-            return true;
-        }
-        // Velero has restored a retained PV without data as it is, so the standby's PVC points at the source's storage.
-        let never_copied =
-            known.is_some_and(|v| v.state == VolumeState::NotMounted && v.backup_time.is_none());
-        find(volumes, "", &claim.spec.volume_name).is_some_and(|volume| {
-            let spec = &volume["spec"];
-            spec["volumeMode"] != "Block"
-                && spec["hostPath"].is_null()
-                && (!never_copied || spec["persistentVolumeReclaimPolicy"] == "Delete")
-        })
+        source_pod::can_copy(claim, known, volumes)
     }
 
     /// The source pod for those of a pod's PVCs that are still `open`, if there are any.

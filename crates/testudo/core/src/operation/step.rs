@@ -121,7 +121,7 @@ impl<'a> Step<'a> {
                 self.scale_down_source()
             }
             StepName::ScaleUpTarget => self.scale_up_target(),
-            StepName::CheckReplicas => self.check_replicas(),
+            StepName::CheckReplicas => self.check_started(),
             StepName::SwitchRoles => self.switch_roles(),
             StepName::ScaleDownTarget => self.scale_down_target(),
             StepName::ScaleUpSource => self.return_to_source(),

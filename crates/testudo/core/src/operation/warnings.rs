@@ -1,11 +1,12 @@
 //! Warning conditions of an operation that completes.
 
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{conditions, words};
 use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::operation::DisasterOperationStatus;
 use farshore_testudo_api::operation::condition::{
-    LOSSLESS, MIXED_RECOVERY_POINTS, SOURCE_FENCED, STANDBY_DIFFERS, TARGET_FENCED,
-    VOLUMES_LEFT_BEHIND, WORKLOADS_NOT_STARTED,
+    AUTOMATION_NOT_RELEASED, LOSSLESS, MIXED_RECOVERY_POINTS, RESTORE_HOOKS, SOURCE_FENCED,
+    STANDBY_DIFFERS, TARGET_FENCED, VOLUMES_LEFT_BEHIND, WORKLOADS_NOT_STARTED,
 };
 use farshore_testudo_api::sync::condition::VOLUMES_SKIPPED;
 use farshore_testudo_api::sync::reason::VOLUMES_NOT_BACKED_UP;
@@ -20,16 +21,18 @@ use crate::volumes::{claim_name, left_behind};
 /// The conditions that warn, the gravest first.
 pub(super) fn of(status: &DisasterOperationStatus) -> impl Iterator<Item = &Condition> {
     let get = |type_| conditions::get(&status.conditions, type_);
-    let guarantees = [SOURCE_FENCED, TARGET_FENCED, LOSSLESS]
+    let guarantees = [SOURCE_FENCED, TARGET_FENCED, LOSSLESS, RESTORE_HOOKS]
         .map(get)
         .into_iter()
         .flatten();
     let others = [
         WORKLOADS_NOT_STARTED,
+        AUTOMATION_NOT_RELEASED,
         VOLUMES_LEFT_BEHIND,
         MIXED_RECOVERY_POINTS,
         STANDBY_DIFFERS,
         STANDBY_INCOMPLETE,
+        OBJECTS_NOT_CARRIED,
     ]
     .map(get);
     guarantees

@@ -10,11 +10,13 @@
 //! | `launch` | pods that admission refuses |
 //! | `quota` | ResourceQuotas that all replicas together exceed |
 //! | `nodes` | pods that fit no node |
+//! | `objects` | every other object that differs between the sites, by the shared rule |
 //! | `skipped` | folders that Kopia left out of the backup |
 
 mod launch;
 mod needs;
 mod nodes;
+pub mod objects;
 mod quota;
 mod references;
 mod report;
@@ -30,7 +32,7 @@ pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
 use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
 use farshore_testudo_api::app_restore::{
-    FILES_IGNORED, OBJECTS_LEFT_OUT, Part, Volume, VolumeState,
+    AUTOMATION_NOT_HELD, FILES_IGNORED, OBJECTS_LEFT_OUT, OWNERS_UNREAD, Part, Volume, VolumeState,
 };
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
 use farshore_testudo_api::sync::SyncStatus;
@@ -40,8 +42,10 @@ pub use references::Objects;
 pub use report::{Finding, Report, STANDBY_INCOMPLETE, Severity};
 use serde_json::Value;
 
+use crate::application::automation::not_held;
 pub use crate::kinds;
 use crate::readiness::unavailable;
+use crate::served::grant_resource;
 use crate::velero_install::grant;
 use crate::volumes::{claim_name, left_behind};
 
@@ -71,6 +75,8 @@ pub struct Standby {
     pub bindings: Option<Vec<Value>>,
     /// Those of [`BackupNeeds::apis`] that it does not serve.
     pub unserved: Vec<Api>,
+    /// Whether it has restore hooks to run, and the credential may not run them.
+    pub lacks_exec: bool,
     pub denied: Denied,
 }
 
@@ -118,8 +124,29 @@ pub fn assess(seen: &Observed, standby: Result<&Standby, &Cause>) -> Report {
         let fact = "Cannot check for bindings, CRDs and Services that the standby lacks";
         report.add(Severity::Unread, Problem::new(fact, why));
     }
+    objects::judge(seen, standby.ok(), &mut report);
     skipped::judge(seen, &mut report);
+    add_notes(seen, &mut report);
     report
+}
+
+/// What is known of other controllers. A missing permission for their kinds changes no verdict.
+fn add_notes(seen: &Observed, report: &mut Report) {
+    let mut notes = seen.needs.comparison.notes();
+    for type_ in [AUTOMATION_NOT_HELD, OWNERS_UNREAD] {
+        let found = conditions::get(&seen.resources.conditions, type_);
+        notes.extend(found.map(|it| it.message.clone()));
+    }
+    if let (Some(source), Some(backup)) = (&seen.needs.source, &seen.needs.backup) {
+        let denied = source.unholdable.intersection(&backup.resources);
+        notes.extend(not_held(
+            seen.source,
+            &Vec::from_iter(denied.map(String::as_str)),
+        ));
+    }
+    for note in notes {
+        report.add(Severity::Note, note);
+    }
 }
 
 fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
@@ -137,6 +164,15 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
             report.add(Severity::Missing, problem);
         }
         return;
+    }
+    if standby.lacks_exec {
+        let fact = format!(
+            "Testudo cannot run the restore hooks on cluster {}",
+            seen.target
+        );
+        let command = grant_resource(seen.target, "testudo-exec", "get,create", "pods/exec");
+        let problem = Problem::new(fact, "its credential may not create pods/exec");
+        report.add(Severity::Missing, problem.run(command));
     }
     lost(seen, standby, report);
     references::judge(seen, standby, report);

@@ -23,7 +23,7 @@ use crate::app_restore::{Contents, Plan, takes, takes_resource};
 use crate::kinds;
 
 /// Velero leaves out what has this label.
-const EXCLUDED: &str = "velero.io/exclude-from-backup";
+pub(super) const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
 /// The record. Each part is absent until it could be read.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -34,6 +34,7 @@ pub struct Needs {
     pub source: Option<SourceNeeds>,
     pub backup: Option<BackupNeeds>,
     pub skipped: Skipped,
+    pub comparison: super::objects::Comparison,
 }
 
 /// What was read from the source.
@@ -58,6 +59,9 @@ pub struct SourceNeeds {
     pub unheld_owners: Vec<String>,
     /// The DaemonSets that have no node there either.
     pub idle: BTreeSet<String>,
+    /// The kinds of automation that a failover may not hold there.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unholdable: BTreeSet<String>,
     pub denied: Denied,
 }
 
@@ -95,6 +99,8 @@ pub struct BackupNeeds {
     /// Its AppRestore.
     pub restore: String,
     pub apis: BTreeSet<Api>,
+    /// The resources of which it takes any object. Empty in the record of release 0.2.0.
+    pub resources: BTreeSet<String>,
     /// The Helm releases whose records it lacks.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unrecorded: BTreeSet<String>,
@@ -196,7 +202,7 @@ impl Binding {
         role_of(&self.role_kind, &self.namespace, &self.role)
     }
 
-    fn reference(&self) -> Reference {
+    pub(super) fn reference(&self) -> Reference {
         let kind = match self.namespace.as_str() {
             "" => kinds::CLUSTER_ROLE_BINDING,
             _ => kinds::ROLE_BINDING,
@@ -247,10 +253,11 @@ impl BackupNeeds {
             let own = objects.iter().filter(|object| owners(object).is_empty());
             apis.extend(own.filter_map(|object| Api::of(plural, object)));
         }
-        let mut releases = Releases::default();
+        let (mut releases, mut resources) = (Releases::default(), BTreeSet::new());
         for (resource, object) in plan.contents.all() {
             if takes_resource(&spec.template, &resource, object) {
                 releases.add(object);
+                resources.insert(resource);
             }
         }
         // A Service with an owner is that controller's to create.
@@ -260,6 +267,7 @@ impl BackupNeeds {
         Self {
             restore: restore.into(),
             apis,
+            resources,
             unrecorded: releases.unrecorded(),
             services: services.map(|s| (path(s), chosen_ports(s))).collect(),
         }

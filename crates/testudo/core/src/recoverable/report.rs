@@ -1,6 +1,7 @@
 //! The result of a check, and its messages.
 
 use farshore_common::conditions::Truth;
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::needs::problems;
 use farshore_testudo_api::instance::reason;
 
@@ -24,11 +25,13 @@ pub enum Severity {
     LeftOut,
     /// The application would start, on a standby that differs from the source.
     Differs,
+    /// The shared comparison has found objects that differ between the sites.
+    NotCarried,
     /// The source or the backup could not be read.
     Unread,
     /// A credential lacks the permission for a check.
     Denied,
-    /// A check is unavailable, as it can be on a healthy cluster.
+    /// Worth knowing, and possible on a healthy cluster.
     Note,
 }
 
@@ -41,6 +44,7 @@ impl Severity {
             Self::Unheld => (Truth::False, reason::UNHELD_PODS),
             Self::LeftOut => (Truth::False, reason::PARTLY_PROTECTED),
             Self::Differs => (Truth::False, reason::STANDBY_DIFFERS),
+            Self::NotCarried => (Truth::False, OBJECTS_NOT_CARRIED),
             Self::Unreachable | Self::Unread => (Truth::Unknown, reason::CHECK_FAILED),
             Self::Denied => (Truth::Unknown, reason::PERMISSION_MISSING),
             Self::Note => (Truth::True, reason::CHECKS_PASSED),

@@ -122,7 +122,9 @@ fn a_missing_class_is_named_once_with_its_user_and_the_command() {
     assert_eq!(
         case.report().lines(|_| true).unwrap(),
         "Cluster west lacks PriorityClass gold: it is needed by Deployment shop/web. Syncs do not copy cluster-scoped objects. \
-         Run: kubectl --context east get priorityclass gold -o yaml | kubectl --context west create -f -"
+         Run: kubectl --context east get priorityclass gold -o yaml | kubectl --context west create -f - && \
+         kubectl --context west patch priorityclass gold --type merge -p \"{\\\"metadata\\\":{\\\"managedFields\\\":\
+         $(kubectl --context east get priorityclass gold -o jsonpath='{.metadata.managedFields}')}}\""
     );
 }
 

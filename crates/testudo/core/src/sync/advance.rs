@@ -85,6 +85,9 @@ impl Pass<'_> {
     }
 
     fn request(&mut self, run: &mut Run, name: String) -> Result<(), Fault> {
+        if self.retry_backup(run) {
+            return Ok(());
+        }
         if run.trigger == Cause::Repair || self.is_backed_up(run)? {
             self.out.step = Some(Step::CreateRestore(
                 name.clone(),
@@ -114,7 +117,10 @@ impl Pass<'_> {
             .and_then(|backup| backup.record(name))
         {
             Some(record) => match (record.managed_status, &record.message) {
-                (BackupState::InProgress, _) => Ok(false),
+                (BackupState::InProgress, _) => {
+                    self.watch_idle_claims();
+                    Ok(false)
+                }
                 (BackupState::Completed, _) => Ok(true),
                 (_, Some(why)) => Err(Fault::new(reason::BACKUP_FAILED, why.as_str())),
                 (_, None) => Err(failed(&format!("it is {}", record.phase))),
@@ -140,6 +146,9 @@ impl Pass<'_> {
                 if observed.takes_snapshots(run) || observed.is_last_sync(&run.manual) {
                     last::adapt_backup(&mut template, &sync.instance);
                 }
+                let Some(template) = self.prepare_live(run, template) else {
+                    return Ok(false);
+                };
                 self.out.step = Some(Step::RequestBackup(Box::new(AppBackupSpec {
                     cluster: run.source_cluster.clone(),
                     template,
@@ -154,6 +163,9 @@ impl Pass<'_> {
 
     fn follow(&mut self, mut run: Run, name: String, restore: &AppRestore) {
         run.restore_name = Some(name.clone());
+        if self.awaits_second_restore(&run, restore) {
+            return self.keep_running(run);
+        }
         if let Some(status) = restore
             .status
             .as_ref()
@@ -191,6 +203,24 @@ impl Pass<'_> {
             self.out.step = Some(Step::Withdraw(name));
         }
         self.keep_running(run);
+    }
+
+    /// Its result does not count: the standby already has the backup, and the next run does the same.
+    fn awaits_second_restore(&mut self, run: &Run, first: &AppRestore) -> bool {
+        let name = self.observed.sync.second_restore(run);
+        match &self.observed.second_restore {
+            Some(second) if !second.phase().has_ended() => {
+                if self.is_superseded(run) && second.spec.action.is_none() {
+                    self.out.step = Some(Step::Withdraw(name));
+                }
+                true
+            }
+            None if self.observed.restores_again => {
+                self.out.step = Some(Step::CreateRestore(name, Box::new(first.spec.clone())));
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Keeps the run, and points to the object that knows the details and the deadline.

@@ -23,6 +23,8 @@ use crate::selectors::require;
 pub const LABEL: &str = "testudo.softcdata.com/last-sync";
 /// Start of the name of a source pod whose PVCs no pod of the application had mounted.
 pub(crate) const IDLE: &str = "last-sync-idle-";
+/// The same in a sync of live files.
+pub(super) const IDLE_LIVE: &str = "sync-idle-";
 /// The same in a sync from snapshots.
 pub(super) const IDLE_CLONE: &str = "snapshot-idle-";
 
@@ -39,10 +41,20 @@ pub(crate) fn is_source_pod(pod: &Pod, instance: &str) -> bool {
 
 /// Whether only a source pod has mounted this PVC. Runs without those are expected to find it without a pod.
 pub(crate) fn was_idle(volume: &Volume) -> bool {
-    volume
-        .pod
-        .as_ref()
-        .is_some_and(|pod| pod.starts_with(IDLE) || pod.starts_with(IDLE_CLONE))
+    volume.pod.as_ref().is_some_and(|pod| {
+        [IDLE, IDLE_LIVE, IDLE_CLONE]
+            .iter()
+            .any(|it| pod.starts_with(it))
+    })
+}
+
+/// Whether a PVC was read through a pod of the application, in which backup hooks can run.
+pub(crate) fn was_live(volume: &Volume) -> bool {
+    let pod = volume.pod.as_deref().unwrap_or_default();
+    let is_ours = ["last-sync-", "snapshot-", IDLE_LIVE]
+        .iter()
+        .any(|it| pod.starts_with(it));
+    volume.state.is_carried() && !is_ours
 }
 
 /// The key under which a source pod has the value of one of the application's labels.
@@ -53,6 +65,11 @@ pub(crate) fn renamed(key: &str) -> String {
 /// Adds the source pods to a backup, and drops its hooks: the containers that they run in are gone.
 pub(super) fn adapt_backup(backup: &mut BackupSpec, instance: &str) {
     backup.hooks = None;
+    select_source_pods(backup, instance);
+}
+
+/// Adds the source pods to a backup that has a selector.
+pub(super) fn select_source_pods(backup: &mut BackupSpec, instance: &str) {
     let own = backup
         .label_selector
         .take_if(|own| *own != LabelSelector::default());

@@ -7,6 +7,7 @@ mod advance;
 pub mod downtime;
 pub mod follow;
 pub mod last;
+pub mod live;
 mod outcome;
 pub mod points;
 pub mod record;
@@ -18,6 +19,7 @@ pub mod templates;
 #[cfg(test)]
 mod tests;
 mod trigger;
+pub mod volume_policy;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -131,6 +133,11 @@ impl AnySync {
             Part::Resources => names::resource_restore(self.name(), &backup),
         }
     }
+
+    /// Name of a run's [`Observed::second_restore`].
+    pub fn second_restore(&self, run: &Run) -> String {
+        format!("{}-2", self.app_restore(run))
+    }
 }
 
 /// What the decision needs.
@@ -154,6 +161,10 @@ pub struct Observed {
     pub backup: Option<AppBackup>,
     /// The AppRestore of the run in progress, if that exists.
     pub restore: Option<AppRestore>,
+    /// The AppRestore that repeats it, if that exists. It links owners, and restores [`crate::field_managers`].
+    pub second_restore: Option<AppRestore>,
+    /// Whether the run needs that one.
+    pub restores_again: bool,
     /// Both clusters, or why no run can begin. Read only when a run with a backup is [`Self::due`].
     pub inventory: Option<Result<Inventory, Fault>>,
     /// The trigger of the [`last`] sync that a lossless failover waits for.
@@ -164,6 +175,12 @@ pub struct Observed {
     pub from_snapshots: bool,
     /// The source, or why a request to it failed. Read only if [`Decision::asks_for_source`].
     pub source: Option<Result<snapshots::Source, farshore_common::Cause>>,
+    /// Whether its instance copies the PVCs that no pod mounts.
+    pub copies_unmounted: bool,
+    /// Its instance's `spec.runRestoreHooks`.
+    pub runs_restore_hooks: bool,
+    /// The source, or why it could not be read. Read only if [`Self::needs_live_source`].
+    pub live: Option<Result<live::Source, farshore_common::Cause>>,
 }
 
 impl Observed {
@@ -214,6 +231,10 @@ pub struct Decision {
     pub step: Option<Step>,
     /// Snapshots, clones and pods to create on the source of the run, in this order.
     pub create: Vec<(crate::kinds::Kind, serde_json::Value)>,
+    /// Source pods to delete there.
+    pub delete: Vec<crate::application::TrafficlessPod>,
+    /// Whether the step needs [`volume_policy::config_map`] there.
+    pub needs_volume_policy: bool,
     /// Whether to decide again, with [`Observed::source`].
     pub asks_for_source: bool,
     /// The new status.
@@ -255,7 +276,14 @@ pub fn decide(observed: &Observed) -> Decision {
     let frozen = observed.backup.as_ref().and_then(AppBackup::frozen_pods);
     pass.warn(PODS_MAY_BE_FROZEN, frozen.map(Into::into));
     match (sync.status.run.clone(), observed.due()) {
-        (Some(run), _) => pass.advance(run),
+        (Some(run), _) => {
+            let later = &mut pass.out.extension;
+            later
+                .idle_claims
+                .clone_from(&observed.extension.idle_claims);
+            later.backup_retries = observed.extension.backup_retries;
+            pass.advance(run)
+        }
         (None, Some(cause)) => pass.start(cause),
         (None, None) => {
             pass.out

@@ -6,14 +6,14 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{
-    AppRestoreStatus, FILES_IGNORED, NOTICES, OBJECTS_LEFT_OUT, Part, RestorePhase, Volume,
-    VolumeState,
+    AUTOMATION_NOT_HELD, AppRestoreStatus, FILES_IGNORED, NOTICES, OBJECTS_LEFT_OUT, OWNERS_UNREAD,
+    Part, RestorePhase, Volume, VolumeState,
 };
 use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pass, Step, points};
-use crate::volumes::{claim_name, entry};
+use crate::volumes::{claim_name, entry, have_run};
 
 /// Pause after one failure. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(30);
@@ -24,11 +24,19 @@ const MOST_GONE: usize = 100;
 impl Pass<'_> {
     /// Ends a run whose AppRestore has ended.
     pub(super) fn restored(&mut self, mut run: Run, restore: &AppRestoreStatus) {
-        for type_ in condition::differences()
-            .chain(NOTICES)
-            .chain([FILES_IGNORED, OBJECTS_LEFT_OUT])
-        {
-            let found = restore.differences.get(type_).cloned();
+        for type_ in condition::differences().chain(NOTICES).chain([
+            FILES_IGNORED,
+            OBJECTS_LEFT_OUT,
+            AUTOMATION_NOT_HELD,
+            OWNERS_UNREAD,
+        ]) {
+            let mut found = restore.differences.get(type_).cloned();
+            if type_ == condition::RESTORE_HOOKS_IGNORED
+                && self.observed.runs_restore_hooks
+                && have_run(run.backup_hook_status.as_ref())
+            {
+                found = None;
+            }
             // One that failed may not have looked.
             if found.is_some() || restore.status == Some(RestorePhase::Succeeded) {
                 self.warn(type_, found);
@@ -84,6 +92,10 @@ impl Pass<'_> {
         let whole = self.take_volumes(run, volumes);
         let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
         let from_snapshots = self.observed.takes_snapshots(run);
+        let advice = match self.observed.copies_unmounted {
+            true => "",
+            false => "set spec.copyUnmountedVolumes in the instance, ",
+        };
         let lacks = |volumes: &[&Volume]| {
             if from_snapshots {
                 return format!(
@@ -93,7 +105,7 @@ impl Pass<'_> {
                 );
             }
             format!(
-                "The backup has no data for {}. Velero needs a running pod to read a volume. Start one, or label the PVC velero.io/exclude-from-backup=true. Run: kubectl --context {} -n {} get pods,pvc",
+                "The backup has no data for {}. Velero needs a running pod to read a volume. Start one, {advice}or label the PVC velero.io/exclude-from-backup=true. Run: kubectl --context {} -n {} get pods,pvc",
                 words::list_by(volumes, |volume| why_skipped(volume)),
                 run.source_cluster,
                 volumes[0].namespace
@@ -127,10 +139,22 @@ impl Pass<'_> {
         // one that had a pod a run ago may be between two pods, and fails this run.
         let nothing_copied = !volumes.iter().any(|volume| volume.state.is_carried());
         let is_missed = |v: &&Volume| {
+            // Its Job started or ended at the wrong moment, or its source pod did not run.
+            let idle = &self.observed.extension.idle_claims;
+            let has_copy =
+                entry(before, &v.namespace, &v.pvc).is_some_and(|it| it.backup_time.is_some());
+            if matches!(
+                v.state,
+                VolumeState::NotMounted | VolumeState::PodNotRunning
+            ) && idle.contains(&format!("{}/{}", v.namespace, v.pvc))
+                && (has_copy || !nothing_copied)
+            {
+                return false;
+            }
             v.state != VolumeState::NotMounted
                 || nothing_copied
                 || entry(before, &v.namespace, &v.pvc).is_some_and(|was| {
-                    was.state != VolumeState::NotMounted
+                    !matches!(was.state, VolumeState::NotMounted | VolumeState::Excluded)
                         && (from_snapshots || !super::last::was_idle(was))
                 })
         };
@@ -248,6 +272,8 @@ impl Pass<'_> {
 
     fn end(&mut self, mut run: Run, result: RunResult, failure: Option<(&str, &str)>) {
         let (why, message) = failure.unwrap_or_default();
+        self.out.extension.idle_claims.clear();
+        self.out.extension.backup_retries = None;
         let in_backup = [reason::BACKUP_FAILED, reason::VOLUMES_NOT_BACKED_UP].contains(&why);
         self.set(condition::SYNC_FAILED, failure.is_some(), why, message);
         self.set(condition::BACKUP_FAILED, in_backup, why, message);

@@ -1,12 +1,14 @@
-//! The trafficless pod that offers PVCs to Velero on the source, in a last sync or a sync from snapshots.
+//! The trafficless pod that offers PVCs to Velero on the source, in a last sync, in a sync from snapshots, or because no
+//! other pod mounts them.
 
 use std::collections::BTreeMap;
 
 use farshore_common::hub;
 use farshore_common::object::{
-    WithJson, is_deleted, is_owned_by, items, label, name, namespace, phase, text,
+    WithJson, find, is_deleted, is_owned_by, items, label, name, namespace, phase, text,
 };
 use farshore_common::projection::{Claim, Pod};
+use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::sync::TrafficlessConfig;
@@ -26,6 +28,23 @@ pub(crate) fn holds_data(claim: &Claim) -> bool {
         && !is_deleted(claim)
         && !is_owned_by(claim, "Pod")
         && label(claim, EXCLUDED) != "true"
+}
+
+/// Whether a source pod can have a PVC copied. `known` is its entry from the last sync; `volumes` has its PV, unless that
+/// sync has copied it.
+pub(crate) fn can_copy(claim: &Claim, known: Option<&Volume>, volumes: &[Value]) -> bool {
+    if known.is_some_and(|v| v.state.is_carried() || v.state == VolumeState::Excluded) {
+        return true;
+    }
+    // Velero has restored a retained PV without data as it is, so the standby's PVC points at the source's storage.
+    let never_copied =
+        known.is_some_and(|v| v.state == VolumeState::NotMounted && v.backup_time.is_none());
+    find(volumes, "", &claim.spec.volume_name).is_some_and(|volume| {
+        let spec = &volume["spec"];
+        spec["volumeMode"] != "Block"
+            && spec["hostPath"].is_null()
+            && (!never_copied || spec["persistentVolumeReclaimPolicy"] == "Delete")
+    })
 }
 
 /// The names of a pod's volumes and of their PVCs.

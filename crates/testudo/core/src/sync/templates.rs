@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::helm;
+use farshore_common::inventory::Class;
 use farshore_common::object::items;
 use farshore_common::text::given;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
@@ -14,42 +15,26 @@ use farshore_testudo_api::velero::BackupSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
+use crate::app_restore::left_out::is_derived;
 use crate::app_restore::{DATA, skeleton};
+use crate::kinds::is_custom;
 use crate::modifiers::{self, Direction, system};
+use crate::served::Table;
 use crate::settings::Settings;
-
-/// Recreated by controllers on the other side. Copies would start pods, point at the source's, or fail to be updated.
-const DERIVED: [&str; 4] = [
-    "controllerrevisions.apps",
-    "events",
-    "events.events.k8s.io",
-    "leases.coordination.k8s.io",
-];
-
-/// Beside Ingresses, what claims a host name on a shared gateway or in DNS.
-const OTHER_ROUTES: [&str; 14] = [
-    "gateways.gateway.networking.k8s.io",
-    "httproutes.gateway.networking.k8s.io",
-    "grpcroutes.gateway.networking.k8s.io",
-    "tlsroutes.gateway.networking.k8s.io",
-    "tcproutes.gateway.networking.k8s.io",
-    "udproutes.gateway.networking.k8s.io",
-    "routes.route.openshift.io",
-    "gateways.networking.istio.io",
-    "virtualservices.networking.istio.io",
-    "ingressroutes.traefik.io",
-    "ingressroutetcps.traefik.io",
-    "httpproxies.projectcontour.io",
-    "dnsendpoints.externaldns.k8s.io",
-    "targetgroupbindings.elbv2.k8s.aws",
-];
 
 fn data_resources() -> Vec<String> {
     DATA.map(|kind| kind.plural.to_owned()).into()
 }
 
+/// Kubernetes' own derived resources are not even backed up. Each restore leaves out the others: a new entry in this list
+/// would make the standby's earlier copies look deleted.
 fn outside_skeleton(more: &[String]) -> Vec<String> {
-    [&data_resources()[..], &DERIVED.map(String::from), more].concat()
+    let table = Table::default();
+    let is_own = |it: &str| it.ends_with(".k8s.io") || !is_custom(it);
+    let resources = table.iter().map(|(resource, _)| resource);
+    let derived = resources.filter(|it| is_own(it) && is_derived(&table, it));
+    let derived = Vec::from_iter(derived.map(String::from));
+    [&data_resources()[..], &derived, more].concat()
 }
 
 /// An AppBackup has another default than its instance, and would take the instance's for a choice.
@@ -253,12 +238,14 @@ pub fn restore(request: &Request) -> Result<AppRestoreSpec, String> {
 
 /// The resources that a drill leaves out, because they would claim the standby's host names: those that no rule of the
 /// drill's own changes.
-pub fn shared_routes(drill: &Request) -> Vec<&'static str> {
-    let ingresses = (!renames_hosts(drill)).then_some("ingresses.networking.k8s.io");
-    let others = OTHER_ROUTES
-        .into_iter()
-        .filter(|resource| !has_own_patch(drill, resource, "/spec"));
-    ingresses.into_iter().chain(others).collect()
+pub fn shared_routes<'t>(drill: &Request, table: &'t Table) -> Vec<&'t str> {
+    let is_renamed = |resource: &str| match resource {
+        "ingresses.networking.k8s.io" => renames_hosts(drill),
+        _ => has_own_patch(drill, resource, "/spec"),
+    };
+    let routes = table.iter().filter(|(_, rule)| rule.class == Class::Route);
+    let routes = routes.map(|(resource, _)| resource);
+    routes.filter(|it| !is_renamed(it)).collect()
 }
 
 /// Whether a drill patches the rules of Ingresses in a way that the standby's sync does not.

@@ -35,6 +35,11 @@ backup: None,
             points: Default::default(),
             from_snapshots: false,
             source: None,
+            second_restore: None,
+            restores_again: false,
+            copies_unmounted: false,
+            runs_restore_hooks: false,
+            live: None,
             inventory: Some(Ok(Inventory { claims: typed([json!({})]), ..Inventory::default() })),
         })
     }
@@ -50,6 +55,8 @@ backup: None,
     fn look(&mut self) -> Option<Step> {
         let decision = decide(&self.0);
         self.0.sync.status = decision.status;
+        self.0.extension.idle_claims = decision.extension.idle_claims;
+        self.0.extension.backup_retries = decision.extension.backup_retries;
         decision.step
     }
 
@@ -596,5 +603,72 @@ fn snapshots_have_time_by_their_size_unless_they_fail_or_the_timeout_was_chosen(
             env.status().run.is_none()
         });
         assert_eq!(ended, Some(ends), "{:?}", env.status().message);
+    }
+}
+
+/// A run that has mounted the idle PVC `exports` on node `a`, and whose backup is in this state.
+fn with_idle_claim(state: &str) -> SyncEnv {
+    let mut env = SyncEnv::new();
+    let claim = json!({
+        "metadata": {"namespace": "shop", "name": "exports"},
+        "spec": {"volumeName": "pv", "accessModes": ["ReadWriteOnce"]}, "status": {"phase": "Bound"},
+    });
+    let mut source = live::Source::default();
+    source.contents.claims = typed([claim]);
+    source.volumes = vec![json!({"metadata": {"name": "pv"}})];
+    (env.0.copies_unmounted, env.0.live) = (true, Some(Ok(source)));
+    env.look();
+    let (_, mut pod) = decide(&env.0).create.remove(0);
+    assert_eq!(env.look(), None);
+    (pod["spec"]["nodeName"], pod["status"]) = (json!("a"), json!({"phase": "Running"}));
+    add_pod(&mut env, &pod);
+    let Some(Step::RequestBackup(spec)) = env.look() else {
+        panic!("{:?}", env.status())
+    };
+    let record = json!({"name": env.status().last_backup_name, "cluster": "east", "phase": state, "managedStatus": state});
+    env.0.backup = Some(AppBackup {
+        status: typed(json!({"history": [record]})),
+        ..AppBackup::new("ds-shop", *spec)
+    });
+    env
+}
+
+fn add_pod(env: &mut SyncEnv, pod: &Value) {
+    let source = env.0.live.as_mut().unwrap().as_mut().unwrap();
+    let pod = serde_json::from_str(&pod.to_string()).unwrap();
+    source.contents.pods.push(pod);
+}
+
+fn pod_of_job(node: &str, status: Value) -> Value {
+    let volumes = json!([{"name": "out", "persistentVolumeClaim": {"claimName": "exports"}}]);
+    let owners = json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "export", "uid": "1"}]);
+    json!({
+        "metadata": {"namespace": "shop", "name": "export-1", "ownerReferences": owners},
+        "spec": {"nodeName": node, "volumes": volumes}, "status": status,
+    })
+}
+
+#[test]
+fn a_job_that_cannot_attach_its_pvc_gets_it_back_and_the_run_backs_up_again() {
+    for (node, is_blocked) in [("a", false), ("b", true)] {
+        let mut env = with_idle_claim("InProgress");
+        let first = env.status().last_backup_name.clone();
+        add_pod(&mut env, &pod_of_job(node, json!({"phase": "Pending"})));
+        env.look();
+        assert_eq!(env.status().last_backup_name != first, is_blocked);
+        assert_eq!(decide(&env.0).delete.len(), usize::from(is_blocked));
+        assert_eq!(env.status().history, []);
+    }
+}
+
+#[test]
+fn a_backup_fails_its_run_unless_a_job_has_ended_under_it() {
+    for (ended, failures) in [("1969-12-31T00:00:00Z", 1), ("1970-01-01T00:00:05Z", 0)] {
+        let mut env = with_idle_claim("Failed");
+        let container = json!({"state": {"terminated": {"finishedAt": ended}}});
+        let status = json!({"phase": "Succeeded", "containerStatuses": [container]});
+        add_pod(&mut env, &pod_of_job("a", status));
+        env.look();
+        assert_eq!(env.status().consecutive_failures, failures);
     }
 }

@@ -1,5 +1,7 @@
 //! Reads what the decision about an AppRestore needs.
 
+use std::time::Duration;
+
 use farshore_common::extension::Extended;
 use farshore_common::object::{find, items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
@@ -12,8 +14,8 @@ use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
 use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
-    Observed, Plan, ROUTES, Target, binding, clones, has_errors, has_warnings, is_active,
-    is_overdue, placement, queue, recreate, wants_to_start,
+    Observed, Plan, ROUTES, Target, binding, clones, controllers, has_errors, has_warnings,
+    is_active, is_overdue, placement, queue, recreate, wants_to_start,
 };
 use farshore_testudo_core::readiness::{Fault, unavailable};
 use farshore_testudo_core::sync::last;
@@ -24,7 +26,7 @@ use serde_json::{Value, json};
 
 use super::import;
 use super::stored::{self, Stored};
-use crate::{ClusterClient, Context, Result, Velero, application, restored_objects};
+use crate::{ClusterClient, Context, Result, Velero, application, restored_objects, served};
 
 /// The first Velero that can cancel the copy of a volume.
 const CANCELS_SINCE: [u32; 3] = [1, 17, 0];
@@ -142,6 +144,9 @@ async fn target(
                 application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)
                     .await?;
             }
+            if spec.standby == Some(Part::Resources) {
+                Box::pin(read_controllers(cx, cluster, spec, plan, &mut target)).await;
+            }
             for (kind, namespace, name) in recreate::objects(&status) {
                 match cluster.json(kind, namespace).look_metadata(name).await {
                     Seen::Present(it) => target.outdated.push((kind, json!({"metadata": it}))),
@@ -214,6 +219,37 @@ async fn target(
         target.busy = is_busy(&cluster.unwatched(), &name, since).await?;
     }
     Ok(target)
+}
+
+/// What cannot be read fails no restore: automation is then held, and owners are linked by a later one.
+async fn read_controllers(
+    cx: &Context,
+    cluster: &ClusterClient,
+    spec: &AppRestoreSpec,
+    plan: &Plan,
+    target: &mut Target,
+) {
+    target.table = served::table(cx).await;
+    if !controllers::needs_kinds(spec, &plan.contents, &target.table) {
+        return;
+    }
+    let Ok(kinds) = served::kinds(cx, cluster, Duration::ZERO).await else {
+        return;
+    };
+    for (resource, namespace) in
+        controllers::owners_to_read(spec, &plan.contents, &target.table, &kinds)
+    {
+        let owners = cluster.of_kind(&resource, &namespace);
+        let metadata = |it: Value| Some(json!({"metadata": it["metadata"]}));
+        if let Ok(found) = owners.filter_map("", metadata).await {
+            target
+                .owners
+                .entry(resource.name())
+                .or_default()
+                .extend(found);
+        }
+    }
+    target.served = Some(kinds);
 }
 
 async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) -> Result<()> {

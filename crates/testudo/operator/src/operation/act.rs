@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-use crate::{Context, Result, instance};
+use crate::{Context, Result, field_managers, instance};
 
 /// Tries each, since one workload that cannot be started is no reason to leave the others down. Returns the first error.
 pub(super) fn all<'a>(
@@ -56,6 +56,33 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
                 }
             }
             workloads.merge(&workload.name, &patch).await
+        }
+        Action::PatchAutomation(cluster, object, patch) => {
+            let objects = cx
+                .cluster(&cluster)
+                .await
+                .of_kind(&object.resource, &object.namespace);
+            objects.merge(&object.name, &patch).await
+        }
+        Action::GiveUpFields {
+            cluster,
+            resource,
+            namespace,
+            names,
+        } => {
+            let remote = cx.cluster(&cluster).await;
+            if let Err(error) = field_managers::of_all(&remote, &resource, &namespace, &names).await
+            {
+                let message = format!(
+                    "The next server-side apply on cluster {cluster} may need --force-conflicts: {error}"
+                );
+                cx.warn(operation, "FieldsNotReturned", message).await;
+            }
+            Ok(())
+        }
+        Action::RunHook(command) => {
+            super::restore_hooks::start(cx, operation, command).await;
+            Ok(())
         }
         Action::RecordPods(pods) => super::lossless::record(cx, operation, &pods).await,
         Action::Create(cluster, kind, manifest) => {

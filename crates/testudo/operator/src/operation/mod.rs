@@ -3,6 +3,7 @@
 mod act;
 mod lossless;
 mod observe;
+mod restore_hooks;
 
 use std::time::Duration;
 
@@ -10,7 +11,9 @@ use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::{DisasterInstance, names};
-use farshore_testudo_core::operation::{decide, drill_steps, expiry, levels, poll_interval};
+use farshore_testudo_core::operation::{
+    Action, decide, drill_steps, expiry, levels, poll_interval,
+};
 use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
@@ -27,6 +30,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
         return Ok(Requeue::Change);
     }
     if operation.has_ended() {
+        restore_hooks::forget(cx, &operation);
         return expire(cx, &operation).await;
     }
     // The instance finds its operations by this label. A mistyped name may be no valid label.
@@ -64,8 +68,10 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
             cx.now(),
         ),
     };
+    let is_hook = |action: &Action| matches!(action, Action::RunHook(_));
+    let (hooks, actions) = decision.actions.into_iter().partition(is_hook);
     // A write that is refused is told and tried again; it must not keep the step from its deadline.
-    if let Err(error) = act::all(cx, &operation, decision.actions).await {
+    if let Err(error) = act::all(cx, &operation, actions).await {
         let message = decision.status.message.unwrap_or_default();
         decision.status.message = Some(format!("The last attempt failed: {error}. {message}"));
     }
@@ -76,6 +82,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
         &decision.extension,
     )
     .await?;
+    act::all(cx, &operation, hooks).await?;
     cx.publish(&operation, &decision.notes).await;
     Ok(Requeue::After(poll_interval(
         &operation,

@@ -7,7 +7,7 @@ use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType};
+use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType, StepName};
 use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::operation::{
     Observed, checks, drill_steps, levels, looks_at, step_at_work,
@@ -15,9 +15,10 @@ use farshore_testudo_core::operation::{
 use futures::future::{join, ready};
 use kube::ResourceExt;
 
-use super::lossless;
+use super::{lossless, restore_hooks};
 use crate::application::{self, Depth};
-use crate::{Context, Result, group, instance, points, recoverable, sync};
+use crate::restored_objects::read_record;
+use crate::{Context, Result, group, instance, points, recoverable, served, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -78,6 +79,8 @@ pub(super) async fn instance(
         target: Seen::Unknown("not looked at".into()),
         standby: None,
         unheld_owners: Vec::new(),
+        deleted: Default::default(),
+        hooks: Default::default(),
         drill: drill(cx, operation, instance.as_ref()).await?,
         lossless: Default::default(),
         settings: cx.settings(),
@@ -147,6 +150,20 @@ pub(super) async fn instance(
     if target {
         seen.record = sync::replica_record(cx, &seen.syncs.resources.name).await?;
     }
+    match step_at_work(status).map(|step| step.name) {
+        Some(StepName::ScaleUpTarget)
+            if seen
+                .target
+                .present()
+                .is_some_and(|it| !it.automation.is_empty()) =>
+        {
+            seen.deleted = read_record(cx, &seen.syncs.resources.name).await?.deleted();
+        }
+        Some(StepName::CheckReplicas | StepName::ScaleUp) => {
+            seen.hooks = restore_hooks::observe(cx, operation, &instance.name_any()).await?;
+        }
+        _ => {}
+    }
     let (standby, lossless) = join(
         recoverable::for_operation(cx, &seen),
         Box::pin(lossless::observe(cx, &seen)),
@@ -167,6 +184,7 @@ async fn drill(
         OperationType::DrillCleanup => clusters_to_clean(cx, operation, instance).await?,
         _ => return Ok(seen),
     };
+    seen.table = served::table(cx).await;
     let own = format!("{}={}", labels::DRILL, drill_steps::mark(operation));
     for restore in cx.hub::<Extended<AppRestore>>().list(&own).await? {
         if let Some(progress) = restore.extension.status.progress {

@@ -1,6 +1,7 @@
 //! Checks whether an application would start on its standby, for its instance and for its failovers.
 
 mod needs;
+mod objects;
 mod reader;
 mod skipped;
 mod standby;

@@ -13,10 +13,10 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::reader::Reader;
-use super::skipped;
+use super::{objects, skipped};
 use crate::app_restore::stored::unpack;
 use crate::context::owned_by;
-use crate::{Context, Result};
+use crate::{Context, Result, served};
 
 /// When the source and the backup are read.
 #[derive(Clone, Copy, PartialEq)]
@@ -106,6 +106,14 @@ pub(super) async fn load(
             Err(why) => unread = Some(why),
         }
     }
+    if refresh == Refresh::Outdated && unread.is_none() {
+        // An inventory that cannot be read leaves the last result.
+        match Box::pin(objects::compare(cx, instance, syncs, &needs)).await {
+            Ok(Some(comparison)) => needs.comparison = comparison,
+            Ok(None) => {}
+            Err(why) => tracing::warn!(%why, "the sites were not compared"),
+        }
+    }
     if refresh == Refresh::Outdated && needs != stored {
         let data = json!({"needs": json!(needs).to_string()});
         let record = json!({"metadata": owned_by(instance, &name), "data": data});
@@ -140,7 +148,9 @@ async fn of_source(
     if application.autoscalers_unread {
         reader.deny("list horizontalpodautoscalers");
     }
+    let served = served::kinds(cx, &reader.cluster, served::USUAL_AGE).await;
     Ok(SourceNeeds {
+        unholdable: served.map(|it| it.unholdable.clone()).unwrap_or_default(),
         unheld: application.unheld(source),
         unheld_owners: application.unheld_owners(),
         denied: reader.denied(),

@@ -2,20 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::extension::Extended;
 use farshore_common::kind::Kind;
 use farshore_common::object::{name, namespace, phase};
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::needs::unserved;
+use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::recoverable::{
     Admission, Launch, Needs, Observed, Standby, Trial, kinds,
 };
 use futures::try_join;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::all;
 use super::reader::{Reader, namespaces};
-use crate::{ClusterClient, Context};
+use crate::{ClusterClient, Context, served};
 
 /// In two rounds of concurrent requests, so that a slow cluster is not taken for an unreachable one.
 pub(super) async fn read(
@@ -61,6 +63,7 @@ pub(super) async fn read(
         reader.deny("create pods (as a dry run)");
     }
     Ok(Standby {
+        lacks_exec: lacks_exec(cx, cluster, seen.instance, held).await?,
         namespaces: found.into_iter().flatten().collect(),
         workloads: held.workloads.iter().map(|w| w.key(&w.namespace)).collect(),
         objects,
@@ -76,6 +79,37 @@ pub(super) async fn read(
         unserved,
         denied: reader.denied(),
     })
+}
+
+/// Whether a failover would run restore hooks, and may not.
+async fn lacks_exec(
+    cx: &Context,
+    cluster: &ClusterClient,
+    instance: &DisasterInstance,
+    held: &Application,
+) -> Result<bool, Cause> {
+    let hooked = held.workloads.iter().filter(|it| it.has_restore_hook());
+    let namespaces = BTreeSet::from_iter(hooked.map(|it| &it.namespace));
+    if namespaces.is_empty() {
+        return Ok(false);
+    }
+    let settings = cx
+        .hub::<Extended<DisasterInstance>>()
+        .get(name(&instance.metadata))
+        .await?;
+    if !settings.is_some_and(|it| it.extension.spec.run_restore_hooks) {
+        return Ok(false);
+    }
+    for namespace in namespaces {
+        // A WebSocket begins with a GET, for which API servers ask for the one verb, or for both.
+        for verb in ["get", "create"] {
+            let request = json!({"verb": verb, "resource": "pods", "subresource": "exec", "namespace": namespace});
+            if !served::may(cluster, request).await? {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// A cluster-scoped object.
@@ -147,10 +181,6 @@ fn refusal(why: Cause) -> Result<Cause, Cause> {
 }
 
 async fn may_create_pods(cluster: &ClusterClient, namespace: &str) -> Result<bool, Cause> {
-    let review = farshore_common::pod::access_review("create", namespace);
-    let answer = cluster
-        .json(kinds::SELF_ACCESS_REVIEW, "")
-        .dry_run_admitted(&review)
-        .await?;
-    Ok(answer.is_some_and(|answer| answer["status"]["allowed"] == true))
+    let request = json!({"verb": "create", "resource": "pods", "namespace": namespace});
+    served::may(cluster, request).await
 }

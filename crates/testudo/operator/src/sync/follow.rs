@@ -6,7 +6,7 @@ use farshore_common::extension::Extended;
 use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
 use farshore_testudo_api::DisasterInstance;
-use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RestorePhase};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, OWNERS_PENDING, Part, RestorePhase};
 use farshore_testudo_api::sync::condition::OBJECTS_OUTDATED;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::ROUTES;
@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::app_restore::stored::{self, Stored};
 use crate::restored_objects::{read_record, record_name};
-use crate::{ClusterClient, Context};
+use crate::{ClusterClient, Context, field_managers};
 
 /// Runs when the restore of a ResourceSync has ended, and adds what still differs to that restore's differences. It fails
 /// no run, and leaves a standby alone that a failover has taken. Returns events.
@@ -29,6 +29,9 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
     let Some(restore) = ended.filter(|_| observed.sync.part == Part::Resources) else {
         return Vec::new();
     };
+    if (observed.second_restore.as_ref()).is_some_and(|it| !it.phase().has_ended()) {
+        return Vec::new();
+    }
     let before = &observed.sync.status.conditions;
     let mut differences: BTreeMap<String, String> = (CONDITIONS.iter())
         .filter_map(|&type_| {
@@ -45,7 +48,11 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
     if (is_point || !observed.is_locked()) && target == Some(&restore.spec.cluster) {
         cx.confirm().await;
         match follow(&cx.unwatched(), observed, restore).await {
-            Ok(Some(found)) => (differences, notes) = found,
+            Ok(Followed::Done(found, events)) => (differences, notes) = (found, events),
+            Ok(Followed::RestoreAgain) => {
+                observed.restores_again = true;
+                return Vec::new();
+            }
             Err(why) if restore.phase() == RestorePhase::Succeeded => {
                 let cluster = &restore.spec.cluster;
                 let message = format!(
@@ -53,7 +60,7 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
                 );
                 differences.insert(OBJECTS_OUTDATED.into(), message);
             }
-            Ok(None) | Err(_) => {}
+            Ok(Followed::NotRestored) | Err(_) => {}
         }
     }
     if let Some(status) = observed.restore.as_mut().and_then(|r| r.status.as_mut()) {
@@ -62,12 +69,20 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
     notes
 }
 
-/// None after a restore that failed: of that one, only what it created is recorded.
+enum Followed {
+    /// What still differs, and events.
+    Done(BTreeMap<String, String>, Vec<Note>),
+    /// Nothing is recorded yet: the run needs its second restore first.
+    RestoreAgain,
+    /// Of a restore that failed, only what it created is recorded.
+    NotRestored,
+}
+
 async fn follow(
     cx: &Context,
     observed: &sync::Observed,
     restore: &AppRestore,
-) -> Result<Option<(BTreeMap<String, String>, Vec<Note>)>, Cause> {
+) -> Result<Followed, Cause> {
     let (sync, spec) = (&observed.sync, &restore.spec);
     let started = restore
         .status
@@ -79,7 +94,7 @@ async fn follow(
         &observed.backup,
         started,
     ) else {
-        return Ok(None);
+        return Ok(Followed::NotRestored);
     };
     let stored = Stored {
         cx,
@@ -92,9 +107,20 @@ async fn follow(
     let results = stored::results(cx, repository, source, &velero_restore).await;
     let results = results.known()?.unwrap_or_default();
     let mut record = read_record(cx, sync.name()).await?;
+    let has_orphans =
+        (restore.status.as_ref()).is_some_and(|it| it.differences.contains_key(OWNERS_PENDING));
+    if restore.phase() == RestorePhase::Succeeded
+        && observed.second_restore.is_none()
+        && spec.template.existing_resource_policy.as_deref() == Some("update")
+        && (has_orphans || record.is_reapplied(&contents))
+    {
+        return Ok(Followed::RestoreAgain);
+    }
     record.take(scope(&backup.spec.template), spec, &contents, &results);
     if restore.phase() != RestorePhase::Succeeded {
-        return write_record(cx, sync, &record).await.map(|()| None);
+        return write_record(cx, sync, &record)
+            .await
+            .map(|()| Followed::NotRestored);
     }
     let settings = cx
         .hub::<Extended<DisasterInstance>>()
@@ -129,6 +155,11 @@ async fn follow(
         let objects = standby.of_resource(id.plural(), &seen.record.manifest(id));
         let done = match step {
             Step::Patch(patch) => objects.merge(&id.name, patch).await,
+            Step::GiveUpFields => {
+                // The next run tries again, and the account's values are right either way.
+                _ = field_managers::of_account(&standby, &id.namespace, &id.name).await;
+                Ok(())
+            }
             Step::Delete(uid) => objects.delete_uid(&id.name, uid).await,
         };
         match done.map_err(Cause::from) {
@@ -141,7 +172,7 @@ async fn follow(
         decision = decide(&seen);
     }
     write_record(cx, sync, &decision.record).await?;
-    Ok(Some((decision.differences, decision.notes)))
+    Ok(Followed::Done(decision.differences, decision.notes))
 }
 
 fn is_unreachable(cause: &Cause) -> bool {
@@ -179,7 +210,13 @@ async fn read_standby(
                     .await?;
                 found.map_or(Seen::Absent, Seen::Present)
             }
-            "serviceaccounts" => objects.look(&id.name).await,
+            "serviceaccounts" => match standby
+                .at(&field_managers::account_path(&id.namespace, &id.name))
+                .await
+            {
+                Ok(found) => found.map_or(Seen::Absent, Seen::Present),
+                Err(why) => Seen::Unknown(why),
+            },
             // The record may not know these.
             "endpoints" => standby.json(ENDPOINTS, &id.namespace).look(&id.name).await,
             // It may be a Secret.

@@ -2,6 +2,7 @@
 
 mod follow;
 mod later;
+mod live;
 mod observe;
 mod retention;
 mod snapshots;
@@ -70,7 +71,11 @@ where
     Box::pin(later::after_undo_backup(cx, &mut observed)).await?;
     let notes = Box::pin(follow::after_restore(cx, &mut observed)).await;
     cx.publish(&object, &notes).await;
-    let mut decision = decide(&observed);
+    let mut decision = if observed.needs_live_source() {
+        Box::pin(live::prepare(cx, &mut observed)).await?
+    } else {
+        decide(&observed)
+    };
     if decision.asks_for_source {
         decision = Box::pin(snapshots::take(cx, &mut observed)).await?;
     }

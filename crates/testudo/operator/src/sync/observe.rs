@@ -6,7 +6,7 @@ use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
-use farshore_testudo_api::extension::SyncStatusExtension;
+use farshore_testudo_api::extension::{SyncStatusExtension, copies_unmounted_volumes};
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::{Cause, DataSync, reason};
@@ -33,6 +33,8 @@ pub(super) async fn observe(
         .get(&sync.instance)
         .await?;
     let kept = found.as_ref().map(InstancePoints::from).unwrap_or_default();
+    let copies_unmounted = found.as_ref().is_some_and(copies_unmounted_volumes);
+    let runs_restore_hooks = (found.as_ref()).is_some_and(|it| it.extension.spec.run_restore_hooks);
     let (instance, lost) = found
         .map(|it| (it.object, it.extension.status.lost_recovery_points))
         .unzip();
@@ -53,6 +55,11 @@ pub(super) async fn observe(
         inventory: None,
         from_snapshots: false,
         source: None,
+        second_restore: None,
+        restores_again: false,
+        copies_unmounted,
+        runs_restore_hooks,
+        live: None,
         now: cx.now(),
     };
     let backups = cx.hub::<Extended<AppBackup>>();
@@ -88,6 +95,11 @@ pub(super) async fn observe(
         if let Some(restore) = restores.get(&observed.sync.app_restore(run)).await? {
             observed.restore = Some(restore.object);
             observed.progress = restore.extension.status.progress;
+        }
+        let has_ended = (observed.restore.as_ref()).is_some_and(|it| it.phase().has_ended());
+        if has_ended && observed.sync.part == Part::Resources {
+            let name = observed.sync.second_restore(run);
+            observed.second_restore = restores.get(&name).await?.map(|it| it.object);
         }
     } else if due != Some(Cause::Repair)
         && let (Some(instance), Some(config), Some(direction)) =

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use farshore_common::extension::Extended;
 use farshore_common::object::{name, namespace, uid};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
-use farshore_common::{Cause, Note};
+use farshore_common::{Cause, CauseKind, Note};
 use farshore_testudo_api::snapshots::{SNAPSHOT_OF, SNAPSHOTS_ON};
 use farshore_testudo_api::{Cluster, DataSync, DisasterInstance};
 use farshore_testudo_core::kinds;
@@ -73,7 +74,11 @@ async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance)
     Ok(source)
 }
 
-async fn record(cx: &Context, sync: &mut AnySync, clusters: &BTreeSet<String>) -> Result<()> {
+pub(super) async fn record(
+    cx: &Context,
+    sync: &mut AnySync,
+    clusters: &BTreeSet<String>,
+) -> Result<()> {
     let listed = Vec::from_iter(clusters.iter().cloned()).join(",");
     let listed = (!listed.is_empty()).then_some(listed);
     let patch = json!({"metadata": {"annotations": {SNAPSHOTS_ON: listed}}});
@@ -118,10 +123,18 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
         return Err(Cause::of(cluster_ref(cluster), "is not Ready"));
     }
     let (remote, own) = (cx.cluster(cluster).await, labelled(SNAPSHOT_OF, instance));
+    let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
+    let had_clones = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots);
     let mut left = Vec::new();
     // In all namespaces: those of the instance may have changed.
     for kind in clean_up::KINDS {
-        let mut found = remote.json(kind, "").list_if_served(&own).await?;
+        let mut found = match remote.json(kind, "").list_if_served(&own).await {
+            // A credential for live files alone has created none.
+            Err(why) if kind == SNAPSHOT && why.0.kind == CauseKind::Forbidden && !had_clones => {
+                Vec::new()
+            }
+            found => found?,
+        };
         found.retain(|object| clean_up::is_own(kind, object, instance));
         left.extend(found.into_iter().map(|object| (kind, object)));
     }
@@ -134,7 +147,11 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
     if left.is_empty() || stuck.is_some() {
         let volumes = remote.json(kinds::PERSISTENT_VOLUME, "");
         let retained = |it: Value| clean_up::is_retained_clone(&it, instance).then_some(it);
-        for volume in volumes.filter_map("", retained).await? {
+        let found = match volumes.filter_map("", retained).await {
+            Err(why) if why.0.kind == CauseKind::Forbidden && !had_clones => Vec::new(),
+            found => found?,
+        };
+        for volume in found {
             let patch = json!({
                 "metadata": {"resourceVersion": volume["metadata"]["resourceVersion"]},
                 "spec": {"persistentVolumeReclaimPolicy": "Delete"},

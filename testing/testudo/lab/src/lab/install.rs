@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::nodes::SiteNodes;
-use super::{Options, Site, Testudo, programs};
+use super::{Options, Site, Testudo, programs_with};
 use crate::{BUCKET, NAMESPACE, Oracle, REGISTRATION, SITES};
+use farshore_lab::simulators::exec::Kubelets;
 
 const ACCESS: &str = include_str!("../../charts/testudo-access.yaml");
 
@@ -34,7 +35,8 @@ impl Testudo {
 
     /// Installs Testudo into a lab whose sites have [`Apps`].
     pub async fn install(lab: &mut Lab, mut options: Options) -> Result<Arc<Self>> {
-        lab.processes.add(programs());
+        let kubelets = Kubelets::default();
+        lab.processes.add(programs_with(kubelets.clone()));
         let clock = lab.clock.clone();
         let now: Now = Arc::new(move || clock.now());
         let secret_key = farshore_runtime::secret::generate(&lab.clock, "store")?;
@@ -103,6 +105,7 @@ impl Testudo {
             store,
             endpoint,
             registration,
+            kubelets,
             sites,
         });
         let listener = Arc::downgrade(&testudo);

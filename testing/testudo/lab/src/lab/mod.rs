@@ -13,6 +13,7 @@ use farshore_lab::processes::{Processes, Program};
 use farshore_lab::recording::Recording;
 use farshore_lab::servers::Server;
 use farshore_lab::simulators::apps::Apps;
+use farshore_lab::simulators::exec::Kubelets;
 use farshore_velero_sim::{S3, Switches, Velero};
 use serde_json::Value;
 
@@ -20,7 +21,14 @@ use crate::{OPERATOR, Oracle};
 
 /// Testudo's programs.
 pub fn programs() -> [Program; 1] {
-    [Program::new(OPERATOR, |process, _| {
+    programs_with(Kubelets::default())
+}
+
+fn programs_with(kubelets: Kubelets) -> [Program; 1] {
+    [Program::new(OPERATOR, move |mut process, _| {
+        let kubelets = kubelets.clone();
+        let wrap = Arc::new(move |url: &str, client| kubelets.behind(client, url));
+        process.connector = process.connector.wrapped(wrap);
         farshore_testudo::run(process)
     })]
 }
@@ -56,6 +64,8 @@ pub struct Testudo {
     pub registration: Vec<Value>,
     /// Checks the invariants.
     pub oracle: Arc<Oracle>,
+    /// Has the commands that the operator has run in pods, by the URL of their cluster.
+    pub kubelets: Kubelets,
     sites: BTreeMap<&'static str, Site>,
     servers: BTreeMap<String, Server>,
     processes: Processes,

@@ -386,6 +386,8 @@ impl OperationEnv {
             point: None,
             points: Default::default(),
             unheld_owners: Vec::new(),
+            deleted: BTreeSet::new(),
+            hooks: Default::default(),
             drill: drill_steps::Observed {
                 namespaces: (self.namespaces.clone().into_iter())
                     .map(|(cluster, all)| (cluster, Seen::Present(all)))
@@ -484,6 +486,7 @@ impl OperationEnv {
             Action::DeleteRestore(restore) => {
                 self.restores.retain(|it| name(&it.metadata) != restore)
             }
+            Action::GiveUpFields { .. } => {}
             other => panic!("{other:?}"),
         }
     }

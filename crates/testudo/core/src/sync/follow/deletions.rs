@@ -34,6 +34,8 @@ fn stale(seen: &Observed) -> Vec<Id> {
     all.extend(seen.standby.keys().filter(is_labelled).cloned());
     let mut all: Vec<Id> = all.into_iter().collect();
     all.retain(|id| match seen.standby.get(id) {
+        // A restore has given it that owner, whose controller may be held.
+        Some(Seen::Present(live)) if id.is_custom() && is_routine(seen, id) => !is_deleted(live),
         Some(Seen::Present(live)) => !is_settled(live),
         Some(Seen::Unknown(_)) => true,
         Some(Seen::Absent) | None => false,

@@ -7,6 +7,7 @@ use super::namespaces::{is_assigned, metadata};
 use super::record::{ACCOUNTS, Fields, Id, JOBS, actions, list};
 use super::{Decision, Observed, Step};
 use crate::app_restore::{digest, endpoints, is_earlier, skeleton};
+use crate::field_managers::{appliers, give_up};
 use crate::kinds::JOB;
 
 const AUTOMOUNT: &str = "automountServiceAccountToken";
@@ -55,6 +56,12 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
             if let Some(live) = seen.live(&id).filter(|_| !ours.is_empty()) {
                 let patch = update(account, live, &ours);
                 out.steps.push((id.clone(), Step::Patch(patch)));
+            }
+            let is_in_the_way = |live: &Value| {
+                give_up(live).is_some() || (!ours.is_empty() && !appliers(live).is_empty())
+            };
+            if seen.live(&id).is_some_and(is_in_the_way) {
+                out.steps.push((id.clone(), Step::GiveUpFields));
             }
             if !keys.is_empty() {
                 outdated.push(format!(

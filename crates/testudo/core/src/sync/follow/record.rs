@@ -9,9 +9,11 @@ use farshore_testudo_api::velero::{self, BackupSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::app_restore::left_out::could_run_twice;
+use crate::app_restore::left_out::{could_run_twice, is_derived};
 use crate::app_restore::{Contents, digest, endpoints, takes_namespace, takes_resource};
+use crate::field_managers::appliers;
 use crate::kinds::is_custom;
+use crate::served::Table;
 use crate::sync::templates::own_selector;
 use crate::velero_install;
 
@@ -109,6 +111,12 @@ pub(super) struct Entry {
     /// The source's values that the standby last had, of fields that Velero does not update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<Fields>,
+    /// Changes whenever a server-side apply changes it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub applied: Option<String>,
+    /// Whether the last backup lacks it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub gone: bool,
 }
 
 /// The objects of all backups so far that may still be on the standby.
@@ -146,7 +154,34 @@ pub(super) fn list(names: &[String]) -> String {
     }
 }
 
+fn applied(object: &Value) -> Option<String> {
+    let all = appliers(object);
+    (!all.is_empty()).then(|| digest(&json!(all).to_string()))
+}
+
 impl Record {
+    /// Whether a backup has an object that was applied server-side since the last restore. Velero does not update the
+    /// managers of a ServiceAccount.
+    pub fn is_reapplied(&self, contents: &Contents) -> bool {
+        contents.all().any(|(resource, object)| {
+            let entry = self.objects.get(&Id::of(&resource, object));
+            let before = entry.and_then(|it| it.applied.as_ref());
+            resource != ACCOUNTS && before.is_some() && before != applied(object).as_ref()
+        })
+    }
+
+    /// Whether a sync has restored this object.
+    pub fn has(&self, id: &Id) -> bool {
+        self.objects.contains_key(id)
+    }
+
+    /// The objects that a sync has copied, and that were then deleted on the primary.
+    pub fn deleted(self) -> BTreeSet<Id> {
+        let deleted =
+            (self.objects.into_iter()).filter(|(_, it)| it.gone && !it.created_on.is_empty());
+        deleted.map(|(id, _)| id).collect()
+    }
+
     /// Adds a restore that has ended either way, of a backup with this [`scope`].
     pub fn take(
         &mut self,
@@ -175,12 +210,15 @@ impl Record {
             let path = format!("{}/{}", id.namespace, id.name);
             let kind = format!("{}/{}", text(&object["apiVersion"]), text(&object["kind"]));
             // The restore leaves these out unless they are held, which its template does not show.
-            if could_run_twice(&resource) && !actions.contains_key(&(&*kind, &*path)) {
+            let is_optional =
+                could_run_twice(&resource) || is_derived(&Table::default(), &resource);
+            if is_optional && !actions.contains_key(&(&*kind, &*path)) {
                 continue;
             }
             let entry = self.objects.entry(id).or_default();
             entry.api_version = text(&object["apiVersion"]).into();
             entry.kind = text(&object["kind"]).into();
+            entry.applied = applied(object);
             entry.controller = controller(object).map(|owner| owner.uid.into());
             if actions.get(&(&*kind, &*path)) == Some(&"created") {
                 entry.created_on.insert(restore.cluster.clone());
@@ -193,6 +231,9 @@ impl Record {
             _ => takes_namespace(template, &id.namespace),
         });
         let gone = self.gone(contents);
+        for (id, entry) in &mut self.objects {
+            entry.gone = gone.contains(id);
+        }
         // What leaves the backup together with a change of its filters is the user's from then on.
         if std::mem::replace(&mut self.scope, scope) != self.scope {
             gone.iter().for_each(|id| self.release(id));

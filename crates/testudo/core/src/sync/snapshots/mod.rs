@@ -73,10 +73,14 @@ impl Pass<'_> {
     /// When a run times out unless its backup has begun.
     pub(super) fn preparation_deadline(&self, run: &Run) -> Timestamp {
         let last = self.clone_progress(run).map(Progress::last_progress);
+        let since = match self.observed.extension.backup_retries {
+            Some(_) => run.backup_time.0,
+            None => run.start_time.0,
+        };
         self.observed
             .settings
             .preparation_timeout()
-            .deadline(run.start_time.0, last)
+            .deadline(since, last)
     }
 
     /// Records that the storage may still be copying these PVCs, to their snapshots or from there to their clones.

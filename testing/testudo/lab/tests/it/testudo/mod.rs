@@ -32,6 +32,7 @@ mod source;
 mod story;
 mod sync_faults;
 mod velero_install;
+mod whole_application;
 
 use anyhow::Result;
 use farshore_testudo_lab::{App, Options, User};

@@ -1,0 +1,186 @@
+//! What a restore of resources does for the controllers of custom resources. Their automation arrives held, and what they
+//! own gets its owner back, which Velero strips.
+//!
+//! An owner reference needs the UID of the standby's owner: the garbage collector deletes an object with any other. So an
+//! object is linked by the restore after the one that has created its owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::inventory::Resource;
+use farshore_common::object::{find, is_deleted, items, namespace, path, text, uid};
+use farshore_common::words;
+use farshore_testudo_api::app_restore::{
+    AUTOMATION_NOT_HELD, AppRestoreSpec, OWNERS_PENDING, OWNERS_UNREAD, Part,
+};
+use farshore_testudo_api::restore_policy::ResourceModifierRule;
+use serde_json::{Value, json};
+
+use super::Target;
+use super::left_out::is_derived;
+use super::plan::{Contents, is_drill, last_patch, mapped, only_for, takes_resource};
+use crate::application::automation;
+use crate::kinds::{group_resource, is_custom};
+use crate::modifiers::system::{annotate, patch, rule};
+use crate::served::{Served, Table};
+
+/// The rules of one restore, and what it has to report.
+#[derive(Default)]
+pub(super) struct Controllers {
+    pub rules: Vec<ResourceModifierRule>,
+    /// For `status.differences`.
+    pub messages: BTreeMap<&'static str, String>,
+}
+
+/// An object of the backup with one of its owners, which is a restored custom resource.
+struct Link<'a> {
+    resource: String,
+    object: &'a Value,
+    reference: &'a Value,
+    owner_resource: &'a str,
+}
+
+fn links<'a>(spec: &AppRestoreSpec, contents: &'a Contents, table: &Table) -> Vec<Link<'a>> {
+    let is_taken = |resource: &str, object: &Value| {
+        takes_resource(&spec.template, resource, object) && !is_derived(table, resource)
+    };
+    let mut owners = BTreeMap::new();
+    for (resource, all) in contents.others.iter().filter(|it| is_custom(it.0)) {
+        let taken = all.iter().filter(|it| is_taken(resource, it));
+        owners.extend(taken.map(|it| (uid(it), resource.as_str())));
+    }
+    let mut all = Vec::new();
+    for (resource, object) in contents.all() {
+        // An operator takes a Job of its own for work that it has begun.
+        let is_run = matches!(&*resource, "jobs.batch" | "replicasets.apps");
+        if is_run || namespace(object).is_empty() || !is_taken(&resource, object) {
+            continue;
+        }
+        for reference in items(&object["metadata"]["ownerReferences"]) {
+            all.extend(
+                owners
+                    .get(text(&reference["uid"]))
+                    .map(|&owner_resource| Link {
+                        resource: resource.clone(),
+                        object,
+                        reference,
+                        owner_resource,
+                    }),
+            );
+        }
+    }
+    all
+}
+
+fn kind_of<'a>(served: &'a Served, reference: &Value) -> Option<&'a Resource> {
+    let kind = served.readable(text(&reference["apiVersion"]), text(&reference["kind"]));
+    kind.filter(|it| it.is_namespaced)
+}
+
+/// Whether a restore needs [`Target::served`].
+pub fn needs_kinds(spec: &AppRestoreSpec, contents: &Contents, table: &Table) -> bool {
+    let has_automation = (contents.others.keys()).any(|it| !table.get(it).hold.is_empty());
+    spec.standby == Some(Part::Resources)
+        && (has_automation || !links(spec, contents, table).is_empty())
+}
+
+/// The kinds and namespaces of [`Target::owners`].
+pub fn owners_to_read(
+    spec: &AppRestoreSpec,
+    contents: &Contents,
+    table: &Table,
+    served: &Served,
+) -> BTreeSet<(Resource, String)> {
+    let places = links(spec, contents, table).into_iter().filter_map(|link| {
+        let there = mapped(&spec.template, namespace(link.object));
+        Some((kind_of(served, link.reference)?.clone(), there.into()))
+    });
+    places.collect()
+}
+
+impl Controllers {
+    pub fn new(spec: &AppRestoreSpec, contents: &Contents, target: &Target) -> Self {
+        let mut all = Self::default();
+        if spec.standby == Some(Part::Resources) {
+            all.hold(spec, contents, target);
+            all.link(spec, contents, target);
+        }
+        all
+    }
+
+    /// A standby's automation is held only where a failover can release it. A drill releases none.
+    fn hold(&mut self, spec: &AppRestoreSpec, contents: &Contents, target: &Target) {
+        let mut denied = BTreeSet::new();
+        for (resource, objects) in &contents.others {
+            let fields = &target.table.get(resource).hold;
+            let mut listed = target.further_kinds.usable.iter();
+            if fields.is_empty() || listed.any(|it| group_resource(it.api()) == *resource) {
+                continue;
+            }
+            let is_denied =
+                (target.served.as_ref()).is_some_and(|it| it.unholdable.contains(resource));
+            for object in objects {
+                let is_users = (fields.iter())
+                    .any(|it| last_patch(spec, resource, object, &it.path).is_some());
+                if is_users || !takes_resource(&spec.template, resource, object) {
+                    continue;
+                }
+                if is_denied && !is_drill(spec) {
+                    denied.insert(resource.as_str());
+                    continue;
+                }
+                let held = rule(resource, automation::for_standby(fields, object));
+                self.rules.push(only_for(object, held));
+            }
+        }
+        let message = automation::not_held(&spec.cluster, &Vec::from_iter(denied));
+        self.messages
+            .extend(message.map(|it| (AUTOMATION_NOT_HELD, it)));
+    }
+
+    fn link(&mut self, spec: &AppRestoreSpec, contents: &Contents, target: &Target) {
+        let (mut pending, mut unread) = (Vec::new(), Vec::new());
+        let all = links(spec, contents, &target.table);
+        for own in all.chunk_by(|a, b| std::ptr::eq(a.object, b.object)) {
+            let (resource, object) = (&own[0].resource, own[0].object);
+            let there = mapped(&spec.template, namespace(object));
+            let (mut references, mut patches) = (Vec::new(), Vec::new());
+            for link in own {
+                let kind = (target.served.as_ref()).and_then(|it| kind_of(it, link.reference));
+                let listed = kind.and_then(|it| target.owners.get(&it.name()));
+                let owner = listed.and_then(|all| find(all, there, text(&link.reference["name"])));
+                if let Some(owner) = owner.filter(|it| !is_deleted(*it)) {
+                    let mut reference = link.reference.clone();
+                    reference["uid"] = uid(owner).into();
+                    references.push(reference);
+                    continue;
+                }
+                let adopt = &target.table.get(link.owner_resource).adopt;
+                patches.extend(adopt.iter().map(|key| annotate(key, "true")));
+                let named = format!("{} {}", text(&object["kind"]), path(object));
+                if listed.is_some() {
+                    pending.push(named);
+                } else if adopt.is_none() {
+                    unread.push(format!("{named} (of {})", link.owner_resource));
+                }
+            }
+            if !references.is_empty() {
+                let all = json!(references).to_string();
+                patches.push(patch("add", "/metadata/ownerReferences", &all));
+            }
+            if !patches.is_empty() {
+                self.rules.push(only_for(object, rule(resource, patches)));
+            }
+        }
+        if !pending.is_empty() {
+            self.messages.insert(OWNERS_PENDING, words::list(&pending));
+        }
+        if !unread.is_empty() {
+            let message = format!(
+                "These objects have no owner on cluster {}, because Testudo cannot list the owner's kind: {}. Their controllers may refuse to update them. For the role that it needs, run: kubectl dr check",
+                spec.cluster,
+                words::list(&unread)
+            );
+            self.messages.insert(OWNERS_UNREAD, message);
+        }
+    }
+}

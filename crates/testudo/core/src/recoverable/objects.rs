@@ -1,0 +1,243 @@
+//! The shared rule for an instance: every object that the source has, and that would not be the same on the standby. See
+//! [`farshore_common::inventory`].
+//!
+//! The instance compares and records. A failover only reads that record, so it needs no source and waits for no inventory.
+
+use farshore_common::inventory::{self, Class, Difference, Entry, Inventory, Item, State};
+use farshore_common::pod::Reference;
+use farshore_common::words;
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::snapshots::SNAPSHOT_OF;
+use farshore_testudo_api::sync::{Cause, Run, SyncStatus};
+use farshore_testudo_api::velero::BACKUP_NAME;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::needs::EXCLUDED;
+use super::{Needs, Observed, Report, Severity, Standby};
+use crate::app_restore::left_out::could_run_twice;
+use crate::instance::Syncs;
+use crate::sync::follow::{Id, Record};
+use crate::volumes::entry;
+
+/// The most differences that are recorded. Those that are not accepted come first.
+const MOST: usize = 500;
+
+/// The result of the last comparison.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Comparison {
+    missing: Vec<Entry>,
+    unserved: Vec<Entry>,
+    changed: Vec<Entry>,
+    leftover: Vec<Entry>,
+    /// Such as `Deployment shop/web is scaled by ScaledObject shop/queue`.
+    managed: Vec<String>,
+    /// Why the user's table of kinds is not in effect.
+    pub fault: Option<String>,
+}
+
+/// What is compared.
+#[derive(Clone, Copy)]
+pub struct Sites<'a> {
+    pub instance: &'a DisasterInstance,
+    pub syncs: &'a Syncs,
+    pub needs: &'a Needs,
+    /// What the syncs have restored.
+    pub restored: &'a Record,
+    pub source: &'a Inventory,
+    pub standby: &'a Inventory,
+}
+
+/// Whether the standby has had the syncs after which it should equal the source.
+pub fn is_due(instance: &DisasterInstance, syncs: &Syncs) -> bool {
+    instance.status.as_ref().is_some_and(|status| {
+        (syncs.both()).all(|it| it.current_success(status).is_some() && !it.status.has_gone_back())
+    })
+}
+
+/// The time that an inventory should not be older than. Who asks for a sync expects to see its result; a schedule must not
+/// make the clusters list everything each minute.
+pub fn wanted_since(syncs: &Syncs) -> Option<Timestamp> {
+    let runs = syncs.both().flat_map(|it| &it.status.history);
+    let manual = runs.filter(|it| it.trigger == Cause::Manual);
+    manual
+        .filter_map(|it| Some(it.completion_time.as_ref()?.0))
+        .max()
+}
+
+impl<'a> Sites<'a> {
+    fn members(self, of: &'a Inventory) -> Vec<&'a Item> {
+        match &self.instance.spec.label_selector {
+            None => of.all_members(),
+            Some(_) => of.members(of.items().filter(|it| self.selects(it))),
+        }
+    }
+
+    fn selects(self, item: &Item) -> bool {
+        let selector = self.instance.spec.label_selector.as_ref();
+        item.resource.is_namespaced && selector.is_none_or(|it| item.is_selected_by(it))
+    }
+
+    /// The last run whose result both inventories show.
+    fn last_run(self, sync: &'a SyncStatus) -> Option<&'a Run> {
+        let mut runs = sync.last_success.iter().chain(&sync.history);
+        let has_ended = |run: &Run| {
+            run.completion_time
+                .as_ref()
+                .is_some_and(|at| at.0 <= self.standby.read_at)
+        };
+        let run = runs.rfind(|run| run.succeeded() && has_ended(run))?;
+        // A later one may have carried a deletion.
+        (run.backup_time.0 <= self.source.read_at).then_some(run)
+    }
+
+    /// What the standby should have of an object by now. A sync changes what it carries, so that only has to exist.
+    fn expected(self, item: &'a Item) -> Option<Entry> {
+        let mut entry = self.source.entries([item]).pop()?;
+        let is_volume = item.class == Class::Volume;
+        let is_excluded = item.labels.get(EXCLUDED).is_some_and(|it| it == "true");
+        if is_excluded || !(is_volume || self.selects(item)) {
+            return (!item.labels.contains_key(SNAPSHOT_OF)).then_some(entry);
+        }
+        let sync = if is_volume {
+            &self.syncs.data
+        } else {
+            &self.syncs.resources
+        };
+        if item.created >= Some(self.last_run(&sync.status)?.backup_time.0) {
+            return None;
+        }
+        let taken = self.needs.backup.as_ref().map(|it| &it.resources);
+        if taken.is_none_or(|all| all.is_empty() || all.contains(&item.resource.name())) {
+            (entry.digest, entry.grants) = Default::default();
+        }
+        Some(entry)
+    }
+
+    /// Whether an object that only the standby has would act there. The sync names what it has restored itself, and the dry
+    /// runs judge quotas and limits.
+    fn would_act(self, item: &Item) -> bool {
+        let id = Id {
+            resource: item.resource.name(),
+            namespace: item.id.namespace.clone(),
+            name: item.id.name.clone(),
+        };
+        let is_restored = item.resource.is_namespaced && item.labels.contains_key(BACKUP_NAME);
+        !(matches!(item.class, Class::Object | Class::Volume | Class::Workload)
+            || matches!(&*id.resource, "resourcequotas" | "limitranges")
+            || is_restored
+            || self.restored.has(&id))
+    }
+
+    /// All differences.
+    pub fn differences(self) -> Vec<Difference> {
+        let members = self.members(self.source).into_iter();
+        let expected = Vec::from_iter(members.filter_map(|it| self.expected(it)));
+        let mut all = self.standby.differences(&expected);
+        let mut there = self.members(self.standby);
+        there.retain(|it| self.would_act(it));
+        all.extend(self.standby.leftovers(there, self.source));
+        all.sort_by_key(|it| inventory::is_accepted(&self.instance.metadata, &it.entry.id()));
+        all.truncate(MOST);
+        all
+    }
+
+    /// The record of those [`Self::differences`] that remain.
+    pub fn record(self, differences: Vec<Difference>) -> Comparison {
+        let mut out = Comparison::default();
+        for Difference { state, entry } in differences {
+            match state {
+                State::Missing => out.missing.push(entry),
+                State::Unserved => out.unserved.push(entry),
+                State::Changed => out.changed.push(entry),
+                State::Leftover => out.leftover.push(entry),
+            }
+        }
+        let unheld = Vec::from_iter(self.needs.source.iter().flat_map(|it| &it.unheld_owners));
+        let is_named = |item: &Item| {
+            (item.controller.as_ref())
+                .is_some_and(|it| it.kind == "CronJob" || unheld.contains(&&it.to_string()))
+        };
+        let workloads =
+            (self.source.items()).filter(|it| it.class == Class::Workload && self.selects(it));
+        for workload in workloads.filter(|it| !is_named(it)) {
+            let clauses = self.source.managers(workload).into_iter();
+            // It rests while its workload has no replicas.
+            let clauses =
+                clauses.filter(|it| !it.starts_with("is scaled by HorizontalPodAutoscaler "));
+            out.managed
+                .extend(clauses.map(|it| format!("{} {it}", workload.id)));
+        }
+        out.managed.truncate(MOST);
+        out
+    }
+}
+
+impl Comparison {
+    /// What changes no verdict.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let managed = (!self.managed.is_empty()).then(|| format!(
+            "Other controllers manage workloads: {}. Testudo holds only objects that the instance selects. Keep any other from starting a workload on the standby, and suspend it before a planned failover.",
+            words::list(&self.managed)
+        ));
+        managed.into_iter().chain(self.fault.clone()).collect()
+    }
+}
+
+/// Whether one of the other checks judges this object.
+fn is_judged(seen: &Observed, standby: Option<&Standby>, state: State, it: &Entry) -> bool {
+    let (resource, needs) = (it.resource().name(), seen.needs);
+    let is_it = |other: &Reference| {
+        (other.kind.kind, &other.namespace, &other.name) == (&it.kind, &it.namespace, &it.name)
+    };
+    let mut bindings = needs.source.iter().flat_map(|source| &source.bindings);
+    if could_run_twice(&resource) || bindings.any(|binding| is_it(&binding.reference())) {
+        return true;
+    }
+    let backup = needs.backup.as_ref();
+    let is_recorded = |kind: &str| {
+        let key = format!("{}/{kind}/{}", it.namespace, it.name);
+        seen.record.and_then(|all| all.get(&key)) > Some(&0)
+    };
+    match state {
+        State::Unserved => backup.is_some_and(|backup| backup.resources.contains(&resource)),
+        State::Missing if standby.is_some_and(|standby| standby.absent.iter().any(is_it)) => true,
+        State::Missing => match &*resource {
+            "services" => backup.is_some_and(|backup| {
+                backup
+                    .services
+                    .contains_key(&format!("{}/{}", it.namespace, it.name))
+            }),
+            "persistentvolumeclaims" => {
+                entry(&seen.data.volumes, &it.namespace, &it.name).is_some()
+            }
+            _ => is_recorded(&it.plural) || is_recorded(&resource),
+        },
+        State::Changed | State::Leftover => false,
+    }
+}
+
+pub(super) fn judge(seen: &Observed, standby: Option<&Standby>, report: &mut Report) {
+    // The record may be from after the point that the standby holds.
+    if seen.resources.has_gone_back() {
+        return;
+    }
+    let found = &seen.needs.comparison;
+    let mut all = Vec::new();
+    for (state, entries) in [
+        (State::Missing, &found.missing),
+        (State::Unserved, &found.unserved),
+        (State::Changed, &found.changed),
+        (State::Leftover, &found.leftover),
+    ] {
+        let own = entries
+            .iter()
+            .filter(|it| !is_judged(seen, standby, state, it));
+        all.extend(own.cloned().map(|entry| Difference { state, entry }));
+    }
+    let instance = &seen.instance.metadata;
+    if let Some(problem) = inventory::problem(&all, seen.target, "disasterinstance", instance) {
+        report.add(Severity::NotCarried, problem);
+    }
+}

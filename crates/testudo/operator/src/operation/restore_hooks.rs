@@ -1,0 +1,67 @@
+//! Runs restore hooks outside any reconcile, and keeps their results until the operation has ended.
+
+use farshore_common::extension::Extended;
+use farshore_runtime::exec::Exec;
+use farshore_runtime::frame::lock;
+use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_api::{DisasterInstance, names};
+use farshore_testudo_core::operation::restore_hooks::{Command, Observed};
+use kube::ResourceExt;
+use tokio::time::timeout;
+
+use crate::{Context, Result};
+
+fn key(operation: &DisasterOperation) -> String {
+    operation.uid().unwrap_or_default()
+}
+
+pub(super) async fn observe(
+    cx: &Context,
+    operation: &DisasterOperation,
+    instance: &str,
+) -> Result<Observed> {
+    let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
+    if !settings.is_some_and(|it| it.extension.spec.run_restore_hooks) {
+        return Ok(Observed::default());
+    }
+    let backup = cx
+        .hub()
+        .get(&names::data_backup(&names::data_sync(instance)))
+        .await?;
+    let results = lock(&cx.hooks).get(&key(operation)).cloned();
+    Ok(Observed {
+        wanted: true,
+        backup,
+        results: results.unwrap_or_default(),
+    })
+}
+
+pub(super) async fn start(cx: &Context, operation: &DisasterOperation, hook: Command) {
+    let (operation, pod) = (key(operation), format!("{}/{}", hook.namespace, hook.pod));
+    let running = cx.cluster(&hook.cluster).await.exec(Exec {
+        namespace: hook.namespace,
+        pod: hook.pod,
+        container: hook.container,
+        command: hook.command,
+    });
+    let (all, limit) = (cx.hooks.clone(), hook.timeout);
+    lock(&all)
+        .entry(operation.clone())
+        .or_default()
+        .insert(pod.clone(), None);
+    tokio::spawn(async move {
+        let result = timeout(limit, running).await.unwrap_or_else(|_| {
+            Err(format!(
+                "it timed out after {} s, and may still be running",
+                limit.as_secs()
+            ))
+        });
+        if let Some(results) = lock(&all).get_mut(&operation) {
+            results.insert(pod, Some(result));
+        }
+    });
+}
+
+pub(super) fn forget(cx: &Context, operation: &DisasterOperation) {
+    lock(&cx.hooks).remove(&key(operation));
+}

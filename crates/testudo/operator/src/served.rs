@@ -1,0 +1,74 @@
+//! Reads which kinds a cluster serves, and what the credential may do with them. Asking first keeps refusals out of the
+//! cluster's audit log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::Cause;
+use farshore_common::inventory::Resource;
+use farshore_runtime::frame::lock;
+use farshore_testudo_core::kinds::SELF_ACCESS_REVIEW;
+use farshore_testudo_core::served::{Served, Table};
+use futures::future::{BoxFuture, try_join_all};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use crate::{ClusterClient, Context};
+
+/// How long the answer serves operations and checks. A restore that depends on it asks again.
+pub(crate) const USUAL_AGE: Duration = Duration::from_mins(5);
+
+pub(crate) async fn table(cx: &Context) -> Table {
+    Table(cx.kind_rules().await)
+}
+
+/// The kinds of a cluster, as they were at most `age` ago.
+pub(crate) fn kinds<'a>(
+    cx: &'a Context,
+    cluster: &'a ClusterClient,
+    age: Duration,
+) -> BoxFuture<'a, Result<Arc<Served>, Cause>> {
+    Box::pin(async move {
+        let known = lock(&cx.served).get(&cluster.name).cloned();
+        if let Some((_, served)) = known.filter(|(read, _)| read.elapsed() < age) {
+            return Ok(served);
+        }
+        let table = table(cx).await;
+        let discovery = cluster.discover(&table).await?;
+        let [readable, unread] = [&discovery.readable, &discovery.unread].map(|all| {
+            let is_held =
+                |it: &&Resource| it.is_namespaced && !table.get(&it.name()).hold.is_empty();
+            Vec::from_iter(all.iter().filter(is_held).cloned())
+        });
+        let reviews = readable.iter().map(|it| {
+            may(
+                cluster,
+                json!({"verb": "patch", "group": it.group(), "resource": it.plural}),
+            )
+        });
+        let allowed = try_join_all(Vec::from_iter(reviews)).await?;
+        let mut served = Served {
+            discovery,
+            holdable: Vec::new(),
+            unholdable: unread.iter().map(Resource::name).collect(),
+        };
+        for (resource, allowed) in readable.into_iter().zip(allowed) {
+            if allowed {
+                served.holdable.push(resource);
+            } else {
+                served.unholdable.insert(resource.name());
+            }
+        }
+        let served = Arc::new(served);
+        lock(&cx.served).insert(cluster.name.clone(), (Instant::now(), served.clone()));
+        Ok(served)
+    })
+}
+
+/// Whether the credential may make a request with these `resourceAttributes`.
+pub(crate) async fn may(cluster: &ClusterClient, attributes: Value) -> Result<bool, Cause> {
+    let review = SELF_ACCESS_REVIEW.manifest(json!({"spec": {"resourceAttributes": attributes}}));
+    let reviews = cluster.json(SELF_ACCESS_REVIEW, "");
+    let answer = reviews.dry_run_admitted(&review).await?;
+    Ok(answer.is_some_and(|answer| answer["status"]["allowed"] == true))
+}

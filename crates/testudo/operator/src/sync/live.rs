@@ -1,0 +1,64 @@
+//! Reads the source before a backup of live files, and mounts its idle PVCs. See [`farshore_testudo_core::sync::live`].
+
+use farshore_common::Cause;
+use farshore_common::object::{namespace, path};
+use farshore_testudo_core::kinds;
+use farshore_testudo_core::sync::live::Source;
+use farshore_testudo_core::sync::{Decision, Observed, decide, volume_policy};
+use serde_json::Value;
+
+use super::snapshots;
+use crate::{Context, Result, Velero, application};
+
+/// Decides with the source, and prepares that for the backup. Updates the sync's metadata.
+pub(super) async fn prepare(cx: &Context, seen: &mut Observed) -> Result<Decision> {
+    let Some(cluster) = (seen.sync.status.run.as_ref()).map(|it| it.source_cluster.clone()) else {
+        return Ok(decide(seen));
+    };
+    seen.live = Some(read(&cx.unwatched(), &cluster, seen).await);
+    let mut decision = decide(seen);
+    let remote = cx.unwatched().cluster(&cluster).await;
+    for pod in &decision.delete {
+        let pods = remote.json(kinds::POD, &pod.namespace);
+        pods.delete_uid(&pod.name, &pod.uid).await?;
+    }
+    let mut clusters = seen.sync.snapshot_clusters();
+    if !decision.create.is_empty() && clusters.insert(cluster.clone()) {
+        snapshots::record(cx, &mut seen.sync, &clusters).await?;
+    }
+    let mut notes = Vec::new();
+    for (kind, pod) in &decision.create {
+        if let Err(error) = remote.json(*kind, namespace(pod)).create(pod).await
+            && let Some(Ok(source)) = &mut seen.live
+        {
+            source.refused.insert(path(pod));
+            let message = format!("Cannot mount a PVC that no pod mounts: {error}");
+            notes.push(farshore_common::Note::warning("SourcePodRefused", message));
+        }
+    }
+    if !notes.is_empty() {
+        decision = decide(seen);
+        decision.notes.extend(notes);
+    }
+    if decision.needs_volume_policy {
+        let maps = remote.velero::<Value>(kinds::CONFIG_MAP);
+        maps.ensure(&volume_policy::config_map()).await?;
+    }
+    Ok(decision)
+}
+
+async fn read(cx: &Context, cluster: &str, seen: &Observed) -> Result<Source, Cause> {
+    let namespaces = seen
+        .instance
+        .as_ref()
+        .map_or(&[][..], |it| &it.spec.namespaces);
+    let mut source = Source {
+        contents: application::contents(cx, cluster, namespaces).await?,
+        ..Source::default()
+    };
+    let volumes = cx.cluster(cluster).await.json(kinds::PERSISTENT_VOLUME, "");
+    for name in seen.volumes_to_read(&source) {
+        source.volumes.extend(volumes.get(&name).await?);
+    }
+    Ok(source)
+}

@@ -1,0 +1,341 @@
+//! The whole application arrives or is named: other controllers' objects, idle PVCs, restore hooks and field managers.
+
+use anyhow::Result;
+use farshore_lab::objects::{condition, text};
+use farshore_lab::simulators::apps::WRITER;
+use farshore_testudo_lab::{App, SITES, User};
+use serde_json::{Value, json};
+
+use super::{lab, small_shop};
+
+const HOOKS_ACCESS: &str =
+    include_str!("../../../../../../examples/testudo/restore-hooks-access.yaml");
+
+async fn define(user: &User, api_version: &str, kind: &str) -> Result<()> {
+    let (group, version) = api_version.split_once('/').unwrap();
+    let plural = format!("{}s", kind.to_lowercase());
+    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let definition = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": format!("{plural}.{group}")},
+        "spec": {
+            "group": group, "scope": "Namespaced", "names": {"plural": plural, "kind": kind},
+            "versions": [{"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
+        },
+    });
+    for site in SITES {
+        user.apply(site, &definition).await?;
+        user.until_all(site, "CustomResourceDefinition", "Established")
+            .await?;
+    }
+    Ok(())
+}
+
+fn object(api_version: &str, kind: &str, name: &str, spec: Value) -> Value {
+    json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+/// An object of a custom resource, which the lab's `Objects` do not know.
+async fn custom(user: &User, site: &str, api: &str, path: &str) -> Result<Value> {
+    let request = http::Request::get(format!("/apis/{api}/namespaces/{path}")).body(Vec::new())?;
+    Ok(user.cluster(site).admin.request(request).await?)
+}
+
+async fn recoverable(user: &User, reason: &str) -> Result<String> {
+    let has = |it: &Value| condition(it, "Recoverable")["reason"] == reason;
+    let instance = user.until_object(user.hub("DisasterInstance"), "shop", &has);
+    Ok(text(&condition(&instance.await?, "Recoverable")["message"]).into())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_helm_release_is_active_only_on_the_primary_and_one_that_its_owner_suspended_nowhere()
+-> Result<()> {
+    const API: &str = "helm.toolkit.fluxcd.io/v2";
+    let user = lab().await?;
+    define(&user, API, "HelmRelease").await?;
+    let release = |name: &str, spec: Value| object(API, "HelmRelease", name, spec);
+    let app = small_shop()
+        .with(release("web", json!({"targetNamespace": "shop"})))
+        .with(release("off", json!({"suspend": true})));
+    user.protect(&app, json!({})).await?;
+    let active = async || -> Result<Vec<String>> {
+        let mut all = Vec::new();
+        for (site, name) in [
+            ("east", "web"),
+            ("east", "off"),
+            ("west", "web"),
+            ("west", "off"),
+        ] {
+            let found = custom(&user, site, API, &format!("shop/helmreleases/{name}")).await?;
+            all.extend((found["spec"]["suspend"] != true).then(|| format!("{site} {name}")));
+        }
+        Ok(all)
+    };
+    assert_eq!(active().await?, ["east web"]);
+    recoverable(&user, "ChecksPassed").await?;
+
+    user.apps("west").refuse_image(WRITER, true);
+    let failing = user.begin("shop", "failover", json!({"timeoutMinutes": 1}));
+    assert_eq!(
+        user.ended(&failing.await?).await?["autoCancelStatus"],
+        "Completed"
+    );
+    assert_eq!(active().await?, ["east web"]);
+    user.apps("west").refuse_image(WRITER, false);
+    user.rolled_out("east", "shop").await?;
+
+    user.operate("shop", "failover", json!({"lossless": true}))
+        .await?;
+    assert_eq!(active().await?, ["west web"]);
+    user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(active().await?, ["west web"]);
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(active().await?, ["east web"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_has_the_standbys_owner_after_the_first_sync() -> Result<()> {
+    const API: &str = "bitnami.com/v1alpha1";
+    let user = lab().await?;
+    define(&user, API, "SealedSecret").await?;
+    let app = small_shop().with(object(API, "SealedSecret", "login", json!({})));
+    user.deploy("east", &app).await?;
+    let owner = async |site| -> Result<Value> {
+        let sealed = custom(&user, site, API, "shop/sealedsecrets/login").await?;
+        let uid = &sealed["metadata"]["uid"];
+        Ok(
+            json!([{"apiVersion": API, "kind": "SealedSecret", "name": "login", "uid": uid, "controller": true}]),
+        )
+    };
+    let secret = json!({"metadata": {"name": "login", "ownerReferences": owner("east").await?}});
+    user.objects("east", "Secret", "shop")
+        .create(secret)
+        .await?;
+    user.create_instance("shop", json!({})).await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    let copy = user.objects("west", "Secret", "shop").get("login").await?;
+    assert_eq!(copy["metadata"]["ownerReferences"], owner("west").await?);
+    assert!(copy["metadata"]["annotations"].is_null(), "{copy}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_object_that_the_standby_lacks_is_named_until_accepted_and_blocks_no_failover()
+-> Result<()> {
+    let user = lab().await?;
+    let service = json!({"namespace": "shop", "name": "web"});
+    let webhook = json!({
+        "apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration", "metadata": {"name": "shop"},
+        "webhooks": [{"name": "a.shop.test", "clientConfig": {"service": service}, "sideEffects": "None", "admissionReviewVersions": ["v1"]}],
+    });
+    user.apply("east", &webhook).await?;
+    user.protect(&small_shop(), json!({})).await?;
+    let named = "cluster west lacks ValidatingWebhookConfiguration shop";
+    let message = recoverable(&user, "ObjectsNotCarried").await?;
+    assert!(message.contains(named), "{message}");
+
+    let accept =
+        |patterns: Value| json!({"metadata": {"annotations": {"farshore.io/accept": patterns}}});
+    let instances = user.hub("DisasterInstance");
+    instances
+        .patch("shop", accept(json!("ValidatingWebhookConfiguration/shop")))
+        .await?;
+    recoverable(&user, "ChecksPassed").await?;
+    instances.patch("shop", accept(Value::Null)).await?;
+
+    user.fault("east down").await?;
+    let status = user
+        .operate("shop", "failover", json!({"force": true}))
+        .await?;
+    assert!(text(&status["message"]).contains(named), "{status}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sync_copies_an_unmounted_pvc_and_no_volume_of_secrets_or_memory() -> Result<()> {
+    let user = lab().await?;
+    let mut app = small_shop().deployment("export");
+    let pod = app.pod_spec("Deployment", "web");
+    let volumes = [
+        json!({"name": "vault", "csi": {"driver": "secrets-store.csi.k8s.io"}}),
+        json!({"name": "shm", "emptyDir": {"medium": "Memory"}}),
+    ];
+    for volume in volumes {
+        let mount =
+            json!({"name": volume["name"], "mountPath": format!("/{}", text(&volume["name"]))});
+        pod["containers"][0]["volumeMounts"]
+            .as_array_mut()
+            .unwrap()
+            .push(mount);
+        pod["volumes"].as_array_mut().unwrap().push(volume);
+    }
+    user.deploy("east", &app).await?;
+    user.objects("east", "Deployment", "shop")
+        .delete("export")
+        .await?;
+    farshore_lab::scenario::pass(60).await;
+    user.writing(false);
+    user.create_instance("shop", json!({})).await?;
+    let status = user
+        .in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+
+    assert_eq!(user.files("west", "shop"), user.files("east", "shop"));
+    let copies = user
+        .objects("east", "PodVolumeBackup", "velero")
+        .list("")
+        .await?;
+    assert_eq!(
+        Vec::from_iter(copies.iter().map(|it| text(&it["spec"]["volume"]))),
+        ["data", "data"]
+    );
+    let ours = user
+        .objects("east", "Pod", "shop")
+        .list("trafficless")
+        .await?;
+    assert_eq!(ours, Vec::<Value>::new());
+    let instance = json!({"status": status});
+    let live = text(&condition(&instance, "LiveCopy")["message"]);
+    assert!(
+        live.starts_with("Syncs copy PVC shop/web file by file"),
+        "{live}"
+    );
+
+    // As an instance of an earlier release.
+    let instances = user.hub("DisasterInstance");
+    let earlier = json!({"copiesUnmountedVolumesByDefault": null});
+    instances
+        .patch_status(&instances.get("shop").await?, earlier)
+        .await?;
+    user.operate("shop", "syncdata", json!({})).await?;
+    let is_named = |it: &Value| {
+        text(&condition(it, "UnmountedVolumesSkipped")["message"]).contains("PVC shop/export")
+    };
+    user.until_object(instances, "shop", &is_named)
+        .await
+        .map(drop)
+}
+
+fn with_hooks(mut app: App) -> App {
+    app.manifest("Deployment", "web")["spec"]["template"]["metadata"]["annotations"] = json!({
+        "pre.hook.backup.velero.io/command": r#"["true"]"#,
+        "post.hook.restore.velero.io/command": r#"["load", "a dump"]"#,
+    });
+    app
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_hook_runs_once_in_a_drill_or_failover_and_never_after_a_last_sync() -> Result<()>
+{
+    let user = lab().await?;
+    user.protect(&with_hooks(small_shop()), json!({"runRestoreHooks": true}))
+        .await?;
+    assert!(
+        recoverable(&user, "StandbyIncomplete")
+            .await?
+            .contains("pods/exec")
+    );
+    for site in SITES {
+        user.apply_all(site, HOOKS_ACCESS).await?;
+    }
+    recoverable(&user, "ChecksPassed").await?;
+    let commands = |site| {
+        user.testudo
+            .kubelets
+            .commands(&user.wire.endpoint(site).unwrap().url)
+    };
+    let drill = json!({"drillConfig": {"namespaceMapping": {"shop": "copy"}}});
+    let status = user.operate("shop", "drill", drill).await?;
+    assert_eq!(status["restoreHooks"][0]["state"], "Succeeded", "{status}");
+    assert_eq!(commands("west"), ["load a dump"]);
+
+    let status = user
+        .operate("shop", "failover", json!({"lossless": true}))
+        .await?;
+    assert_eq!(status["restoreHooks"][0]["state"], "Skipped", "{status}");
+    assert_eq!(commands("west").len(), 1);
+
+    user.operate("shop", "reprotect", json!({})).await?;
+    user.fault("west down").await?;
+    let status = user
+        .operate("shop", "failover", json!({"force": true}))
+        .await?;
+    assert_eq!(
+        condition(&json!({"status": status}), "RestoreHooks")["status"],
+        "True"
+    );
+    assert_eq!(commands("east"), ["load a dump"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_hook_is_not_repeated_when_the_operator_restarts() -> Result<()> {
+    let user = lab().await?;
+    user.apply_all("west", HOOKS_ACCESS).await?;
+    let mut app = with_hooks(small_shop());
+    let annotations =
+        &mut app.manifest("Deployment", "web")["spec"]["template"]["metadata"]["annotations"];
+    annotations["post.hook.restore.velero.io/command"] = json!(r#"["sleep", "25"]"#);
+    user.protect(&app, json!({"runRestoreHooks": true})).await?;
+    let failover = user
+        .begin("shop", "failover", json!({"skipFinalSync": true}))
+        .await?;
+    let west = user.wire.endpoint("west").unwrap().url;
+    let commands = || user.testudo.kubelets.commands(&west);
+    user.until("DisasterOperation", &failover, |_| !commands().is_empty())
+        .await?;
+    user.processes.restart(farshore_testudo_lab::OPERATOR);
+    let status = user.ended(&failover).await?;
+    assert_eq!(status["state"], "Completed");
+    assert!(
+        text(&status["message"]).contains("the result is unknown"),
+        "{status}"
+    );
+    assert_eq!(commands().len(), 1);
+    Ok(())
+}
+
+/// Applies a version of the application server-side and without force, as Helm 4 does.
+async fn upgrade(user: &User, site: &str, version: u32) -> Result<()> {
+    let labels = json!({"version": version.to_string()});
+    let mut web = small_shop().manifest("Deployment", "web").clone();
+    web["spec"]["replicas"] = json!(1 + version / 2);
+    web["spec"]["template"]["spec"]["containers"] =
+        json!([{"name": "main", "image": format!("web:{version}")}]);
+    web["spec"]["template"]["spec"]["volumes"] = json!([]);
+    let plain = |kind: &str| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "web"}});
+    for (mut object, collection) in [
+        (web, "/apis/apps/v1/namespaces/shop/deployments"),
+        (plain("Secret"), "/api/v1/namespaces/shop/secrets"),
+        (
+            plain("ServiceAccount"),
+            "/api/v1/namespaces/shop/serviceaccounts",
+        ),
+    ] {
+        object["metadata"]["labels"] = labels.clone();
+        let request = http::Request::patch(format!("{collection}/web?fieldManager=helm"))
+            .header("Content-Type", "application/apply-patch+yaml")
+            .body(object.to_string().into_bytes())?;
+        user.cluster(site).admin.request::<Value>(request).await?;
+    }
+    user.rolled_out(site, "shop").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_side_apply_has_no_conflict_after_a_failover_and_a_failback() -> Result<()> {
+    let user = lab().await?;
+    user.install("east", &App::new("shop")).await?;
+    upgrade(&user, "east", 1).await?;
+    user.create_instance("shop", json!({})).await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    upgrade(&user, "east", 2).await?;
+    user.operate("shop", "failover", json!({})).await?;
+    upgrade(&user, "west", 4).await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    user.operate("shop", "failover", json!({"skipFinalSync": true}))
+        .await?;
+    upgrade(&user, "east", 6).await
+}
