@@ -54,6 +54,12 @@ spec:
                 maxLength: 253
                 minLength: 1
                 type: string
+              copyUnmountedVolumes:
+                description: >-
+                  Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is
+                  true, except for an instance that release 0.2.0 or an earlier one has created.
+                nullable: true
+                type: boolean
               dataSyncPolicy:
                 description: DisasterPolicy of the data sync. Overrides the config's.
                 nullable: true
@@ -961,6 +967,12 @@ spec:
                     nullable: true
                     type: boolean
                 type: object
+              runRestoreHooks:
+                description: >-
+                  Runs the command in a pod's annotation `post.hook.restore.velero.io/command`
+                  once, when a failover or drill has started the pod from a backup whose backup hooks
+                  ran. It needs the permission for `pods/exec` on both clusters.
+                type: boolean
               skipPodReadyCheck:
                 description: Whether a failover completes without waiting for ready pods.
                 nullable: true
@@ -1058,6 +1070,9 @@ spec:
                   - type
                   type: object
                 type: array
+              copiesUnmountedVolumesByDefault:
+                description: The default of spec.copyUnmountedVolumes for this instance.
+                type: boolean
               currentOperation:
                 description: The only operation that may currently act on the instance.
                 nullable: true

@@ -1257,6 +1257,40 @@ spec:
                 description: A drill's AppRestore of resources.
                 nullable: true
                 type: string
+              restoreHooks:
+                description: >-
+                  The restore hooks of the pods that it has started, with the instance's
+                  spec.runRestoreHooks.
+                items:
+                  description: The restore hook of one pod.
+                  properties:
+                    message:
+                      description: Why it failed or was skipped.
+                      nullable: true
+                      type: string
+                    pod:
+                      description: The pod, as `namespace/name`.
+                      type: string
+                    required:
+                      description: "Whether its failure fails the operation, as the pod's annotation `on-error: Fail` asks."
+                      type: boolean
+                    state:
+                      description: Whether the command has run.
+                      enum:
+                      - Running
+                      - Succeeded
+                      - Failed
+                      - Skipped
+                      type: string
+                    workload:
+                      description: The pod's workload.
+                      type: string
+                  required:
+                  - pod
+                  - state
+                  - workload
+                  type: object
+                type: array
               resumed:
                 default: false
                 description: >-

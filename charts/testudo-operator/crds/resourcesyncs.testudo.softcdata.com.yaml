@@ -117,6 +117,15 @@ spec:
             description: The runs of a sync.
             nullable: true
             properties:
+              backupRetries:
+                description: >-
+                  How often the run in progress has begun its backup again, because a pod started
+                  or ended on one of those PVCs.
+                format: int32
+                maximum: 2147483647.0
+                minimum: -2147483648.0
+                nullable: true
+                type: integer
               conditions:
                 description: Failures and warnings. Each is present only while it applies.
                 items:
@@ -290,6 +299,13 @@ spec:
                   - targetCluster
                   - trigger
                   type: object
+                type: array
+              idleClaims:
+                description: >-
+                  The PVCs that only Jobs use, or nothing, as `namespace/name`. The run in
+                  progress does not fail without them.
+                items:
+                  type: string
                 type: array
               lastBackupName:
                 description: The latest Velero Backup, regardless of its outcome.

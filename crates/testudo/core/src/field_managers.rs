@@ -22,8 +22,8 @@ pub(crate) fn appliers(object: &Value) -> Vec<Value> {
 }
 
 /// The merge patch that removes Testudo and Velero from the managers of an applied object, if they are among them. A field
-/// without a manager keeps its value.
-pub fn give_up(object: &Value) -> Option<Value> {
+/// without a manager keeps its value. An applier that has lost its only fields is no longer listed: `applier` then gets ours.
+pub fn give_up(object: &Value, applier: Option<&str>) -> Option<Value> {
     let is_ours = |entry: &&Value| {
         let manager = text(&entry["manager"]);
         (manager == MANAGER || manager.starts_with("velero"))
@@ -31,8 +31,13 @@ pub fn give_up(object: &Value) -> Option<Value> {
             && entry["subresource"].is_null()
     };
     let (ours, others): (Vec<_>, Vec<_>) = entries(object).partition(is_ours);
-    if ours.is_empty() || appliers(object).is_empty() {
-        return None;
+    let (mut first, mut others) = (
+        ours.first().copied()?.clone(),
+        Vec::from_iter(others.into_iter().cloned()),
+    );
+    if appliers(object).is_empty() {
+        (first["manager"], first["operation"]) = (json!(applier?), json!("Apply"));
+        others.push(first);
     }
     let version = &object["metadata"]["resourceVersion"];
     Some(json!({"metadata": {"resourceVersion": version, "managedFields": others}}))

@@ -15,9 +15,14 @@ pub(crate) fn account_path(namespace: &str, name: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}")
 }
 
-pub(crate) async fn of_account(cluster: &ClusterClient, namespace: &str, name: &str) -> Result<()> {
+pub(crate) async fn of_account(
+    cluster: &ClusterClient,
+    namespace: &str,
+    name: &str,
+    applier: &str,
+) -> Result<()> {
     let account = cluster.at(&account_path(namespace, name)).await?;
-    match account.as_ref().and_then(give_up) {
+    match account.as_ref().and_then(|it| give_up(it, Some(applier))) {
         Some(patch) => {
             let accounts = cluster.json(farshore_testudo_core::kinds::SERVICE_ACCOUNT, namespace);
             accounts.merge(name, &patch).await
@@ -46,7 +51,7 @@ pub(crate) async fn of_all(
         outcome = Ok(());
         for object in items(&list["items"]) {
             if let Some(patch) =
-                give_up(object).filter(|_| names.iter().any(|it| it == name(object)))
+                give_up(object, None).filter(|_| names.iter().any(|it| it == name(object)))
             {
                 outcome = outcome.and(objects.merge(name(object), &patch).await);
             }

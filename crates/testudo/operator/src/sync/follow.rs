@@ -155,9 +155,9 @@ async fn follow(
         let objects = standby.of_resource(id.plural(), &seen.record.manifest(id));
         let done = match step {
             Step::Patch(patch) => objects.merge(&id.name, patch).await,
-            Step::GiveUpFields => {
+            Step::GiveUpFields(applier) => {
                 // The next run tries again, and the account's values are right either way.
-                _ = field_managers::of_account(&standby, &id.namespace, &id.name).await;
+                _ = field_managers::of_account(&standby, &id.namespace, &id.name, applier).await;
                 Ok(())
             }
             Step::Delete(uid) => objects.delete_uid(&id.name, uid).await,

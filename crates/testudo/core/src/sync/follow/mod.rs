@@ -58,8 +58,8 @@ pub struct Observed {
 pub enum Step {
     /// Sends this merge patch.
     Patch(Value),
-    /// Removes Testudo and Velero from its [`crate::field_managers`].
-    GiveUpFields,
+    /// Removes Testudo and Velero from its [`crate::field_managers`]. This one has applied it on the source.
+    GiveUpFields(String),
     /// Deletes the object, if it still has this UID.
     Delete(String),
 }

@@ -57,11 +57,12 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
                 let patch = update(account, live, &ours);
                 out.steps.push((id.clone(), Step::Patch(patch)));
             }
-            let is_in_the_way = |live: &Value| {
-                give_up(live).is_some() || (!ours.is_empty() && !appliers(live).is_empty())
-            };
-            if seen.live(&id).is_some_and(is_in_the_way) {
-                out.steps.push((id.clone(), Step::GiveUpFields));
+            if let (Some(live), Some(applier)) = (seen.live(&id), appliers(account).first()) {
+                let applier = text(&applier["manager"]);
+                if !ours.is_empty() || give_up(live, Some(applier)).is_some() {
+                    out.steps
+                        .push((id.clone(), Step::GiveUpFields(applier.into())));
+                }
             }
             if !keys.is_empty() {
                 outdated.push(format!(

@@ -260,7 +260,8 @@ async fn a_pvc_without_a_pod_is_copied_if_a_workload_mounts_it_and_named_otherwi
     sets.patch("db", json!({"spec": {"replicas": 1}})).await?;
     user.until_object(user.objects("east", "Pod", "shop"), "db-1", &Value::is_null)
         .await?;
-    user.create_instance("shop", json!({})).await?;
+    user.create_instance("shop", json!({"copyUnmountedVolumes": false}))
+        .await?;
     user.in_state(INSTANCE, "shop", "Protected").await?;
 
     let status = user.operate("shop", "failover", lossless()).await?;

@@ -303,7 +303,8 @@ async fn the_claim_of_a_completed_job_is_named_and_never_restored_into_the_stora
     let app = app.with(json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "once"}, "spec": {"template": {"spec": once}}}));
     user.deploy("east", &app).await?;
     one_is(&user, "east", "Pod", json!("Succeeded")).await?;
-    user.create_instance("shop", json!({})).await?;
+    user.create_instance("shop", json!({"copyUnmountedVolumes": false}))
+        .await?;
     says(
         &user.in_state("DataSync", DATA, "Ready").await?["conditions"][0],
         "VolumesSkipped",

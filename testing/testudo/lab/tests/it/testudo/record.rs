@@ -334,6 +334,8 @@ async fn act(user: &User, chapter: Chapter) -> Result<()> {
         Stopped => {
             user.operate("shop", "pause", json!({})).await?;
             write("west", "lost-order")?;
+            user.change(INSTANCE, "shop", json!({"copyUnmountedVolumes": false}))
+                .await?;
             for (kind, name) in [("Deployment", "web"), ("StatefulSet", "db")] {
                 user.objects("west", kind, "shop")
                     .patch(name, json!({"spec": {"replicas": 0}}))

@@ -39,6 +39,8 @@ async fn outages_are_named_and_pass_and_then_nothing_is_written() -> Result<()> 
     for (server, mark) in servers.into_iter().zip(marks) {
         let mut writes = server.writes_since(mark);
         writes.retain(|write| write.user.contains("testudo") && write.resource != "leases");
+        // A review of permissions is a POST that stores nothing.
+        writes.retain(|write| !write.resource.starts_with("selfsubject"));
         assert_eq!(writes, []);
     }
     Ok(())

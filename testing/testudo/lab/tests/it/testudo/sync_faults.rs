@@ -15,7 +15,8 @@ use super::{CheckedUser, lab};
 /// A protected application whose syncs run only when asked, and give up on a stall after 40 s.
 async fn paused(app: &App) -> Result<CheckedUser> {
     let user = lab().await?;
-    user.protect(app, json!({})).await?;
+    user.protect(app, json!({"copyUnmountedVolumes": false}))
+        .await?;
     user.operate("shop", "pause", json!({})).await?;
     user.create(
         "OperatorRuntimeConfig",
