@@ -110,7 +110,7 @@ pub(super) fn narrow(
             twice.splice(at..at, names.map(|(_, name)| name));
         } else if is_derived(table, resource) {
             exclude(&mut spec.template, resource);
-        } else if resource == &group_resource(AUTOSCALER) {
+        } else if *resource == group_resource(AUTOSCALER) {
             if objects.iter().any(|it| is_of_keda(it)) {
                 records.insert(OF_KEDA);
             }

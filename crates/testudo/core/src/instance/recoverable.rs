@@ -6,6 +6,7 @@ use farshore_testudo_api::instance::{
     DisasterInstance, DisasterInstanceStatus, StandbyLock, condition, reason,
 };
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
+use farshore_testudo_api::sync::Cause;
 use jiff::Timestamp;
 
 use super::Syncs;
@@ -42,6 +43,23 @@ pub fn is_due(
     !instance.standby_locked()
         && !is_urgent(operations)
         && (periodic || is_outdated || has_synced || has_failed)
+}
+
+/// Whether the standby has had the syncs after which it should equal the source.
+pub fn may_compare(instance: &DisasterInstance, syncs: &Syncs) -> bool {
+    instance.status.as_ref().is_some_and(|status| {
+        (syncs.both()).all(|it| it.current_success(status).is_some() && !it.status.has_gone_back())
+    })
+}
+
+/// The time that an inventory should not be older than. Who asks for a sync expects to see its result; a schedule must not
+/// make the clusters list everything each minute.
+pub fn inventory_since(syncs: &Syncs) -> Option<Timestamp> {
+    let runs = syncs.both().flat_map(|it| &it.status.history);
+    let manual = runs.filter(|it| it.trigger == Cause::Manual);
+    manual
+        .filter_map(|it| Some(it.completion_time.as_ref()?.0))
+        .max()
 }
 
 /// Whether an operation that moves the application runs or waits. It needs the instance's answers at once.

@@ -23,7 +23,7 @@ use crate::app_restore::{Contents, Plan, takes, takes_resource};
 use crate::kinds;
 
 /// Velero leaves out what has this label.
-pub(super) const EXCLUDED: &str = "velero.io/exclude-from-backup";
+const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
 /// The record. Each part is absent until it could be read.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

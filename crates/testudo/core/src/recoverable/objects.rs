@@ -3,21 +3,21 @@
 //!
 //! The instance compares and records. A failover only reads that record, so it needs no source and waits for no inventory.
 
+use std::collections::BTreeSet;
+
 use farshore_common::inventory::{self, Class, Difference, Entry, Inventory, Item, State};
 use farshore_common::pod::Reference;
 use farshore_common::words;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
-use farshore_testudo_api::sync::{Cause, Run, SyncStatus};
+use farshore_testudo_api::sync::{Run, SyncStatus};
 use farshore_testudo_api::velero::BACKUP_NAME;
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::needs::EXCLUDED;
-use super::{Needs, Observed, Report, Severity, Standby};
+use super::{Observed, Report, Severity, Standby};
 use crate::app_restore::left_out::could_run_twice;
-use crate::instance::Syncs;
 use crate::sync::follow::{Id, Record};
+use crate::sync::source_pod::EXCLUDED;
 use crate::volumes::entry;
 
 /// The most differences that are recorded. Those that are not accepted come first.
@@ -41,29 +41,16 @@ pub struct Comparison {
 #[derive(Clone, Copy)]
 pub struct Sites<'a> {
     pub instance: &'a DisasterInstance,
-    pub syncs: &'a Syncs,
-    pub needs: &'a Needs,
+    pub resources: &'a SyncStatus,
+    pub data: &'a SyncStatus,
+    /// The resources that the last sync has taken, if that is known.
+    pub taken: Option<&'a BTreeSet<String>>,
+    /// The owners of workloads that another finding names.
+    pub unheld_owners: &'a [String],
     /// What the syncs have restored.
     pub restored: &'a Record,
     pub source: &'a Inventory,
     pub standby: &'a Inventory,
-}
-
-/// Whether the standby has had the syncs after which it should equal the source.
-pub fn is_due(instance: &DisasterInstance, syncs: &Syncs) -> bool {
-    instance.status.as_ref().is_some_and(|status| {
-        (syncs.both()).all(|it| it.current_success(status).is_some() && !it.status.has_gone_back())
-    })
-}
-
-/// The time that an inventory should not be older than. Who asks for a sync expects to see its result; a schedule must not
-/// make the clusters list everything each minute.
-pub fn wanted_since(syncs: &Syncs) -> Option<Timestamp> {
-    let runs = syncs.both().flat_map(|it| &it.status.history);
-    let manual = runs.filter(|it| it.trigger == Cause::Manual);
-    manual
-        .filter_map(|it| Some(it.completion_time.as_ref()?.0))
-        .max()
 }
 
 impl<'a> Sites<'a> {
@@ -100,16 +87,14 @@ impl<'a> Sites<'a> {
         if is_excluded || !(is_volume || self.selects(item)) {
             return (!item.labels.contains_key(SNAPSHOT_OF)).then_some(entry);
         }
-        let sync = if is_volume {
-            &self.syncs.data
-        } else {
-            &self.syncs.resources
-        };
-        if item.created >= Some(self.last_run(&sync.status)?.backup_time.0) {
+        let sync = if is_volume { self.data } else { self.resources };
+        if item.created >= Some(self.last_run(sync)?.backup_time.0) {
             return None;
         }
-        let taken = self.needs.backup.as_ref().map(|it| &it.resources);
-        if taken.is_none_or(|all| all.is_empty() || all.contains(&item.resource.name())) {
+        if self
+            .taken
+            .is_none_or(|all| all.is_empty() || all.contains(&item.resource.name()))
+        {
             (entry.digest, entry.grants) = Default::default();
         }
         Some(entry)
@@ -124,7 +109,10 @@ impl<'a> Sites<'a> {
             name: item.id.name.clone(),
         };
         let is_restored = item.resource.is_namespaced && item.labels.contains_key(BACKUP_NAME);
-        !(matches!(item.class, Class::Object | Class::Volume | Class::Workload)
+        // A message has told you to create it.
+        let is_testudos = item.links.iter().any(|it| it.namespace == "testudo-access");
+        !(is_testudos
+            || matches!(item.class, Class::Object | Class::Volume | Class::Workload)
             || matches!(&*id.resource, "resourcequotas" | "limitranges")
             || is_restored
             || self.restored.has(&id))
@@ -154,10 +142,10 @@ impl<'a> Sites<'a> {
                 State::Leftover => out.leftover.push(entry),
             }
         }
-        let unheld = Vec::from_iter(self.needs.source.iter().flat_map(|it| &it.unheld_owners));
         let is_named = |item: &Item| {
-            (item.controller.as_ref())
-                .is_some_and(|it| it.kind == "CronJob" || unheld.contains(&&it.to_string()))
+            (item.controller.as_ref()).is_some_and(|it| {
+                it.kind == "CronJob" || self.unheld_owners.contains(&it.to_string())
+            })
         };
         let workloads =
             (self.source.items()).filter(|it| it.class == Class::Workload && self.selects(it));
@@ -239,5 +227,76 @@ pub(super) fn judge(seen: &Observed, standby: Option<&Standby>, report: &mut Rep
     let instance = &seen.instance.metadata;
     if let Some(problem) = inventory::problem(&all, seen.target, "disasterinstance", instance) {
         report.add(Severity::NotCarried, problem);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use farshore_common::inventory::{Discovery, Resource, Site};
+    use serde_json::json;
+
+    use super::*;
+    use crate::served::Table;
+    use crate::typed;
+
+    /// NetworkPolicies, each with its name, the hour of its creation and its content, read at 12:00.
+    fn inventory(policies: &[(&str, u8, &str)]) -> Inventory {
+        let resource = Arc::new(Resource {
+            api_version: "networking.k8s.io/v1".into(),
+            kind: "NetworkPolicy".into(),
+            plural: "networkpolicies".into(),
+            is_namespaced: true,
+        });
+        let items = policies.iter().filter_map(|(name, hour, content)| {
+            let labels = json!({EXCLUDED: (*name == "excluded").to_string()});
+            let created = format!("2030-01-01T{hour:02}:00:00Z");
+            let metadata = json!({"namespace": "shop", "name": name, "labels": labels, "creationTimestamp": created});
+            let object = json!({"metadata": metadata, "spec": {"policyTypes": [content]}});
+            Item::read(&resource, Table::default().get(&resource.name()), &object).map(Arc::new)
+        });
+        let discovery = Discovery {
+            readable: vec![Resource::clone(&resource)],
+            ..Discovery::default()
+        };
+        let (site, at) = (Site::new(discovery, []), "2030-01-01T12:00:00Z");
+        Inventory::new(
+            Arc::new(site),
+            ["shop".into()].into(),
+            items.collect(),
+            at.parse().unwrap(),
+        )
+    }
+
+    #[test]
+    fn what_a_sync_carries_only_has_to_exist_once_a_sync_has_had_the_chance() {
+        let at = "2030-01-01T10:00:00Z";
+        let synced: SyncStatus = typed(json!({"lastSuccess": {
+            "trigger": "Manual", "sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3",
+            "startTime": at, "backupTime": at, "completionTime": at, "status": "Completed",
+        }}));
+        let sites = Sites {
+            instance: &typed(
+                json!({"metadata": {}, "spec": {"config": "c", "namespaces": ["shop"]}}),
+            ),
+            resources: &synced,
+            data: &synced,
+            taken: None,
+            unheld_owners: &[],
+            restored: &Record::default(),
+            source: &inventory(&[
+                ("lost", 9, "a"),
+                ("new", 11, "a"),
+                ("modified", 9, "a"),
+                ("excluded", 9, "a"),
+            ]),
+            standby: &inventory(&[("modified", 9, "b"), ("excluded", 9, "b"), ("own", 9, "b")]),
+        };
+        let found = sites.differences().into_iter();
+        assert_eq!(
+            Vec::from_iter(found.map(|it| format!("{:?} {}", it.state, it.entry.name))),
+            ["Changed excluded", "Missing lost", "Leftover own"]
+        );
     }
 }

@@ -28,7 +28,6 @@ use super::source_pod::{self, claims_of};
 use super::start::selects;
 use super::{Observed, Pass, last, volume_policy};
 use crate::application::{TrafficlessPod, excludes, mounts, names_claim};
-use crate::instance::overlap::Contents;
 use crate::kinds::POD;
 use crate::selectors::require;
 use crate::volumes::entry;
@@ -43,7 +42,9 @@ const MOST_RETRIES: i32 = 2;
 /// What the source has in the instance's namespaces.
 #[derive(Clone, Debug, Default)]
 pub struct Source {
-    pub contents: Contents,
+    pub workloads: Vec<Value>,
+    pub pods: Vec<WithJson<Pod>>,
+    pub claims: Vec<Claim>,
     /// The PersistentVolumes of [`Observed::volumes_to_read`].
     pub volumes: Vec<Value>,
     /// The source pods whose creation was refused, as `namespace/name`.
@@ -53,7 +54,7 @@ pub struct Source {
 impl Source {
     /// The pods of the application that have this PVC, also those that have ended.
     fn users<'a>(&'a self, claim: &'a Claim) -> impl Iterator<Item = &'a WithJson<Pod>> {
-        self.contents.pods.iter().filter(|pod| {
+        self.pods.iter().filter(|pod| {
             namespace(*pod) == namespace(claim)
                 && pod.uses(name(claim))
                 && label(*pod, labels::TRAFFICLESS) != "true"
@@ -61,14 +62,14 @@ impl Source {
     }
 
     fn own_pods<'a>(&'a self, instance: &'a str) -> impl Iterator<Item = &'a WithJson<Pod>> {
-        (self.contents.pods.iter()).filter(|pod| {
+        (self.pods.iter()).filter(|pod| {
             last::is_source_pod(pod, instance) && name(*pod).starts_with(last::IDLE_LIVE)
         })
     }
 
     /// The workloads whose pods would mount a PVC.
-    fn workloads<'a>(&'a self, claim: &'a Claim) -> impl Iterator<Item = &'a Value> {
-        (self.contents.workloads.iter())
+    fn mounting<'a>(&'a self, claim: &'a Claim) -> impl Iterator<Item = &'a Value> {
+        (self.workloads.iter())
             .filter(|it| namespace(*it) == namespace(claim) && mounts(it, name(claim)))
     }
 
@@ -76,7 +77,7 @@ impl Source {
         self.users(claim)
             .all(|pod| has_finished(pod) || is_owned_by(pod, "Job"))
             && !self
-                .workloads(claim)
+                .mounting(claim)
                 .any(|it| is_about_to_mount(it, name(claim)))
     }
 
@@ -166,9 +167,9 @@ impl Observed {
             source_pod::holds_data(claim)
                 && selects(instance, *claim)
                 && source.is_idle(claim)
-                && (self.copies_unmounted || source.workloads(claim).any(is_batch))
+                && (self.copies_unmounted || source.mounting(claim).any(is_batch))
         };
-        source.contents.claims.iter().filter(is_idle).collect()
+        source.claims.iter().filter(is_idle).collect()
     }
 }
 
@@ -211,9 +212,9 @@ impl Pass<'_> {
             last::select_source_pods(&mut template, &observed.sync.instance);
             spare_source_pods(&mut template);
         }
-        let selected = (source.contents.pods.iter()).filter(|it| selects(instance, *it));
+        let selected = (source.pods.iter()).filter(|it| selects(instance, *it));
         template.resource_policy =
-            volume_policy::reference(&Vec::from_iter(selected), &source.contents.claims);
+            volume_policy::reference(&Vec::from_iter(selected), &source.claims);
         self.out.needs_volume_policy = template.resource_policy.is_some();
         self.watch_idle_claims();
         Some(template)
@@ -238,8 +239,8 @@ impl Pass<'_> {
             Some(BackupState::InProgress) => source.is_blocked(claim, &observed.sync.instance),
             Some(_) => source.has_ended_since(claim, run.backup_time.0),
         };
-        let mut idle = (source.contents.claims.iter())
-            .filter(|it| observed.extension.idle_claims.contains(&path(*it)));
+        let mut idle =
+            (source.claims.iter()).filter(|it| observed.extension.idle_claims.contains(&path(*it)));
         if retries >= MOST_RETRIES || !idle.any(is_in_the_way) {
             return false;
         }
@@ -269,7 +270,7 @@ impl Pass<'_> {
         source: &Source,
         claim: &Claim,
     ) -> Option<Value> {
-        let (sync, contents) = (&self.observed.sync, &source.contents);
+        let sync = &self.observed.sync;
         let known = entry(&sync.status.volumes, namespace(claim), name(claim));
         if !self.observed.copies_unmounted
             || self.retries() >= MOST_RETRIES
@@ -278,11 +279,11 @@ impl Pass<'_> {
         {
             return None;
         }
-        let mut own = source.workloads(claim).filter(|it| selects(instance, *it));
+        let mut own = source.mounting(claim).filter(|it| selects(instance, *it));
         let original = match own.find_map(|it| source_pod::template(it, claim)) {
             Some(template) => template,
             None if known.is_some_and(|it| it.state == VolumeState::Excluded) => return None,
-            None => source_pod::for_unused(claim, &contents.pods, &contents.workloads),
+            None => source_pod::for_unused(claim, &source.pods, &source.workloads),
         };
         let (volume, _) = claims_of(&original)
             .find(|(volume, it)| *it == name(claim) && !excludes(&original, volume))?;

@@ -613,9 +613,11 @@ fn with_idle_claim(state: &str) -> SyncEnv {
         "metadata": {"namespace": "shop", "name": "exports"},
         "spec": {"volumeName": "pv", "accessModes": ["ReadWriteOnce"]}, "status": {"phase": "Bound"},
     });
-    let mut source = live::Source::default();
-    source.contents.claims = typed([claim]);
-    source.volumes = vec![json!({"metadata": {"name": "pv"}})];
+    let source = live::Source {
+        claims: typed([claim]),
+        volumes: vec![json!({"metadata": {"name": "pv"}})],
+        ..live::Source::default()
+    };
     (env.0.copies_unmounted, env.0.live) = (true, Some(Ok(source)));
     env.look();
     let (_, mut pod) = decide(&env.0).create.remove(0);
@@ -636,7 +638,7 @@ fn with_idle_claim(state: &str) -> SyncEnv {
 fn add_pod(env: &mut SyncEnv, pod: &Value) {
     let source = env.0.live.as_mut().unwrap().as_mut().unwrap();
     let pod = serde_json::from_str(&pod.to_string()).unwrap();
-    source.contents.pods.push(pod);
+    source.pods.push(pod);
 }
 
 fn pod_of_job(node: &str, status: Value) -> Value {

@@ -3,8 +3,9 @@
 use farshore_common::Cause;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_core::instance::Syncs;
+use farshore_testudo_core::instance::recoverable::{inventory_since, may_compare};
 use farshore_testudo_core::recoverable::Needs;
-use farshore_testudo_core::recoverable::objects::{Comparison, Sites, is_due, wanted_since};
+use farshore_testudo_core::recoverable::objects::{Comparison, Sites};
 use futures::try_join;
 
 use super::reader::namespaces;
@@ -18,10 +19,10 @@ pub(super) async fn compare(
     syncs: &Syncs,
     needs: &Needs,
 ) -> Result<Option<Comparison>, Cause> {
-    let Some((source, target)) = instance.roles().filter(|_| is_due(instance, syncs)) else {
+    let Some((source, target)) = instance.roles().filter(|_| may_compare(instance, syncs)) else {
         return Ok(None);
     };
-    let (own, since) = (namespaces(instance), wanted_since(syncs));
+    let (own, since) = (namespaces(instance), inventory_since(syncs));
     let (source, target) = (cx.cluster(source).await, cx.cluster(target).await);
     let (on_source, on_target) = try_join!(
         cx.inventory(&source, &own, since),
@@ -29,8 +30,10 @@ pub(super) async fn compare(
     )?;
     let sites = Sites {
         instance,
-        syncs,
-        needs,
+        resources: &syncs.resources.status,
+        data: &syncs.data.status,
+        taken: needs.backup.as_ref().map(|it| &it.resources),
+        unheld_owners: needs.source.as_ref().map_or(&[], |it| &it.unheld_owners),
         restored: &read_record(cx, &syncs.resources.name).await?,
         source: &on_source,
         standby: &on_target,

@@ -52,8 +52,11 @@ async fn read(cx: &Context, cluster: &str, seen: &Observed) -> Result<Source, Ca
         .instance
         .as_ref()
         .map_or(&[][..], |it| &it.spec.namespaces);
+    let contents = application::contents(cx, cluster, namespaces).await?;
     let mut source = Source {
-        contents: application::contents(cx, cluster, namespaces).await?,
+        workloads: contents.workloads,
+        pods: contents.pods,
+        claims: contents.claims,
         ..Source::default()
     };
     let volumes = cx.cluster(cluster).await.json(kinds::PERSISTENT_VOLUME, "");

@@ -339,3 +339,33 @@ async fn a_server_side_apply_has_no_conflict_after_a_failover_and_a_failback() -
         .await?;
     upgrade(&user, "east", 6).await
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_users_kind_is_named_while_testudo_may_not_hold_it_and_held_once_it_may() -> Result<()> {
+    const API: &str = "shop.test/v1";
+    let user = lab().await?;
+    define(&user, API, "Timer").await?;
+    let table = "- {resources: [timers.shop.test], hold: [{path: /spec/paused, value: 'true'}]}";
+    let table = json!({"metadata": {"name": "farshore-kinds"}, "data": {"kinds.yaml": table}});
+    user.hub("ConfigMap").create(table).await?;
+    let app = App::new("shop").with(object(API, "Timer", "nightly", json!({})));
+    user.protect(&app, json!({})).await?;
+    let on_west = async || custom(&user, "west", API, "shop/timers/nightly").await;
+    assert_eq!(on_west().await?["spec"], json!({}));
+    let message = recoverable(&user, "ChecksPassed").await?;
+    assert!(
+        message.contains("does not hold timers.shop.test on cluster west"),
+        "{message}"
+    );
+
+    let rule = json!({"apiGroups": ["shop.test"], "resources": ["timers"], "verbs": ["get", "list", "patch"]});
+    let roles = user.objects("west", "ClusterRole", "");
+    let mut rules = roles.get("testudo").await?["rules"].clone();
+    rules.as_array_mut().unwrap().push(rule);
+    roles.patch("testudo", json!({"rules": rules})).await?;
+    user.operate("shop", "syncresource", json!({})).await?;
+    assert_eq!(on_west().await?["spec"], json!({"paused": true}));
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(on_west().await?["spec"], json!({}));
+    Ok(())
+}
