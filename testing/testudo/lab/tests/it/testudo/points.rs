@@ -221,6 +221,8 @@ async fn a_partial_point_needs_consent(user: &User) -> Result<()> {
         })
         .await
     };
+    user.change(INSTANCE, "shop", json!({"copyUnmountedVolumes": false}))
+        .await?;
     scale(0).await?;
     // The first sync without the pod fails.
     user.ended(&user.begin("shop", "synconce", json!({})).await?)
