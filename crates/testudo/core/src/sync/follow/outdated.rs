@@ -7,6 +7,7 @@ use super::namespaces::{is_assigned, metadata};
 use super::record::{ACCOUNTS, Fields, Id, JOBS, actions, list};
 use super::{Decision, Observed, Step};
 use crate::app_restore::{digest, endpoints, is_earlier, skeleton};
+use crate::field_managers::{appliers, give_up};
 use crate::kinds::JOB;
 
 const AUTOMOUNT: &str = "automountServiceAccountToken";
@@ -55,6 +56,13 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
             if let Some(live) = seen.live(&id).filter(|_| !ours.is_empty()) {
                 let patch = update(account, live, &ours);
                 out.steps.push((id.clone(), Step::Patch(patch)));
+            }
+            if let (Some(live), Some(applier)) = (seen.live(&id), appliers(account).first()) {
+                let applier = text(&applier["manager"]);
+                if !ours.is_empty() || give_up(live, Some(applier)).is_some() {
+                    out.steps
+                        .push((id.clone(), Step::GiveUpFields(applier.into())));
+                }
             }
             if !keys.is_empty() {
                 outdated.push(format!(
