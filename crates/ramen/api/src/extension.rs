@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::added::{KubeObjectProtectionStatus, Needs, StorageAccessDetail};
+use crate::inventory::{Comparison, InventoryStatus};
 
 impl Extensible for crate::DRPlacementControl {
     type SpecExtension = NoFields;
@@ -56,6 +57,12 @@ pub struct VrgStatusExtension {
     /// How far Velero has come with a long step of the running capture.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture_progress: Option<CaptureProgress>,
+    /// The application's objects when this cluster last ran it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inventory: Option<InventoryStatus>,
+    /// On a secondary: how its cluster differs from the primary's inventory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Comparison>,
 }
 
 /// The progress of Velero's backups of resources, which count objects instead of bytes.

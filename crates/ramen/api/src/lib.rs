@@ -18,6 +18,7 @@ pub mod drpc;
 pub mod extension;
 pub mod global_group;
 pub mod hub_copy;
+pub mod inventory;
 pub mod kube_objects;
 pub mod meta;
 pub mod policy;

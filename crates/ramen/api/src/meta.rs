@@ -77,6 +77,8 @@ pub mod annotations {
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
     /// On a secondary VRG: `status.needs` of the primary, as JSON.
     pub const NEEDS: &str = "ramendr.openshift.io/needs";
+    /// On a secondary VRG: `status.inventory.objects` of the primary, as JSON.
+    pub const INVENTORY: &str = "ramendr.openshift.io/inventory";
     /// On a DRPC and its VRGs: what the application needs and Ramen need not provide, such as `Secret shop/tls`, with commas.
     pub const IGNORE_NEEDS: &str = "ramendr.openshift.io/ignore-needs";
     /// On a secondary VRG: the epoch and the DRPC's generation for which a relocation has checked that the cluster responds.

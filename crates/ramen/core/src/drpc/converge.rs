@@ -17,8 +17,8 @@ use serde_json::json;
 use super::placement::Entry;
 use super::site::DesiredState;
 use super::{
-    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, namespaces, refused,
-    routine,
+    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, namespaces, objects,
+    refused, routine,
 };
 use crate::report::holds;
 
@@ -319,8 +319,12 @@ fn report_peer(pass: &mut Pass, primary: &Primary, peer: &Site) -> bool {
             };
             let cause = peer.retirement().unwrap_or_else(|| peer.unready());
             let problem = Problem::new(format!("Cluster {} {state}", peer.name), cause);
+            let cleanup = match peer.role() {
+                Some(Role::Secondary) if !peer.is_retired() => objects::cleanup(peer),
+                _ => String::new(),
+            };
             let message = pass.message(
-                problem.advise(advice),
+                problem.advise(advice).advise(cleanup),
                 advice.is_empty() && peer.is_healthy(),
             );
             let truth = if peer.is_unreadable() {

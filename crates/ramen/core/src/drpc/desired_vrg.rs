@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::Seen;
+use farshore_common::inventory::ACCEPT;
 use farshore_common::meta::{self, annotation, label};
 use farshore_ramen_api::kube_objects::ENABLE;
 use farshore_ramen_api::meta::{annotations, labels};
@@ -10,7 +11,7 @@ use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
 use farshore_ramen_api::vrg::{AsyncSpec, VolumeReplicationGroupSpec};
 use farshore_ramen_api::{Opaque, VolumeReplicationGroup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step};
@@ -126,19 +127,27 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
 fn needs(o: &Observed, site: &Site, want: &DesiredState) -> Vec<(&'static str, String)> {
     let sent = |key: &str| site.vrg().map_or("", |vrg| annotation(&vrg.metadata, key));
     let home = o.site(&want.primary);
-    let needs = match home.filter(|it| it.name != site.name && it.view.present().is_some()) {
-        Some(home) => home
-            .needs
-            .as_ref()
-            .map(|it| json!(it).to_string())
-            .unwrap_or_default(),
-        None => sent(annotations::NEEDS).to_owned(),
+    let reported = home.filter(|it| it.name != site.name && it.view.present().is_some());
+    let mut all = match reported {
+        Some(home) => {
+            let text = |it: Option<Value>| it.map(|it| it.to_string()).unwrap_or_default();
+            vec![
+                (
+                    annotations::NEEDS,
+                    text(home.needs.as_ref().map(|it| json!(it))),
+                ),
+                (
+                    annotations::INVENTORY,
+                    text(home.objects().map(|it| json!(it))),
+                ),
+            ]
+        }
+        None => Vec::from(
+            [annotations::NEEDS, annotations::INVENTORY].map(|key| (key, sent(key).to_owned())),
+        ),
     };
-    let ignored = annotation(&o.drpc.metadata, annotations::IGNORE_NEEDS);
-    let mut all = vec![
-        (annotations::NEEDS, needs),
-        (annotations::IGNORE_NEEDS, ignored.to_owned()),
-    ];
+    let own = [annotations::IGNORE_NEEDS, ACCEPT];
+    all.extend(own.map(|key| (key, annotation(&o.drpc.metadata, key).to_owned())));
     all.retain(|(key, value)| !(value.is_empty() && sent(key).is_empty()));
     all
 }

@@ -25,6 +25,7 @@ mod failover;
 mod gaps;
 mod ignored;
 mod namespaces;
+mod objects;
 mod placement;
 mod protected;
 mod recover;

@@ -19,7 +19,7 @@ use farshore_ramen_api::vrg::{Role, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::vrg_namespace::NO_PVCS;
-use super::{Observed, Pass, Site, checks, converge, gaps, ignored, recoverable};
+use super::{Observed, Pass, Site, checks, converge, gaps, ignored, objects, recoverable};
 
 /// The conditions of a primary that must hold, and what each is about.
 const NEEDED: [(&str, &str); 5] = [
@@ -265,7 +265,10 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
         None => (
             Truth::True,
             "Protected",
-            format!("{own} is protecting required resources and data"),
+            format!(
+                "{own} is protecting required resources and data{}",
+                objects::managed(home)
+            ),
         ),
     }
 }

@@ -1,13 +1,15 @@
-//! The condition Recoverable: what the primary leaves out and what the standby lacks, in their own words.
+//! The condition Recoverable: what the primary leaves out and what the standby lacks, in their own words, and the objects
+//! that a failover would not carry.
 
-use farshore_common::conditions::Truth;
+use farshore_common::conditions::{self, Truth};
+use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::problem::split_command;
 use farshore_common::{Cause, Problem};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::RECOVERABLE;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Pass, Site};
+use super::{Pass, Site, objects};
 
 const CHECKING: &str = "Checking";
 
@@ -16,12 +18,25 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
     if home.status().is_none() {
         return;
     }
-    let is_unchecked =
-        standby.status().is_some() && home.needs.is_some() && home.needs != standby.needs;
+    let is_unchecked = standby.status().is_some()
+        && ((home.needs.is_some() && home.needs != standby.needs)
+            || objects::is_unchecked(home, standby));
+    let differences = objects::problems(pass.o, home, standby);
+    let differences = Vec::from_iter(differences.iter().map(Problem::to_string)).join("\n");
+    let was_different = conditions::get(&pass.report.conditions, RECOVERABLE)
+        .is_some_and(|it| it.reason == OBJECTS_NOT_CARRIED);
+    let with_differences = |lines: &str| format!("{lines}\n{differences}").trim().to_owned();
     match findings(home, standby) {
         Some((worst, lines)) if worst.status == "False" => {
-            pass.report.set(RECOVERABLE, false, &worst.reason, lines);
+            let message = with_differences(&lines);
+            pass.report.set(RECOVERABLE, false, &worst.reason, message);
         }
+        suspected if !differences.is_empty() => {
+            let message = with_differences(suspected.as_ref().map_or("", |it| &it.1));
+            pass.report
+                .set(RECOVERABLE, false, OBJECTS_NOT_CARRIED, message);
+        }
+        _ if was_different && standby.view.unknown().is_some() => {}
         Some((worst, lines)) => pass
             .report
             .set(RECOVERABLE, Truth::Unknown, &worst.reason, lines),

@@ -15,7 +15,7 @@ use farshore_ramen_api::{Action, DRPlacementControl, VolumeReplicationGroup};
 use super::site::DesiredState;
 use super::{
     Delivery, Observed, Outcome, Pass, Placement, Site, Step, at, blocked, consensus, converge,
-    desired_vrg, downtime, failover, gaps, refused, routine,
+    desired_vrg, downtime, failover, gaps, objects, refused, routine,
 };
 use crate::epoch;
 
@@ -316,6 +316,7 @@ fn demote(pass: &mut Pass, site: &Site, want: &DesiredState) -> Outcome {
     };
     let fact = "waiting for VRGs to move to secondaries everywhere";
     let wait = Problem::new(fact, site.unready()).advise(next);
+    let wait = wait.advise(objects::cleanup(site));
     let wait = at(Phase::Relocating, progression, wait.advise(CANCEL));
     routine(site.is_healthy() && !converge::is_by_hand(pass.o), wait)
 }

@@ -10,6 +10,7 @@ use farshore_ramen_api::conditions::{
     RECONCILED, VALIDATED,
 };
 use farshore_ramen_api::drpc::{Primary, Stage};
+use farshore_ramen_api::inventory::{Comparison, InventoryStatus};
 use farshore_ramen_api::meta::annotations::DESTINATION;
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, DRCluster, VolumeReplicationGroup};
@@ -102,6 +103,10 @@ pub struct Site {
     pub captured: Option<Time>,
     /// `status.needs` of the view.
     pub needs: Option<Needs>,
+    /// `status.inventory` of the view.
+    pub inventory: Option<InventoryStatus>,
+    /// `status.comparison` of the view.
+    pub comparison: Option<Comparison>,
     /// The protected namespaces, if the cluster is reachable.
     pub namespaces: BTreeMap<String, Namespace>,
 }

@@ -52,6 +52,8 @@ impl DrpcEnv {
             delivery: Delivery::Done,
             captured: None,
             needs: None,
+            inventory: None,
+            comparison: None,
             namespaces: Default::default(),
         };
         let placement = json!({"metadata": {"name": "p", "namespace": "ns", "uid": "p", "annotations": {annotations::SCHEDULING_DISABLED: "true"}}});

@@ -9,6 +9,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use farshore_common::inventory::Item;
 use farshore_ramen_api::kube_objects::KubeObjectProtection;
 use farshore_ramen_api::recipe::{self as api, RecipeSpec, RestoreStatus};
 use hook::{Operation, Scale, Work};
@@ -140,6 +141,17 @@ pub struct Group {
     pub overwrite: bool,
     /// Whose status is restored.
     pub restore_status: Option<RestoreStatus>,
+}
+
+impl Group {
+    /// Whether it is certain to take an object. Velero knows more names for a type than its resource.
+    pub fn selects(&self, item: &Item) -> bool {
+        let names = [item.resource.plural.clone(), item.resource.name()];
+        self.namespaces.contains(&item.id.namespace)
+            && self.excluded.is_empty()
+            && (self.included.is_empty() || self.included.iter().any(|it| names.contains(it)))
+            && (self.selector.as_ref()).is_none_or(|it| item.is_selected_by(it))
+    }
 }
 
 impl Plan {

@@ -7,10 +7,12 @@
 //! The status says what was observed, and is written before the steps. What these bring about is seen by the next decision.
 
 mod classify;
+pub mod contents;
 mod delete;
 mod destination;
 mod foreign;
 mod global;
+pub mod inventory;
 pub mod kube_objects;
 mod localize;
 pub mod needs;
@@ -106,6 +108,8 @@ pub struct Observed {
     pub kube_objects: kube_objects::KubeObjects,
     /// What the application needs.
     pub needs: needs::Check,
+    /// The objects on this cluster.
+    pub inventory: inventory::Check,
 }
 
 /// How much of the stores a decision needs.
@@ -182,6 +186,7 @@ impl Observed {
             last_error: None,
             kube_objects: Default::default(),
             needs: Default::default(),
+            inventory: Default::default(),
         }
     }
 
@@ -290,6 +295,13 @@ impl Observed {
             && !pvc::is_ephemeral(claim)
             && object::label(claim, labels::CREATED_BY_RAMEN) != "true"
             && object::label(claim, "app.kubernetes.io/created-by") != "volsync"
+    }
+
+    /// Whether no VRG protects a PVC.
+    fn leaves_out(&self, claim: &Pvc) -> bool {
+        !(self.selects(claim)
+            || object::is_deleted(claim)
+            || object::has_finalizer(claim, finalizers::PVC))
     }
 
     fn owns(&self, object: &dyn Object) -> bool {

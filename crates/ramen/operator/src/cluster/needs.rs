@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use farshore_common::inventory::Rules;
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::added::Capture;
@@ -17,18 +18,20 @@ use serde_json::Value;
 
 use super::Context;
 
-/// The last capture of each VRG, by its UID, so that each is downloaded once.
-pub(super) type Captures = Mutex<BTreeMap<String, (Capture, Arc<Captured>)>>;
+/// The last capture of each VRG, by its UID and whether it is being restored, so that each is downloaded once.
+pub(super) type Captures = Mutex<BTreeMap<(String, bool), (Capture, Arc<Captured>)>>;
 
 /// Fills in [`Observed::needs`], once the PVCs and the stores are read.
 pub(super) async fn observe(cx: &Context, o: &mut Observed) -> Result<(), Cause> {
+    // Velero may well read a capture that this process cannot.
+    o.needs.restoring = captured(cx, o, true).await.unwrap_or_default();
     for namespace in o.partly_protected() {
         let pods = cx.frame.cached().local::<Pod>(POD, &namespace);
         o.needs
             .pods
             .extend(pods.wake_on(&["/spec/volumes"]).list("").await?);
     }
-    o.needs.captured = captured(cx, o).await?;
+    o.needs.captured = captured(cx, o, false).await?;
     if let Some(needs) = o.asked_needs() {
         let cluster = cx.frame.home();
         o.needs.unserved = unserved(&cluster, &needs.apis).await?;
@@ -42,13 +45,39 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> Result<(), Cause>
     Ok(())
 }
 
-async fn captured(cx: &Context, o: &Observed) -> Result<Option<Arc<Captured>>, Cause> {
-    let (all, uid) = (&cx.state.captures, meta::uid(&o.vrg.metadata));
-    let Some(capture) = o.capture_to_check() else {
-        lock(all).remove(uid);
+/// Fills in [`Observed::inventory`], once the needs are read.
+pub(super) async fn compare(cx: &Context, o: &mut Observed) {
+    let (frame, cluster) = (&cx.frame, cx.frame.home());
+    if !o.reads_inventory(frame.now()) {
+        return;
+    }
+    o.inventory.rules = frame.kind_rules().await;
+    let read = (frame.inventory(&cluster, &o.namespaces(), o.inventory_since())).await;
+    match read {
+        Ok(objects) => o.inventory.objects = Some(objects),
+        Err(why) => o.inventory.error = Some(why),
+    }
+    o.inventory.differences = frame.recheck(&cluster, o.differences()).await;
+}
+
+async fn captured(
+    cx: &Context,
+    o: &Observed,
+    restores: bool,
+) -> Result<Option<Arc<Captured>>, Cause> {
+    let (all, key) = (
+        &cx.state.captures,
+        (meta::uid(&o.vrg.metadata).to_owned(), restores),
+    );
+    let wanted = match restores {
+        true => o.capture_to_restore(),
+        false => o.capture_to_check(),
+    };
+    let Some(capture) = wanted else {
+        lock(all).remove(&key);
         return Ok(None);
     };
-    let known = lock(all).get(uid).cloned();
+    let known = lock(all).get(&key).cloned();
     if let Some((_, captured)) = known.filter(|(of, _)| of == capture) {
         return Ok(Some(captured));
     }
@@ -58,15 +87,15 @@ async fn captured(cx: &Context, o: &Observed) -> Result<Option<Arc<Captured>>, C
         if seen.present().is_none() {
             continue;
         }
-        match download(cx, o, capture, profile).await {
+        match download(cx, o, capture, profile, restores).await {
             Ok(mut captured) => {
                 for object in captured.of_cluster() {
-                    if lacks(&cx.frame.home(), &object).await? {
+                    if !restores && lacks(&cx.frame.home(), &object).await? {
                         captured.note_absent(&object);
                     }
                 }
                 let captured = Arc::new(captured);
-                lock(all).insert(uid.into(), (capture.clone(), captured.clone()));
+                lock(all).insert(key, (capture.clone(), captured.clone()));
                 return Ok(Some(captured));
             }
             Err(why) => outcome = Err(Cause::from(format!("reading S3 profile {profile}: {why}"))),
@@ -80,12 +109,13 @@ async fn download(
     o: &Observed,
     capture: &Capture,
     profile: &str,
+    restores: bool,
 ) -> Result<Captured, String> {
     let bucket = cx.store(&o.config).bucket(profile).await?;
-    let mut captured = Captured::default();
+    let (rules, mut captured) = (cx.frame.kind_rules().await, Captured::default());
     for (key, is_essential) in o.archives(capture, profile) {
         match bucket.get(&key).await? {
-            Some(archive) => unpack(&archive, &mut captured)
+            Some(archive) => unpack(&archive, &rules, restores, &mut captured)
                 .map_err(|why| format!("{key} is corrupt ({why})"))?,
             None if is_essential => return Err(format!("it has no {key}")),
             None => {}
@@ -94,11 +124,20 @@ async fn download(
     Ok(captured)
 }
 
-fn unpack(archive: &[u8], captured: &mut Captured) -> io::Result<()> {
+fn unpack(
+    archive: &[u8],
+    rules: &Rules,
+    restores: bool,
+    captured: &mut Captured,
+) -> io::Result<()> {
     each_file(archive, |path, file| {
         if let Some(resource) = resource_at(path) {
             let object: Value = serde_json::from_str(&io::read_to_string(file)?)?;
             captured.add(resource, &object);
+            captured.contents.add(rules, resource, &object);
+            if restores {
+                captured.contents.keep_if_owned_secret(resource, object);
+            }
         }
         Ok(())
     })

@@ -64,6 +64,7 @@ pub(super) async fn vrg(
     o.former_stores = store.read(&o.former_profiles(), &own, Reading::All).await;
     let checked = Box::pin(super::needs::observe(cx, &mut o)).await;
     o.needs.error = checked.err();
+    Box::pin(super::needs::compare(cx, &mut o)).await;
     for name in o.volume_names() {
         o.volumes.extend(
             frame

@@ -117,14 +117,15 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
     let captures =
         (view.present()).and_then(|vrg| vrg.extension.status.kube_object_protection.as_ref());
     let capture = captures.and_then(|status| status.capture_to_recover_from.as_ref());
+    let added = view.present().map(|vrg| &vrg.extension.status);
     let site = Site {
         name: cluster.into(),
         cluster: dr_cluster(cx, cluster).await?,
         sent,
         captured: capture.and_then(|capture| capture.end_time.clone()),
-        needs: view
-            .present()
-            .and_then(|vrg| vrg.extension.status.needs.clone()),
+        needs: added.and_then(|it| it.needs.clone()),
+        inventory: added.and_then(|it| it.inventory.clone()),
+        comparison: added.and_then(|it| it.comparison.clone()),
         view: view.map_into(|vrg| vrg.object),
         pending: shown.pending,
         delivery: match delivery {

@@ -235,9 +235,11 @@ fn manifests(placement: &Value) -> Vec<(&'static str, Value)> {
         "replicas": 1, "selector": { "matchLabels": labels },
         "template": { "metadata": { "labels": labels }, "spec": { "containers": [container], "volumes": volumes } },
     });
+    let tracking = format!("{app}:apps/Deployment:{}/{app}", destination(placement));
+    let annotations = json!({ "argocd.argoproj.io/tracking-id": tracking });
     all.push((
         "Deployment",
-        json!({ "metadata": { "name": app, "labels": labels }, "spec": spec }),
+        json!({ "metadata": { "name": app, "labels": labels, "annotations": annotations }, "spec": spec }),
     ));
     all
 }

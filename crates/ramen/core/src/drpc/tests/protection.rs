@@ -129,6 +129,31 @@ fn a_suspected_or_unchecked_need_is_named_and_is_no_gap() {
 }
 
 #[test]
+fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing() {
+    let mut env = DrpcEnv::deployed();
+    let role = json!([{"kind": "ClusterRole", "name": "reader"}]);
+    let epoch = env.status().primary.as_ref().unwrap().epoch;
+    env.site("east").inventory = Some(of(json!({"epoch": epoch, "objects": {"required": role}})));
+    env.run();
+    env.assert_says(RECOVERABLE, "Unknown Checking", "");
+    let sent = &env.site("west").vrg().unwrap().metadata;
+    assert!(annotation(sent, annotations::INVENTORY).contains("reader"));
+
+    let checksum = env.site("east").objects().unwrap().checksum();
+    env.site("west").comparison = Some(of(json!({"checksum": checksum, "missing": role})));
+    env.run();
+    env.assert_says(
+        RECOVERABLE,
+        "False ObjectsNotCarried",
+        "west lacks ClusterRole reader",
+    );
+    env.assert_says(PROTECTED, "True", "");
+    env.annotate(farshore_common::inventory::ACCEPT, "ClusterRole/reader");
+    env.run();
+    assert_eq!(env.says(RECOVERABLE), "");
+}
+
+#[test]
 fn a_foreign_pvc_holds_a_failover_and_a_leftover_does_not() {
     let mut env = DrpcEnv::deployed();
     env.reports("west", [FOREIGN_PVCS, "True", "Found", "PVC stranger"]);

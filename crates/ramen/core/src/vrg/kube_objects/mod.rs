@@ -11,6 +11,7 @@ mod observed;
 mod primary;
 mod record;
 mod release;
+mod restores;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,7 @@ pub use observed::{Attempt, KubeObjects};
 pub(super) use record::adopt;
 pub(super) use release::release;
 use release::{delete_recipe_copy, release_objects};
+pub use restores::Restore;
 pub(super) use runs::interrupt;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -43,7 +45,6 @@ pub use velero::{CREDENTIAL_KEY, credential_secret};
 
 use super::{POLL, Pass};
 use crate::Write;
-use crate::kinds::Kind;
 use crate::recipe::hook::{Operation, Purpose};
 
 /// Time between two checks that Velero is alive.
@@ -88,8 +89,10 @@ pub enum Task {
         /// Key and spec.
         recipe: Option<(String, Value)>,
     },
-    /// Creates Backups or a Restore.
-    Create(Kind, Vec<Value>),
+    /// Creates Backups.
+    Backups(Vec<Value>),
+    /// Creates a Restore.
+    Restore(Restore),
     /// Creates a Backup from the first of these that is complete.
     Import(Vec<Source>),
     /// Runs a hook, in the background.

@@ -101,7 +101,7 @@ impl World {
                         };
                         self.log.push(name);
                     }
-                    Task::Create(_, all) => k.backups.extend(all.into_iter().map(|mut backup| {
+                    Task::Backups(all) => k.backups.extend(all.into_iter().map(|mut backup| {
                         let failed = json!({"phase": "Failed", "failureReason": "disk full"});
                         backup["status"] = if fails(name(&backup)) {
                             failed

@@ -8,7 +8,7 @@ use farshore_ramen_api::config::S3Profile;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_velero::kinds::{BACKUP, BACKUP_STORAGE_LOCATION, RESTORE};
 use farshore_velero::location::{Location, unavailable};
-use farshore_velero::{COMPLETED, errors, has_ended, label_value};
+use farshore_velero::{COMPLETED, errors, has_ended};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -309,7 +309,7 @@ pub(super) fn sources(pass: &Pass, locations: &Locations, number: i64) -> Vec<St
     stores.map(|(profile, _)| profile.clone()).collect()
 }
 
-fn excluded(o: &Observed, group: &Group) -> Vec<String> {
+pub(super) fn excluded(o: &Observed, group: &Group) -> Vec<String> {
     let configured = o.kube_objects.excluded.as_ref().map(|list| {
         serde_json::from_str(list)
             .unwrap_or_else(|_| list.split(',').map(str::to_owned).collect::<Vec<_>>())
@@ -377,34 +377,6 @@ pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -
     json!({"apiVersion": RESTORE.api_version, "kind": RESTORE.kind, "metadata": metadata, "spec": spec})
 }
 
-/// The Restore that precedes that of all resources, so that no pod starts with a leftover ConfigMap or Secret. It updates only
-/// those that an earlier restore took to the other cluster, which Velero has labelled. One that its owner created on each
-/// cluster has no such label. None for a Recipe's group, which has a field for this.
-pub(super) fn update_leftovers(
-    o: &Observed,
-    group: &Group,
-    index: usize,
-    backup: &str,
-) -> Option<Value> {
-    if !(group.backup.is_empty() && group.included.is_empty() && group.excluded.is_empty()) {
-        return None;
-    }
-    let configuration = Group {
-        included: vec!["configmaps".into(), "secrets".into()],
-        overwrite: true,
-        ..group.clone()
-    };
-    let main = restore_name(o, index);
-    let own = format!("{main}-update");
-    let names = [label_value(&main), label_value(&own)];
-    let restored = json!({"key": "velero.io/restore-name", "operator": "In", "values": names});
-    let mut request = restore(o, &configuration, index, backup);
-    request["metadata"]["name"] = json!(own);
-    let all = &mut request["spec"]["labelSelector"]["matchExpressions"];
-    *all = items(all).cloned().chain([restored]).collect();
-    Some(request)
-}
-
 /// The warnings of a complete Restore. They name the objects that keep their old content.
 pub(super) fn warnings(o: &Observed, restore: &Value, group: &Group) -> Option<String> {
     let subject = format!("Velero's Restore {}", name(restore));
@@ -421,6 +393,8 @@ pub(super) fn warnings(o: &Observed, restore: &Value, group: &Group) -> Option<S
         "Pod:",
     ];
     all.retain(|warning| !expected.iter().any(|object| warning.contains(object)));
+    // Velero looks in the capture for the PVCs of each pod. The VRG has restored those.
+    all.retain(|it| !(it.starts_with("stat ") && it.contains("/resources/persistentvolume")));
     (!all.is_empty()).then(|| format!("{subject} reports: {}", errors::quote_all(&all)))
 }
 

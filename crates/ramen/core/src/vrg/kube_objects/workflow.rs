@@ -1,16 +1,16 @@
 //! Takes a workflow through its steps. The status records a step before it starts, so a restart repeats no command.
 
-use farshore_common::object::{find, items, name, namespace, path};
+use farshore_common::object::{find, items, name, namespace};
 use farshore_common::progress::Timeout;
 use farshore_ramen_api::extension::CaptureProgress;
 use farshore_ramen_api::kube_objects::Run;
-use farshore_velero::kinds::{BACKUP, RESTORE};
 use farshore_velero::stored::{BACKUP_OBJECT, backup_file};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::super::{Observed, Pass};
 use super::record::record;
+use super::restores;
 use super::velero::{self, Locations};
 use super::{Attempt, Source, Step, Task, age, last_capture, now};
 use crate::recipe::hook::{Operation, Purpose, Work};
@@ -452,22 +452,7 @@ fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     if missing.is_empty() || k.locations.unknown().is_some() {
         return Err(waiting);
     }
-    attempt(pass, run, Task::Create(BACKUP, missing), waiting)
-}
-
-/// The Restore of a group to create now. An error says which one is still running.
-fn next_restore(o: &Observed, group: &Group, index: usize, backup: &str) -> Result<Value, String> {
-    let k = &o.kube_objects;
-    if let Some(update) = velero::update_leftovers(o, group, index, backup) {
-        let Some(found) = find(&k.restores, k.namespace(), name(&update)) else {
-            return Ok(update);
-        };
-        // It may fail: the next one names each object that still differs.
-        if velero::result(o, found).is_none() {
-            return Err(format!("Velero has not finished Restore {}", path(found)));
-        }
-    }
-    Ok(velero::restore(o, group, index, backup))
+    attempt(pass, run, Task::Backups(missing), waiting)
 }
 
 fn restore(
@@ -485,9 +470,12 @@ fn restore(
     let name = velero::restore_name(o, index);
     let waiting = format!("Velero has not finished Restore {}/{name}", k.namespace());
     if let Some(restore) = find(&k.restores, k.namespace(), &name) {
-        return velero::result(o, restore)
-            .map(|result| result.map(|()| velero::warnings(o, restore, group)))
-            .ok_or(waiting);
+        let result = velero::result(o, restore).ok_or(waiting)?;
+        let mut warnings = restores::warnings(o, restore, group);
+        if let Some(Attempt::Done(Ok(warning))) = k.attempt(&key(run)) {
+            warnings.extend(warning.clone());
+        }
+        return Ok(result.map(|()| (!warnings.is_empty()).then(|| warnings.join("; "))));
     }
     let mut profiles = velero::sources(pass, locations, run.number);
     if profiles.is_empty() {
@@ -521,7 +509,7 @@ fn restore(
         .map(|profile| backup(profile))
         .find(|name| find(&k.backups, k.namespace(), name).is_some())
     {
-        Some(imported) => Task::Create(RESTORE, vec![next_restore(o, group, index, &imported)?]),
+        Some(imported) => Task::Restore(restores::next(o, group, index, &imported)?),
         None => Task::Import(profiles.iter().map(source).collect()),
     };
     attempt(pass, run, task, waiting)

@@ -12,6 +12,7 @@ use k8s_openapi::api::rbac::v1::RoleBinding;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::super::contents::Contents;
 use crate::kinds::{DEFINITION, PERSISTENT_VOLUME_CLAIM};
 
 /// The API groups with a dot that every cluster of Ramen serves.
@@ -26,9 +27,11 @@ const ALWAYS_SERVED: [&str; 6] = [
 /// The versions of Kubernetes' own workloads. An operator may complete the template of its kind in any way.
 const WORKLOAD_VERSIONS: [&str; 3] = ["v1", "apps/v1", "batch/v1"];
 
-/// The names in a capture. It keeps no object.
+/// What is kept of a capture.
 #[derive(Clone, Debug, Default)]
 pub struct Captured {
+    /// Its objects, for the comparison and the restore.
+    pub contents: Contents,
     objects: BTreeSet<ObjectRef>,
     references: References,
     apis: BTreeSet<Api>,

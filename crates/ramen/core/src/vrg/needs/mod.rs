@@ -12,9 +12,10 @@ use std::sync::Arc;
 
 pub use captured::Captured;
 use farshore_common::conditions::Truth;
+use farshore_common::inventory::Id;
 use farshore_common::meta::annotation;
 use farshore_common::needs::{Api, References, problems};
-use farshore_common::object::{find, has_finalizer, is_deleted, namespace, path};
+use farshore_common::object::{find, is_deleted, namespace, path};
 use farshore_common::pod::{Need, Reference};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
@@ -22,11 +23,9 @@ use farshore_common::{Cause, Problem, words};
 use farshore_ramen_api::added::{NeededObject, Needs};
 use farshore_ramen_api::conditions::RECOVERABLE;
 use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, NEEDS, PRIMARY_CLUSTER};
-use farshore_ramen_api::meta::finalizers;
 
-use super::{Observed, POLL, Pass};
+use super::{Observed, POLL, Pass, inventory};
 use crate::kinds::{self, Kind, PERSISTENT_VOLUME_CLAIM};
-use crate::stored::Pvc;
 
 /// The kinds that a secondary looks up. The hub compares the StorageClasses of protected PVCs.
 const OF_CLUSTER: [Kind; 5] = [
@@ -44,6 +43,8 @@ pub struct Check {
     pub pods: Vec<Pod>,
     /// The capture of [`Observed::capture_to_check`].
     pub captured: Option<Arc<Captured>>,
+    /// That of [`Observed::capture_to_restore`], if it could be read.
+    pub restoring: Option<Arc<Captured>>,
     /// The APIs of [`Observed::asked_needs`] that the cluster does not serve.
     pub unserved: Vec<Api>,
     /// Its objects that the cluster lacks.
@@ -53,6 +54,8 @@ pub struct Check {
 }
 
 struct Finding {
+    /// What `ignore-needs` calls its subject.
+    need: String,
     problem: Problem,
     /// Whether a relocation would lose data or leave the application down. Only such a finding may hold one.
     is_certain: bool,
@@ -61,6 +64,7 @@ struct Finding {
 impl Finding {
     fn warning(problem: Problem) -> Self {
         Self {
+            need: String::new(),
             problem,
             is_certain: false,
         }
@@ -70,6 +74,7 @@ impl Finding {
         let advice =
             format!("To go without it, add \"{need}\" to the DRPC's annotation {IGNORE_NEEDS}");
         Self {
+            need: need.into(),
             problem: problem.advise(advice),
             is_certain,
         }
@@ -95,15 +100,6 @@ impl Observed {
         serde_json::from_str(asked)
             .ok()
             .filter(|_| self.is_standby())
-    }
-
-    fn leaves_out(&self, claim: &Pvc) -> bool {
-        !(self.selects(claim) || is_deleted(claim) || has_finalizer(claim, finalizers::PVC))
-    }
-
-    fn ignores(&self, need: &str) -> bool {
-        let mut all = annotation(&self.vrg.metadata, IGNORE_NEEDS).split(',');
-        all.any(|it| it.trim() == need)
     }
 }
 
@@ -135,6 +131,13 @@ pub(super) fn run(pass: &mut Pass) {
     if o.needs.error.is_some() || (o.is_standby() && !all.is_empty()) {
         pass.requeue = pass.requeue.min(POLL);
     }
+    let named = Vec::from_iter(all.iter().map(|it| it.need.clone()));
+    for (own, problem) in inventory::run(pass, &named) {
+        if all.is_empty() {
+            reason = own;
+        }
+        all.push(Finding::warning(problem));
+    }
     all.sort_by_key(|it| !it.is_certain);
     let truth = match all.iter().any(|it| it.is_certain) {
         true => Truth::False,
@@ -149,7 +152,7 @@ pub(super) fn run(pass: &mut Pass) {
 fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
     let mut objects = Vec::new();
     for (it, (need, users)) in captured.outside().0 {
-        if OF_CLUSTER.contains(&it.kind) && !o.ignores(&it.to_string()) {
+        if OF_CLUSTER.contains(&it.kind) && !o.accepts(&id(&it)) {
             objects.push(NeededObject {
                 kind: it.kind.kind.into(),
                 name: it.name,
@@ -158,12 +161,19 @@ fn of_cluster(o: &Observed, captured: &Captured) -> Option<Needs> {
             });
         }
     }
-    let apis = captured.apis().filter(|api| !o.ignores(&api.resource()));
+    let apis = captured.apis().filter(|api| {
+        let crd = Id::new(kinds::DEFINITION.kind, "", &api.resource());
+        !(o.ignores(&crd.name) || o.accepts(&crd))
+    });
     let needs = Needs {
         apis: apis.cloned().collect(),
         objects,
     };
     (needs != Needs::default()).then_some(needs)
+}
+
+fn id(object: &Reference) -> Id {
+    Id::new(object.kind.kind, &object.namespace, &object.name)
 }
 
 fn lacking(o: &Observed) -> Vec<Finding> {
@@ -231,7 +241,7 @@ fn left_out(o: &Observed) -> Vec<Finding> {
                 "Check that it exists, and that kubeObjectSelector or the Recipe includes it",
             )
         };
-        if counts {
+        if counts && !o.accepts(&id(&it)) {
             let cause = format!("it is needed by {}", words::list(&Vec::from_iter(users)));
             let list = format!(
                 "-n {} get {} --show-labels",
@@ -250,6 +260,11 @@ fn left_out(o: &Observed) -> Vec<Finding> {
     if let Some(captured) = captured.filter(|_| is_filtered) {
         let here = annotation(&o.vrg.metadata, DESTINATION);
         for release in captured.releases.unrecorded() {
+            let (home, name) = release.split_once('/').unwrap_or_default();
+            let records = format!("sh.helm.release.v1.{name}.*");
+            if o.accepts(&Id::new(kinds::SECRET.kind, home, &records)) {
+                continue;
+            }
             report(
                 format!("Helm release {release}"),
                 problems::unrecorded(here, &release),

@@ -1,6 +1,8 @@
+use farshore_ramen_api::meta::finalizers;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::stored::Pvc;
 use crate::vrg::tests::typed;
 
 fn object(version: &str, kind: &str, name: &str, mut rest: Value) -> Value {

@@ -2,6 +2,7 @@
 
 mod exec;
 mod hook;
+mod restore;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -230,15 +231,14 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
             Ok(()) => clear(cx, o, profiles, prefix, recipe.as_ref()).await,
             refused => refused,
         },
-        Task::Create(kind, manifests) => {
+        Task::Restore(request) => return finish(Box::pin(restore::start(cx, request)).await),
+        Task::Backups(manifests) => {
             let (objects, mut done) = (
-                cx.frame.local::<Value>(*kind, o.kube_objects.namespace()),
+                cx.frame.local::<Value>(BACKUP, o.kube_objects.namespace()),
                 Ok(()),
             );
             let mut manifests = manifests.clone();
-            if *kind == BACKUP
-                && let Err(error) = exclude_jobs(&tasks.frame, &mut manifests).await
-            {
+            if let Err(error) = exclude_jobs(&tasks.frame, &mut manifests).await {
                 return finish(Err(error.to_string()));
             }
             for manifest in &manifests {

@@ -15,6 +15,7 @@ mod hub_loss;
 mod mirroring;
 mod moving;
 mod needs;
+mod objects;
 mod oracle;
 mod owning;
 mod pairs;

@@ -113,7 +113,9 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served_in_
     pass(3600).await;
     for (cluster, mark) in CLUSTERS.into_iter().zip(marks) {
         let mut writes = user.lab.cluster(cluster).server.writes_since(mark);
-        writes.retain(|write| write.user.contains(NAMESPACE) && write.resource != "leases");
+        // A review of its own permissions stores nothing.
+        let harmless = ["leases", "selfsubjectrulesreviews"];
+        writes.retain(|it| it.user.contains(NAMESPACE) && !harmless.contains(&&*it.resource));
         assert!(writes.is_empty(), "{cluster}: {writes:?}");
     }
     let methods = BTreeSet::from_iter(requests.lock().unwrap().clone());

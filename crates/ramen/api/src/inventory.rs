@@ -1,0 +1,107 @@
+//! What an application has on its primary, and how the standby differs. See [`farshore_common::inventory`].
+
+use std::collections::BTreeMap;
+
+use farshore_common::inventory::Entry;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The objects of an application on the cluster that runs it. It has names and checksums, and no content.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct InventoryStatus {
+    /// The epoch in which it was taken.
+    pub epoch: i64,
+    /// When the capture began that it describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capture_time: Option<Time>,
+    /// Checksum of that capture's workflows.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub plan: String,
+    /// What the standby is compared with.
+    pub objects: ObjectList,
+    /// The captured objects that a failback deletes, if the other cluster has deleted its copy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removable: Vec<RemovableObject>,
+    /// The captured workloads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub workloads: Vec<String>,
+    /// What would start them again after their deletion.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub starters: Vec<String>,
+    /// A sentence for each workload that something else controls, deploys or scales.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub managed: Vec<String>,
+    /// What controls or deploys a workload, and is not captured.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub uncaptured_managers: Vec<Entry>,
+}
+
+/// What the hub passes to the standby.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ObjectList {
+    /// The captured objects, as `Kind namespace/name`. One has a checksum if a restore would not update an existing copy.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub captured: BTreeMap<String, String>,
+    /// The objects that neither a restore nor GitOps creates.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub required: Vec<Entry>,
+    /// Whether there are more than fit here.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub truncated: bool,
+}
+
+impl ObjectList {
+    /// Whether there is nothing to compare.
+    pub fn is_empty(&self) -> bool {
+        self.captured.is_empty() && self.required.is_empty()
+    }
+
+    /// What [`Comparison::checksum`] is for this list.
+    pub fn checksum(&self) -> String {
+        farshore_common::digest::of(&serde_json::json!(self))
+    }
+}
+
+/// A captured object on this cluster.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RemovableObject {
+    /// Its kind.
+    pub kind: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// Its UID. Another object of this name is never deleted.
+    pub uid: String,
+}
+
+/// How a standby differs from its primary, beyond what is accepted.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Comparison {
+    /// Checksum of the primary's `status.inventory.objects` with which it was compared.
+    pub checksum: String,
+    /// The objects that it lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<Entry>,
+    /// Those whose CRD it lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unserved: Vec<Entry>,
+    /// Those that it has with another content, which a restore would keep.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changed: Vec<Entry>,
+    /// Those that only it has, and that a restore would keep.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leftover: Vec<Entry>,
+    /// Its workloads, and what would start them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub running: Vec<Entry>,
+}

@@ -1,0 +1,147 @@
+//! The objects in a capture, as the table of kinds sees them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rules};
+use farshore_common::object::{controller, has_finished, name, namespace, text, uid};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::kinds::SECRET;
+
+/// Derived kinds that users also create themselves. Nothing would recreate such an object.
+const ALSO_STANDALONE: [&str; 5] = [
+    "pods",
+    "replicasets.apps",
+    "endpoints",
+    "endpointslices.discovery.k8s.io",
+    "virtualmachineinstances.kubevirt.io",
+];
+/// Part of the annotations of Velero's restore hooks. They run only in a pod that Velero has restored.
+const RESTORE_HOOK: &str = "hook.restore.velero.io/";
+
+/// What is kept of the objects in a capture.
+#[derive(Clone, Debug, Default)]
+pub struct Contents {
+    items: Vec<Arc<Item>>,
+    ids: BTreeSet<Id>,
+    uids: BTreeSet<String>,
+    /// Each derived resource, with the UIDs of the objects that must be restored for all of its objects to come back.
+    derived: BTreeMap<String, BTreeSet<String>>,
+    /// The objects whose controller writes a Secret, by their UID.
+    writers: BTreeMap<String, Arc<Resource>>,
+    secrets: Vec<Value>,
+}
+
+/// A Secret to create with a reference to its owner, which Velero would drop. Its controller would then refuse to update it.
+#[derive(Clone, PartialEq)]
+pub struct OwnedSecret {
+    /// The kind of its owner.
+    pub owner: Resource,
+    /// Its one owner reference has the UID of the other cluster.
+    pub manifest: Value,
+}
+
+impl std::fmt::Debug for OwnedSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Secret {}", name(&self.manifest))
+    }
+}
+
+impl Contents {
+    /// Takes an object of a resource such as `deployments.apps`.
+    pub fn add(&mut self, rules: &Rules, resource: &str, object: &Value) {
+        let (rule, kind) = (rules.get(resource), text(&object["kind"]));
+        self.ids
+            .insert(Id::new(kind, namespace(object), name(object)));
+        self.uids.insert(uid(object).into());
+        if rule.class == Class::Derived {
+            let needed = self.derived.entry(resource.into()).or_default();
+            if ALSO_STANDALONE.contains(&resource) && !has_finished(object) {
+                needed.insert(recreator(object).unwrap_or("nothing").into());
+            }
+        }
+        if !rule.class.is_compared() {
+            return;
+        }
+        let resource = Arc::new(Resource {
+            api_version: text(&object["apiVersion"]).into(),
+            kind: kind.into(),
+            plural: resource.split('.').next().unwrap_or_default().into(),
+            is_namespaced: !namespace(object).is_empty(),
+        });
+        self.items
+            .extend(Item::read(&resource, rule, object).map(Arc::new));
+        if !rule.secret.is_empty() {
+            self.writers.insert(uid(object).into(), resource);
+        }
+    }
+
+    /// Keeps a Secret that has a controller, with its data. Only a restore needs that.
+    pub fn keep_if_owned_secret(&mut self, resource: &str, object: Value) {
+        if resource == SECRET.plural && controller(&object).is_some() {
+            self.secrets.push(object);
+        }
+    }
+
+    pub(super) fn has(&self, id: &Id) -> bool {
+        self.ids.contains(id)
+    }
+
+    pub(super) fn items(&self) -> impl Iterator<Item = &Item> {
+        self.items.iter().map(Arc::as_ref)
+    }
+
+    /// The capture as if it were a cluster.
+    pub(super) fn inventory(&self) -> Inventory {
+        let (site, namespaces) = Default::default();
+        Inventory::new(site, namespaces, self.items.clone(), Timestamp::UNIX_EPOCH)
+    }
+
+    /// The resources that are left to their controllers. Velero cannot leave out single objects.
+    pub(super) fn derived_resources(&self) -> impl Iterator<Item = &String> {
+        let recreated = self.derived.iter().filter(|it| it.1.is_subset(&self.uids));
+        recreated.map(|(resource, _)| resource)
+    }
+
+    /// The Secrets of the captured objects whose kind is known to write one.
+    pub(super) fn owned_secrets(&self) -> Vec<OwnedSecret> {
+        let owned = self.secrets.iter().filter_map(|secret| {
+            let (owner, of) = (controller(secret)?, &secret["metadata"]);
+            let reference = json!({
+                "apiVersion": owner.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid, "controller": true,
+            });
+            let metadata = json!({
+                "namespace": of["namespace"], "name": of["name"], "labels": of["labels"], "annotations": of["annotations"],
+                "ownerReferences": [reference],
+            });
+            let fields = json!({
+                "metadata": metadata, "type": secret["type"], "data": secret["data"], "immutable": secret["immutable"],
+            });
+            Some(OwnedSecret {
+                owner: Resource::clone(self.writers.get(owner.uid)?),
+                manifest: SECRET.manifest(without_nulls(fields)),
+            })
+        });
+        owned.collect()
+    }
+}
+
+/// The UID of the controller that would create an equal object.
+fn recreator(object: &Value) -> Option<&str> {
+    let annotations = object["metadata"]["annotations"].as_object();
+    if (annotations.into_iter().flatten()).any(|(key, _)| key.contains(RESTORE_HOOK)) {
+        return None;
+    }
+    Some(controller(object)?.uid)
+}
+
+fn without_nulls(value: Value) -> Value {
+    let Value::Object(fields) = value else {
+        return value;
+    };
+    let set = fields.into_iter().filter(|(_, field)| !field.is_null());
+    set.map(|(key, field)| (key, without_nulls(field)))
+        .collect()
+}

@@ -1,0 +1,156 @@
+//! The shared rule for Ramen: each object of an application is carried, or named. See [`farshore_common::inventory`].
+//!
+//! A `primary` lists in `status.inventory` what a restore brings and what the other cluster must have itself. The hub passes
+//! that to the `standby`, which reports its differences in `status.comparison`. Only the hub makes a condition of them: one
+//! of the last release would take a VRG's condition for a reason to hold a relocation.
+
+mod primary;
+mod standby;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::inventory::{
+    Class, Difference, Id, Inventory, Item, Rule, Rules, is_accepted,
+};
+use farshore_common::meta::annotation;
+use farshore_common::{Cause, Problem};
+use farshore_ramen_api::conditions::{CRD_CURRENT, DATA_READY, KUBE_OBJECTS_READY};
+use farshore_ramen_api::inventory::ObjectList;
+use farshore_ramen_api::meta::annotations::{IGNORE_NEEDS, INVENTORY};
+use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
+use farshore_ramen_api::vrg::State;
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Observed, POLL, Pass};
+use crate::epoch;
+
+/// How long GitOps is given to deploy after a promotion. An earlier inventory would lack the application.
+const DEPLOYMENT_TIME: SignedDuration = SignedDuration::from_mins(1);
+
+/// What was read for the comparison.
+#[derive(Clone, Debug, Default)]
+pub struct Check {
+    /// The table of kinds.
+    pub rules: Arc<Rules>,
+    /// This cluster's objects, if [`Observed::reads_inventory`].
+    pub objects: Option<Arc<Inventory>>,
+    /// What is left of [`Observed::differences`] after each was read again.
+    pub differences: Vec<Difference>,
+    /// Why the objects could not be read.
+    pub error: Option<Cause>,
+}
+
+impl Observed {
+    /// Whether [`Self::inventory`] must be read. No step of an action waits for that.
+    pub fn reads_inventory(&self, now: Timestamp) -> bool {
+        if !self.is_primary() {
+            return self.is_standby() && self.stores_inventory() && self.asked_objects().is_some();
+        }
+        let is_due = match self.is_captured() {
+            true => self.capture_to_check().is_some(),
+            false => self.is_home() && self.inventory_since().is_none_or(|since| now >= since),
+        };
+        is_due
+            && self.stores_inventory()
+            && !self.is_deleted()
+            && self.vrg.state() == Some(State::Primary)
+    }
+
+    /// An inventory from before this time shows the cluster in another role.
+    pub fn inventory_since(&self) -> Option<Timestamp> {
+        let changed = |type_| Some(self.vrg.condition(type_)?.last_transition_time.0);
+        if !self.is_primary() {
+            // That includes the end of the cleanup, which may remove cluster roles, and the check before a relocation.
+            return Some(self.vrg.status.as_ref()?.last_update_time.as_ref()?.0);
+        }
+        if self.is_captured() {
+            return changed(DATA_READY).max(changed(KUBE_OBJECTS_READY));
+        }
+        if self.vrg.spec.action.is_none() || self.has_inventory() {
+            return None;
+        }
+        Some(changed(DATA_READY)? + DEPLOYMENT_TIME)
+    }
+
+    /// An older CRD would drop the fields, and they would be written at each look.
+    fn stores_inventory(&self) -> bool {
+        self.vrg.condition(CRD_CURRENT).is_none()
+    }
+
+    fn has_inventory(&self) -> bool {
+        (self.added.inventory.as_ref()).is_some_and(|it| it.epoch == epoch(&self.vrg.metadata))
+    }
+
+    /// The inventory, unless it is too old.
+    fn current_objects(&self) -> Option<&Inventory> {
+        let objects = self.inventory.objects.as_deref();
+        objects.filter(|it| Some(it.read_at) >= self.inventory_since())
+    }
+
+    /// What the other cluster has reported as the primary.
+    pub(super) fn asked_objects(&self) -> Option<ObjectList> {
+        serde_json::from_str(annotation(&self.vrg.metadata, INVENTORY)).ok()
+    }
+
+    /// Whether `ignore-needs` has this text.
+    pub(super) fn ignores(&self, need: &str) -> bool {
+        let mut all = annotation(&self.vrg.metadata, IGNORE_NEEDS).split(',');
+        all.any(|it| it.trim() == need)
+    }
+
+    /// Whether either annotation lets an object differ between the clusters.
+    pub(super) fn accepts(&self, object: &Id) -> bool {
+        is_accepted(&self.vrg.metadata, object) || self.ignores(&object.to_string())
+    }
+}
+
+/// Whether objects of a kind run something, or start what does.
+fn is_active(rule: &Rule) -> bool {
+    rule.class == Class::Workload || !rule.hold.is_empty()
+}
+
+fn is_ramens(item: &Item) -> bool {
+    (item.labels.get(CREATED_BY_RAMEN)).is_some_and(|it| it == "true")
+}
+
+/// Updates the status. `named` are the objects that other findings name. Returns a reason and a problem for each thing that
+/// keeps the comparison from being complete.
+pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Problem)> {
+    let (o, mut all) = (pass.o, Vec::new());
+    let is_known = match o.is_primary() {
+        true => primary::run(pass, named),
+        false => standby::run(pass),
+    };
+    let is_waiting = o.inventory.objects.is_some() && o.current_objects().is_none();
+    if is_waiting || o.inventory.error.is_some() {
+        pass.requeue = pass.requeue.min(POLL);
+    } else if !is_known && o.is_primary() && !o.is_captured() {
+        let left = o
+            .inventory_since()
+            .map(|at| at.duration_since(pass.report.now));
+        let left = left.and_then(|left| Duration::try_from(left).ok());
+        pass.requeue = pass.requeue.min(left.unwrap_or(pass.requeue));
+    }
+    let fact = "The application's objects are not compared";
+    match &o.inventory.error {
+        _ if is_known || !o.stores_inventory() => {}
+        Some(why) => all.push(("CheckFailed", Problem::new(fact, why.clone()))),
+        None if o.is_home() && o.is_captured() => {
+            let problem = Problem::new(format!("{fact} yet"), "that follows the first capture");
+            all.push(("Checking", problem));
+        }
+        None => {}
+    }
+    if is_known && o.is_home() && (pass.added.inventory.iter()).any(|it| it.objects.truncated) {
+        let problem = Problem::new(
+            "Not all of the application's objects are compared",
+            "they are too many",
+        );
+        all.push(("CheckFailed", problem.advise("Split it into several DRPCs")));
+    }
+    all.extend((o.inventory.rules.fault.clone()).map(|fault| ("CheckFailed", fault)));
+    all
+}

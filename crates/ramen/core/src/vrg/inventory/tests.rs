@@ -1,0 +1,259 @@
+use farshore_common::inventory::{ACCEPT, Discovery, Resource, Site};
+use farshore_common::object::text;
+use farshore_ramen_api::config::RamenConfig;
+use farshore_ramen_api::inventory::{Comparison, InventoryStatus};
+use serde_json::{Value, json};
+
+use super::super::needs::Captured;
+use super::*;
+use crate::report::Report;
+use crate::vrg::tests::typed;
+
+const RBAC: &str = "rbac.authorization.k8s.io/v1";
+
+fn object(version: &str, kind: &str, name: &str, mut rest: Value) -> Value {
+    (rest["apiVersion"], rest["kind"]) = (json!(version), json!(kind));
+    (rest["metadata"]["name"], rest["metadata"]["uid"]) = (json!(name), json!(name));
+    if !kind.starts_with("Cluster") {
+        rest["metadata"]["namespace"] = json!("shop");
+    }
+    rest
+}
+
+fn resource(object: &Value) -> Resource {
+    let kind = text(&object["kind"]);
+    Resource {
+        api_version: text(&object["apiVersion"]).into(),
+        kind: kind.into(),
+        plural: format!("{}s", kind.to_lowercase()),
+        is_namespaced: !kind.starts_with("Cluster"),
+    }
+}
+
+fn map(name: &str, color: &str) -> Value {
+    object("v1", "ConfigMap", name, json!({"data": {"color": color}}))
+}
+
+fn web(metadata: Value) -> Value {
+    object(
+        "apps/v1",
+        "Deployment",
+        "web",
+        json!({"metadata": metadata}),
+    )
+}
+
+fn binding() -> Value {
+    let subject = json!({"kind": "ServiceAccount", "namespace": "shop", "name": "web"});
+    let rest = json!({"roleRef": {"kind": "ClusterRole", "name": "reader"}, "subjects": [subject]});
+    object(RBAC, "ClusterRoleBinding", "web", rest)
+}
+
+/// The primary VRG of a discovered application.
+fn discovered() -> Observed {
+    let spec = json!({
+        "pvcSelector": {}, "replicationState": "primary", "s3Profiles": [], "protectedNamespaces": ["shop"],
+        "kubeObjectProtection": {},
+    });
+    let vrg = json!({"metadata": {"namespace": "ops", "name": "shop"}, "spec": spec});
+    let config = RamenConfig {
+        ramen_ops_namespace: "ops".into(),
+        ..RamenConfig::default()
+    };
+    let mut o = Observed::new(typed(vrg), "ramen-system", config);
+    o.plan_kube_objects();
+    o
+}
+
+fn captured(objects: &[Value]) -> Captured {
+    let mut all = Captured::default();
+    for object in objects {
+        (all.contents).add(&Rules::built_in(), &resource(object).name(), object);
+    }
+    all
+}
+
+/// Decides on a cluster that has these objects.
+fn look(o: &mut Observed, objects: &[Value]) {
+    let rules = Rules::built_in();
+    let items = objects.iter().filter_map(|it| {
+        let resource = Arc::new(resource(it));
+        Item::read(&resource, rules.get(&resource.name()), it).map(Arc::new)
+    });
+    let (inside, outside): (Vec<_>, Vec<_>) = items.partition(|it| it.resource.is_namespaced);
+    let discovery = Discovery {
+        readable: vec![resource(&binding())],
+        ..Discovery::default()
+    };
+    let site = Arc::new(Site::new(discovery, outside));
+    let now = Timestamp::UNIX_EPOCH;
+    o.inventory.objects = Some(Inventory::new(site, ["shop".into()].into(), inside, now).into());
+    o.inventory.rules = rules;
+    o.inventory.differences = o.differences();
+    let mut pass = Pass {
+        o,
+        status: Default::default(),
+        added: o.added.clone(),
+        report: Report::new(&[], None, now),
+        steps: Vec::new(),
+        notes: Vec::new(),
+        requeue: POLL,
+    };
+    run(&mut pass, &[]);
+    o.added = pass.added;
+}
+
+/// A primary that has these objects, and has captured those in its namespace.
+fn primary_with(objects: &[Value]) -> Observed {
+    let (mut o, mut inside) = (discovered(), objects.to_vec());
+    inside.retain(|it| resource(it).is_namespaced);
+    o.needs.captured = Some(captured(&inside).into());
+    look(&mut o, objects);
+    o
+}
+
+fn status(o: &Observed) -> &InventoryStatus {
+    o.added.inventory.as_ref().unwrap()
+}
+
+/// `kind of difference Kind/name` for each.
+fn compare(standby: &mut Observed, objects: &[Value], primary: &Observed) -> Vec<String> {
+    standby.vrg.spec.replication_state = "secondary".into();
+    let asked = json!(status(primary).objects).to_string();
+    let annotations = standby.vrg.metadata.annotations.get_or_insert_default();
+    annotations.insert(INVENTORY.into(), asked);
+    look(standby, objects);
+    let found: &Comparison = standby.added.comparison.as_ref().unwrap();
+    let lists = [
+        ("missing", &found.missing),
+        ("changed", &found.changed),
+        ("leftover", &found.leftover),
+        ("running", &found.running),
+    ];
+    let all = lists.into_iter().flat_map(|(state, entries)| {
+        (entries.iter()).map(move |it| format!("{state} {}/{}", it.kind, it.name))
+    });
+    all.collect()
+}
+
+#[test]
+fn a_standby_names_what_no_restore_would_make_equal() {
+    let widget = object("example.com/v1", "Widget", "gone", json!({}));
+    let before = [
+        web(json!({})),
+        map("updated", "old"),
+        map("per-site", "east"),
+        map("deleted", "old"),
+        widget,
+    ];
+    let mut east = primary_with(&before);
+    let mut updated = map("updated", "new");
+    updated["metadata"]["labels"] = json!({"velero.io/restore-name": "ops--shop--0"});
+    let west = primary_with(&[web(json!({})), updated, map("per-site", "west"), binding()]);
+    let now = [&before[..], &[map("never-captured", "x")]].concat();
+    assert_eq!(
+        compare(&mut east, &now, &west),
+        [
+            "missing ClusterRoleBinding/web",
+            "changed ConfigMap/per-site",
+            "leftover ConfigMap/never-captured",
+            "leftover Widget/gone",
+            "running Deployment/web",
+        ]
+    );
+    let annotations = east.vrg.metadata.annotations.get_or_insert_default();
+    annotations.insert(ACCEPT.into(), "ConfigMap,Widget/gone".into());
+    annotations.insert(IGNORE_NEEDS.into(), "ClusterRoleBinding web".into());
+    assert_eq!(compare(&mut east, &now, &west), ["running Deployment/web"]);
+    let removed = east.removable_leftovers();
+    assert!(removed.iter().all(|it| it.kind != "ConfigMap"));
+}
+
+#[test]
+fn an_object_that_is_newer_than_the_capture_is_carried_unless_it_is_excluded() {
+    let (mut o, mut excluded) = (primary_with(&[web(json!({}))]), map("excluded", "x"));
+    excluded["metadata"]["labels"] = json!({"velero.io/exclude-from-backup": "true"});
+    look(&mut o, &[web(json!({})), map("new", "x"), excluded]);
+    let required = &status(&o).objects.required;
+    assert_eq!(
+        Vec::from_iter(required.iter().map(|it| &it.name)),
+        ["excluded"]
+    );
+}
+
+#[test]
+fn with_gitops_only_what_it_does_not_deploy_is_required() {
+    let mut o = discovered();
+    o.vrg.spec.protected_namespaces.clear();
+    o.vrg.spec.kube_object_protection = None;
+    let tracked = json!({"annotations": {"argocd.argoproj.io/tracking-id": "shop:x"}});
+    look(&mut o, &[web(tracked), map("by-hand", "x")]);
+    let required = &status(&o).objects.required;
+    assert_eq!(
+        Vec::from_iter(required.iter().map(|it| &it.name)),
+        ["by-hand"]
+    );
+    look(&mut o, &[web(json!({})), map("by-hand", "x")]);
+    assert!(status(&o).objects.is_empty());
+}
+
+#[test]
+fn what_would_start_a_workload_again_is_named_and_an_autoscaler_is_not() {
+    let labels =
+        json!({"helm.toolkit.fluxcd.io/name": "web", "helm.toolkit.fluxcd.io/namespace": "flux"});
+    let scales = || json!({"spec": {"scaleTargetRef": {"name": "web"}}});
+    let o = primary_with(&[
+        web(json!({"labels": labels})),
+        object("keda.sh/v1alpha1", "ScaledObject", "queue", scales()),
+        object("autoscaling/v2", "HorizontalPodAutoscaler", "web", scales()),
+    ]);
+    let own = status(&o);
+    assert_eq!(
+        own.starters,
+        ["HelmRelease flux/web", "ScaledObject shop/queue"]
+    );
+    assert_eq!(
+        own.managed,
+        [
+            "Deployment shop/web is deployed by HelmRelease flux/web and is scaled by ScaledObject shop/queue"
+        ]
+    );
+    assert_eq!(own.uncaptured_managers[0].kind, "HelmRelease");
+}
+
+#[test]
+fn the_list_for_the_standby_fits_an_annotation() {
+    let many = Vec::from_iter((0..1500).map(|n| map(&format!("{n:0>200}"), "x")));
+    let o = primary_with(&many);
+    let list = &status(&o).objects;
+    assert!(list.truncated && json!(list).to_string().len() < 128 << 10);
+}
+
+#[test]
+fn a_derived_kind_is_restored_only_for_an_object_that_nothing_would_recreate() {
+    let pod = |owners: Value| {
+        object(
+            "v1",
+            "Pod",
+            "p",
+            json!({"metadata": {"ownerReferences": owners}}),
+        )
+    };
+    let request = object(
+        "cert-manager.io/v1",
+        "CertificateRequest",
+        "tls-1",
+        json!({}),
+    );
+    let left_out = |pod: Value| {
+        let all = captured(&[web(json!({})), request.clone(), pod]);
+        Vec::from_iter(all.contents.derived_resources().cloned())
+    };
+    let owned = pod(json!([{"uid": "web", "controller": true}]));
+    let requests = "certificaterequests.cert-manager.io";
+    assert_eq!(left_out(owned.clone()), [requests, "pods"]);
+    assert_eq!(left_out(pod(json!([]))), [requests]);
+    let mut hooked = owned;
+    hooked["metadata"]["annotations"] = json!({"post.hook.restore.velero.io/command": "load"});
+    assert_eq!(left_out(hooked), [requests]);
+}
