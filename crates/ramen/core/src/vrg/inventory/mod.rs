@@ -10,7 +10,6 @@ mod standby;
 mod tests;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use farshore_common::inventory::{
     Class, Difference, Id, Inventory, Item, Rule, Rules, is_accepted,
@@ -128,11 +127,9 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Probl
     if is_waiting || o.inventory.error.is_some() {
         pass.requeue = pass.requeue.min(POLL);
     } else if !is_known && o.is_primary() && !o.is_captured() {
-        let left = o
-            .inventory_since()
-            .map(|at| at.duration_since(pass.report.now));
-        let left = left.and_then(|left| Duration::try_from(left).ok());
-        pass.requeue = pass.requeue.min(left.unwrap_or(pass.requeue));
+        // Only for its wake-up.
+        let promoted = o.inventory_since().map(|due| due - DEPLOYMENT_TIME);
+        pass.has_lasted(promoted, DEPLOYMENT_TIME);
     }
     let fact = "The application's objects are not compared";
     match &o.inventory.error {

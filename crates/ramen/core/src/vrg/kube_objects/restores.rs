@@ -4,7 +4,7 @@
 //! and its leftover is updated. One that its owner created on each cluster has no such label, and stays as it is.
 
 use farshore_common::inventory::{Id, Item};
-use farshore_common::object::{find, items, name, path, phase};
+use farshore_common::object::{find, items, name, path, phase, text};
 use farshore_ramen_api::inventory::RemovableObject;
 use farshore_velero::{COMPLETED, label_value};
 use serde_json::{Value, json};
@@ -213,7 +213,17 @@ pub(super) fn warnings(o: &Observed, main: &Value, group: &Group) -> Vec<String>
         k.namespace(),
         &format!("{}{UPDATE}", name(main)),
     );
+    let restoring = o.needs.restoring.as_ref().filter(|_| is_default(group));
+    let mut own = Vec::new();
+    for secret in restoring
+        .into_iter()
+        .flat_map(|it| it.contents.owned_secrets())
+    {
+        let owner = text(&secret.manifest["metadata"]["ownerReferences"][0]["name"]);
+        own.push(format!("Secret:{}", name(&secret.manifest)));
+        own.push(format!("{}:{owner}", secret.owner.kind));
+    }
     let all = update.into_iter().chain([main]);
-    all.filter_map(|it| velero::warnings(o, it, group))
+    all.filter_map(|it| velero::warnings(o, it, group, &own))
         .collect()
 }

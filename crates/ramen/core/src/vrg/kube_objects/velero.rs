@@ -377,8 +377,14 @@ pub(super) fn restore(o: &Observed, group: &Group, index: usize, backup: &str) -
     json!({"apiVersion": RESTORE.api_version, "kind": RESTORE.kind, "metadata": metadata, "spec": spec})
 }
 
-/// The warnings of a complete Restore. They name the objects that keep their old content.
-pub(super) fn warnings(o: &Observed, restore: &Value, group: &Group) -> Option<String> {
+/// The warnings of a complete Restore. They name the objects that keep their old content. `own` are objects, as
+/// `Kind:name`, that exist because the same workflow has created them.
+pub(super) fn warnings(
+    o: &Observed,
+    restore: &Value,
+    group: &Group,
+    own: &[String],
+) -> Option<String> {
     let subject = format!("Velero's Restore {}", name(restore));
     let Some(results) = o.kube_objects.results.get(name(restore)) else {
         return has_warnings(restore)
@@ -393,6 +399,10 @@ pub(super) fn warnings(o: &Observed, restore: &Value, group: &Group) -> Option<S
         "Pod:",
     ];
     all.retain(|warning| !expected.iter().any(|object| warning.contains(object)));
+    all.retain(|it| {
+        !own.iter()
+            .any(|object| it.contains(&format!(" {object} already exists")))
+    });
     // Velero looks in the capture for the PVCs of each pod. The VRG has restored those.
     all.retain(|it| !(it.starts_with("stat ") && it.contains("/resources/persistentvolume")));
     (!all.is_empty()).then(|| format!("{subject} reports: {}", errors::quote_all(&all)))

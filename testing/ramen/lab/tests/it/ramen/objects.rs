@@ -2,8 +2,9 @@
 
 use anyhow::Result;
 use farshore_lab::lab::documents;
-use farshore_lab::objects::condition;
+use farshore_lab::objects::{Objects, condition};
 use farshore_ramen_lab::{App, Options, PVC, SITES, Transport};
+use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
 use super::CheckedUser;
@@ -44,10 +45,6 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata: {name: shop, namespace: shop}
 spec: {rules: [{host: old.example}]}
----
-apiVersion: bitnami.com/v1alpha1
-kind: SealedSecret
-metadata: {name: password, namespace: shop}
 ";
 
 /// Relocates, and deletes only what the DRPC asks for.
@@ -91,7 +88,16 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
         user.apply_all("east", manifests).await?;
     }
     let on = |site, kind| user.objects(site, kind, "shop");
-    let sealed = on("east", "SealedSecret").get("password").await?;
+    let sealed_on = |site| {
+        let kind = GroupVersionKind::gvk("bitnami.com", "v1alpha1", "SealedSecret");
+        Objects::of(
+            &user.lab.cluster(site).admin,
+            ApiResource::from_gvk(&kind),
+            "shop",
+        )
+    };
+    let sealed = json!({"metadata": {"name": "password"}});
+    let sealed = sealed_on("east").create(sealed).await?;
     let owner = json!({"apiVersion": sealed["apiVersion"], "kind": "SealedSecret", "name": "password", "uid": uid(&sealed), "controller": true});
     let secret = json!({"metadata": {"name": "password", "ownerReferences": [owner]}, "data": {"a": "Yg=="}});
     on("east", "Secret").create(secret).await?;
@@ -105,12 +111,12 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     user.apply_all("west", RBAC).await?;
     has_nothing_to_accept(&user, &app).await?;
 
-    // As `helm uninstall` would.
-    let bindings = user.objects("east", "ClusterRoleBinding", "");
     user.settled(std::slice::from_ref(&app), "Deployed").await?;
     relocate(&user, &app, "east", "west").await?;
+    // As `helm uninstall` would.
+    let bindings = user.objects("east", "ClusterRoleBinding", "");
     bindings.delete("reader").await?;
-    let sealed = on("west", "SealedSecret").get("password").await?;
+    let sealed = sealed_on("west").get("password").await?;
     let secret = on("west", "Secret").get("password").await?;
     assert_eq!(
         secret["metadata"]["ownerReferences"][0]["uid"],
@@ -124,7 +130,7 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     let affinity = json!({"spec": {"sessionAffinity": "ClientIP"}});
     on("west", "Service").patch("shop", affinity).await?;
     on("west", "ConfigMap").delete("settings").await?;
-    on("west", "SealedSecret").delete("password").await?;
+    sealed_on("west").delete("password").await?;
     let named = [
         "cluster east lacks ClusterRoleBinding reader",
         "only cluster east has SealedSecret shop/password.",
@@ -138,11 +144,6 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     assert_eq!(service["spec"]["sessionAffinity"], "ClientIP");
     assert_eq!(service["spec"]["clusterIP"], address);
     assert!(on("east", "ConfigMap").get("settings").await?.is_null());
-    assert!(
-        on("east", "SealedSecret")
-            .get("password")
-            .await?
-            .is_object()
-    );
+    assert!(sealed_on("east").get("password").await?.is_object());
     has_nothing_to_accept(&user, &app).await.map(drop)
 }

@@ -97,7 +97,8 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served_in_
     ];
     user.protect(&apps).await?;
     user.relocate(&apps[..1], "west").await?;
-    pass(20).await;
+    // The new primary takes its inventory a minute after its promotion.
+    pass(90).await;
 
     let marks = CLUSTERS.map(|cluster| user.lab.cluster(cluster).server.mark());
     let requests = Arc::new(Mutex::new(Vec::new()));
