@@ -464,6 +464,195 @@ spec:
                 required:
                 - itemsDone
                 type: object
+              comparison:
+                description: "On a secondary: how its cluster differs from the primary's inventory."
+                nullable: true
+                properties:
+                  changed:
+                    description: Those that it has with another content, which a restore would keep.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                  checksum:
+                    default: ""
+                    description: Checksum of the primary's `status.inventory.objects` with which it was compared.
+                    type: string
+                  leftover:
+                    description: Those that only it has, and that a restore would keep.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                  missing:
+                    description: The objects that it lacks.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                  running:
+                    description: Its workloads, and what would start them.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                  unserved:
+                    description: Those whose CRD it lacks.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                type: object
               conditions:
                 description: DataReady, DataProtected, ClusterDataReady, ClusterDataProtected and others.
                 items:
@@ -517,6 +706,151 @@ spec:
                   runFinalSync has been processed. The last data is replicated when the volumes
                   are demoted.
                 type: boolean
+              inventory:
+                description: The application's objects when this cluster last ran it.
+                nullable: true
+                properties:
+                  captureTime:
+                    description: When the capture began that it describes.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  epoch:
+                    default: 0
+                    description: The epoch in which it was taken.
+                    format: int64
+                    type: integer
+                  managed:
+                    description: A sentence for each workload that something else controls, deploys or scales.
+                    items:
+                      type: string
+                    type: array
+                  objects:
+                    default: {}
+                    description: What the standby is compared with.
+                    properties:
+                      captured:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          The captured objects, as `Kind namespace/name`. One has a checksum if a restore
+                          would not update an existing copy.
+                        type: object
+                      required:
+                        description: The objects that neither a restore nor GitOps creates.
+                        items:
+                          description: >-
+                            An object that the other site should have. It can be stored and passed between
+                            clusters, and has no content.
+                          properties:
+                            apiVersion:
+                              default: ""
+                              description: The API version in which it was read.
+                              type: string
+                            digest:
+                              description: A hash of its content. Empty if only its existence is compared.
+                              type: string
+                            grants:
+                              description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                              items:
+                                type: string
+                              type: array
+                            kind:
+                              default: ""
+                              description: Its kind.
+                              type: string
+                            name:
+                              default: ""
+                              description: Its name.
+                              type: string
+                            namespace:
+                              description: Empty for a cluster-scoped object.
+                              type: string
+                            plural:
+                              default: ""
+                              description: The resource of its kind.
+                              type: string
+                          type: object
+                        type: array
+                      truncated:
+                        description: Whether there are more than fit here.
+                        type: boolean
+                    type: object
+                  plan:
+                    description: Checksum of that capture's workflows.
+                    type: string
+                  removable:
+                    description: >-
+                      The captured objects that a failback deletes, if the other cluster has deleted
+                      its copy.
+                    items:
+                      description: A captured object on this cluster.
+                      properties:
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          default: ""
+                          description: Its namespace.
+                          type: string
+                        uid:
+                          default: ""
+                          description: Its UID. Another object of this name is never deleted.
+                          type: string
+                      type: object
+                    type: array
+                  starters:
+                    description: What would start them again after their deletion.
+                    items:
+                      type: string
+                    type: array
+                  uncapturedManagers:
+                    description: What controls or deploys a workload, and is not captured.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                  workloads:
+                    description: The captured workloads.
+                    items:
+                      type: string
+                    type: array
+                type: object
               kubeObjectProtection:
                 description: The captures of the application's resources.
                 nullable: true
