@@ -97,7 +97,8 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served_in_
     ];
     user.protect(&apps).await?;
     user.relocate(&apps[..1], "west").await?;
-    pass(20).await;
+    // The new primary takes its inventory a minute after its promotion.
+    pass(90).await;
 
     let marks = CLUSTERS.map(|cluster| user.lab.cluster(cluster).server.mark());
     let requests = Arc::new(Mutex::new(Vec::new()));
@@ -113,7 +114,9 @@ async fn a_quiet_hour_writes_nothing_and_each_metric_of_the_alerts_is_served_in_
     pass(3600).await;
     for (cluster, mark) in CLUSTERS.into_iter().zip(marks) {
         let mut writes = user.lab.cluster(cluster).server.writes_since(mark);
-        writes.retain(|write| write.user.contains(NAMESPACE) && write.resource != "leases");
+        // A review of its own permissions stores nothing.
+        let harmless = ["leases", "selfsubjectrulesreviews"];
+        writes.retain(|it| it.user.contains(NAMESPACE) && !harmless.contains(&&*it.resource));
         assert!(writes.is_empty(), "{cluster}: {writes:?}");
     }
     let methods = BTreeSet::from_iter(requests.lock().unwrap().clone());
