@@ -255,7 +255,9 @@ impl Starting<'_> {
                 format!("Back-off pulling image {image:?}"),
             )));
         }
-        // Of the lab's images only Farshore's own name a numeric user.
+        let names_a_user = is_writer(container)
+            || self.sim.processes.has_program(image)
+            || self.apps.state().unprivileged_images.contains(image);
         let security = |field| {
             container["securityContext"]
                 .get(field)
@@ -263,7 +265,7 @@ impl Starting<'_> {
         };
         let user = security("runAsUser")
             .as_u64()
-            .or((is_writer(container) || self.sim.processes.has_program(image)).then_some(1000));
+            .or(names_a_user.then_some(1000));
         if security("runAsNonRoot") == true && user.unwrap_or(0) == 0 {
             return Ok(Some((
                 CONFIG,

@@ -119,6 +119,8 @@ struct State {
     /// The capacity of each PersistentVolume that its first writer fills.
     to_fill: BTreeMap<String, u64>,
     refused_images: BTreeSet<String>,
+    /// Images that name a numeric user other than root.
+    unprivileged_images: BTreeSet<String>,
     nodes_down: BTreeSet<String>,
     resting: bool,
     /// What Velero's pods have logged, by namespace and name.
@@ -220,6 +222,11 @@ impl Apps {
     /// Makes pulls of an image fail, or succeed again. Containers that run go on.
     pub fn refuse_image(&self, image: &str, refused: bool) {
         include(&mut self.state().refused_images, image, refused);
+    }
+
+    /// Lets an image start with `runAsNonRoot` alone, as one does that names a numeric user.
+    pub fn set_unprivileged(&self, image: &str) {
+        self.state().unprivileged_images.insert(image.into());
     }
 
     /// Lets the writers rest, or go on.

@@ -1,6 +1,7 @@
 //! The scenario tests of recovery plans, and of labs with several engines.
 
 mod admission;
+mod applications;
 mod combined;
 mod demos;
 mod monitoring;

@@ -1,0 +1,74 @@
+//! All that the judge ignores, each entry with its reason. `*` at one end of a pattern stands for any text.
+
+pub enum Ignored {
+    /// Resources that are neither compared nor watched during a test.
+    Records(&'static [&'static str]),
+    /// The same for everything in these namespaces.
+    Namespaces(&'static [&'static str]),
+    /// Resources that are not compared, unless the input has the object. A test must not change them.
+    Derived(&'static [&'static str]),
+    /// The same, but a test may create some if it removes them again.
+    Storage(&'static [&'static str]),
+    /// Keys of labels and annotations.
+    Keys(&'static [&'static str]),
+    /// Fields of a kind, unless the input sets them.
+    Fields(&'static str, &'static [&'static str]),
+}
+use Ignored::{Derived, Fields, Keys, Namespaces, Records, Storage};
+
+#[rustfmt::skip]
+pub const IGNORED: &[Ignored] = &[
+    // They report, and change nothing.
+    Records(&["events", "events.events.k8s.io", "leases.coordination.k8s.io"]),
+    // The work of Farshore, Velero and the storage's replication.
+    Records(&["*.siterecovery.trilio.io", "*.drbd.io", "*.ramendr.openshift.io", "*.velero.io", "*.replication.storage.openshift.io"]),
+    Namespaces(&["velero", "ramen-system", "ramen-ops", "dr-metro"]),
+    Keys(&["siterecovery.trilio.io/*", "testudo.softcdata.com/*", "*ramendr.openshift.io/*", "farshore.io/*", "velero.io/*"]),
+    // Controllers make them of the objects that are compared.
+    Derived(&["pods", "replicasets.apps", "controllerrevisions.apps", "endpoints", "endpointslices.discovery.k8s.io", "virtualmachineinstances.kubevirt.io"]),
+    // Each site has its own volumes. The data in them is compared.
+    Storage(&["persistentvolumes", "volumeattachments.storage.k8s.io", "*snapshot.storage.k8s.io"]),
+    Fields("PersistentVolumeClaim", &["/spec/volumeName"]),
+    Keys(&["pv.kubernetes.io/*", "volume.kubernetes.io/*"]),
+    // Each cluster assigns these.
+    Fields("Service", &["/spec/clusterIP", "/spec/clusterIPs", "/spec/healthCheckNodePort", "/spec/ports/*/nodePort"]),
+    Fields("Secret", &["/data/token", "/data/ca.crt"]),
+    Keys(&["kubernetes.io/service-account.uid", "deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation"]),
+    // A protected VM is pinned to a node of each site.
+    Fields("VirtualMachine", &["/spec/template/spec/nodeSelector/kubernetes.io~1hostname"]),
+];
+
+pub fn fits(patterns: &[&str], text: &str) -> bool {
+    patterns.iter().any(|pattern| {
+        let part = pattern.trim_matches('*');
+        match (pattern.starts_with('*'), pattern.ends_with('*')) {
+            (true, true) => text.contains(part),
+            (true, false) => text.ends_with(part),
+            (false, true) => text.starts_with(part),
+            (false, false) => text == part,
+        }
+    })
+}
+
+/// The entry about a resource.
+pub fn resource(group: &str, plural: &str) -> Option<&'static Ignored> {
+    let name = format!("{plural}.{group}");
+    let name = name.trim_end_matches('.');
+    (IGNORED.iter())
+        .find(|it| matches!(it, Records(all) | Derived(all) | Storage(all) if fits(all, name)))
+}
+
+pub fn has_namespace(name: &str) -> bool {
+    (IGNORED.iter()).any(|it| matches!(it, Namespaces(all) if fits(all, name)))
+}
+
+pub fn has_key(key: &str) -> bool {
+    (IGNORED.iter()).any(|it| matches!(it, Keys(all) if fits(all, key)))
+}
+
+pub fn fields(kind: &str) -> impl Iterator<Item = &'static str> {
+    IGNORED.iter().flat_map(move |it| match it {
+        Fields(of, all) if *of == kind => all.to_vec(),
+        _ => Vec::new(),
+    })
+}
