@@ -112,10 +112,9 @@ fn additions(app: &Application, round: u32) -> Vec<Value> {
     ];
     // A VM shares its namespace, so a ConfigMap that it does not name is not part of it.
     if workload["kind"] != VM {
-        let data = json!({ "round": name });
-        all.push(
-            json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data }),
-        );
+        all.extend(["ConfigMap", "Secret"].map(|kind| {
+            json!({ "apiVersion": "v1", "kind": kind, "metadata": metadata, "data": { "key": "dGV4dA==" } })
+        }));
     }
     all
 }

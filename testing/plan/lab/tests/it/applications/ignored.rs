@@ -34,6 +34,8 @@ pub const IGNORED: &[Ignored] = &[
     Fields("Service", &["/spec/clusterIP", "/spec/clusterIPs", "/spec/healthCheckNodePort", "/spec/ports/*/nodePort"]),
     Fields("Secret", &["/data/token", "/data/ca.crt"]),
     Keys(&["kubernetes.io/service-account.uid", "deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation"]),
+    // A standby VM states the identity that KubeVirt has derived for the original.
+    Fields("VirtualMachine", &["/spec/template/spec/domain/firmware/uuid"]),
     // A protected VM is pinned to a node of each site.
     Fields("VirtualMachine", &["/spec/template/spec/nodeSelector/kubernetes.io~1hostname"]),
 ];

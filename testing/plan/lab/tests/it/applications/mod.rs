@@ -28,8 +28,7 @@ const FOLDER: &str = "FARSHORE_APPLICATIONS";
 const ONLY: &str = "FARSHORE_APPLICATIONS_ONLY";
 
 fn example(name: &str) -> PathBuf {
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/applications/examples");
-    examples.join(name)
+    Path::new("tests/it/applications/examples").join(name)
 }
 
 fn assert_passes(name: &str, engine: EngineName, provided: &[&str]) -> Result<()> {

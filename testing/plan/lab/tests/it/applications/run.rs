@@ -64,6 +64,8 @@ pub struct Row {
     pub message: String,
     /// What the administrator has installed on the standby.
     pub provided: Vec<String>,
+    /// What the owner has deleted there before the failback, because the product named it.
+    deleted: Vec<String>,
 }
 
 impl fmt::Display for Row {
@@ -75,12 +77,10 @@ impl fmt::Display for Row {
             self.input,
             self.outcome.as_str()
         )?;
-        if !self.provided.is_empty() {
-            write!(
-                f,
-                "\n    installed on the standby: {}",
-                self.provided.join(", ")
-            )?;
+        for (done, objects) in [("installed", &self.provided), ("deleted", &self.deleted)] {
+            if !objects.is_empty() {
+                write!(f, "\n    {done} on the standby: {}", objects.join(", "))?;
+            }
         }
         (self.message.lines()).try_for_each(|line| write!(f, "\n    {line}"))
     }
@@ -120,6 +120,7 @@ pub fn one(input: &Input, engine: EngineName, lost: Option<&Value>) -> Row {
         outcome,
         message: lines.join("\n"),
         provided: notes.provided,
+        deleted: notes.deleted,
     }
 }
 
@@ -152,6 +153,7 @@ pub fn all(folder: &Path, only: &str) -> Result<Vec<Row>> {
                 outcome: Outcome::Failed,
                 message: format!("{error:#}"),
                 provided: Vec::new(),
+                deleted: Vec::new(),
             }),
         }
     }

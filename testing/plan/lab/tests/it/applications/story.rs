@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use farshore_lab::lab::Lab;
-use farshore_lab::objects::{namespace_of, text};
+use farshore_lab::objects::{name_of, namespace_of, text};
 use farshore_lab::scenario::pass;
 use farshore_lab::topology::{SITES, peer_of};
 use serde_json::Value;
@@ -14,15 +14,18 @@ use super::input::Input;
 use super::install::{Application, CRD, provide};
 use super::judge::{Judge, Standby, is_named};
 
-/// Seconds in which the product must notice any change: it compares the sites every five minutes.
-const NOTICE: u64 = 340;
+/// Seconds between two looks at the hub.
 const POLL: u64 = 5;
+/// Seconds in which Kubernetes deletes the volume of a deleted PVC.
+const RECLAIM: u64 = 35;
 
 /// What a run has seen, other than a fault.
 #[derive(Default)]
 pub struct Notes {
     /// What the administrator has installed on the standby.
     pub provided: Vec<String>,
+    /// What the owner has deleted there before the failback, because the product named it.
+    pub deleted: Vec<String>,
     /// What the product still reported then.
     pub findings: Vec<String>,
     /// Whether it refused to protect the application, or to fail it over.
@@ -111,8 +114,8 @@ impl<E: Engine> Story<'_, E> {
             let west = Cluster::connect(self.lab, "west").await?;
             let (mut named, mut open) = (Vec::new(), Vec::new());
             for object in needed {
-                let is_served = west.is_namespaced(&object).is_some();
-                if is_served && is_named(&said, &object) {
+                let mut instances = self.app.platform.iter().filter(|it| defines(&object, it));
+                if is_named(&said, &object) || instances.any(|it| is_named(&said, it)) {
                     named.push(object);
                 } else if west.get(&object).await?.is_null() {
                     open.push(object);
@@ -123,7 +126,7 @@ impl<E: Engine> Story<'_, E> {
                 self.provide(&named).await?;
                 self.engine.sync(&self.app).await?;
                 waited = 0;
-            } else if waited > NOTICE {
+            } else if waited > E::NOTICE {
                 let names = Vec::from_iter(needed.iter().map(|it| Id::of(it).to_string()));
                 bail!(
                     "west lacks {}, which is not named. The hub reports: {said}",
@@ -143,8 +146,7 @@ impl<E: Engine> Story<'_, E> {
     /// The hub's report once it has no finding, or once it has had the time to drop them.
     async fn verdict(&mut self) -> Result<Verdict> {
         let mut verdict = self.engine.verdict(&self.app).await?;
-        // Ramen's standby reads a capture that the primary makes every five minutes.
-        for _ in 0..2 * NOTICE / POLL {
+        for _ in 0..2 * E::NOTICE / POLL {
             if verdict.is_protected && verdict.findings.is_empty() {
                 return Ok(verdict);
             }
@@ -172,8 +174,7 @@ impl<E: Engine> Story<'_, E> {
         }
         self.app.runs(self.lab, "west", &namespaces).await?;
         self.engine.end_test(&self.app).await?;
-        // Kubernetes reclaims the volumes afterwards.
-        pass(3 * POLL).await;
+        pass(RECLAIM).await;
         let faults = Vec::from_iter(test.faults(&namespaces).await?).join("; ");
         ensure!(faults.is_empty(), "outside the test's namespace: {faults}");
         Ok(())
@@ -184,9 +185,34 @@ impl<E: Engine> Story<'_, E> {
         change::change(self.lab, site, &mut self.app, round).await?;
         self.app.runs(self.lab, site, &[]).await?;
         self.engine.sync(&self.app).await?;
-        pass(NOTICE).await;
+        pass(E::NOTICE).await;
+        if round > 1 {
+            self.delete_leftovers(peer_of(site)).await?;
+        }
         self.engine.write(&self.app, site);
         Ok(self.verdict().await?.findings.join(" "))
+    }
+
+    /// Deletes those objects on the former primary that the hub names, where the manual asks for that.
+    async fn delete_leftovers(&mut self, standby: &'static str) -> Result<()> {
+        let said = self.engine.verdict(&self.app).await?.findings.join("; ");
+        let is_about_leftovers = |clause: &&str| {
+            let mut phrases = E::LEFTOVERS.iter().map(|it| it.replace("SITE", standby));
+            phrases.any(|it| clause.to_lowercase().contains(&it))
+        };
+        let clauses = said.split("; ").flat_map(|it| it.split(". "));
+        let named = Vec::from_iter(clauses.filter(is_about_leftovers)).join("; ");
+        if named.is_empty() {
+            return Ok(());
+        }
+        let cluster = Cluster::connect(self.lab, standby).await?;
+        for (id, object) in self.judge.objects(standby, &self.app).await? {
+            if is_named(&named, &object) {
+                cluster.delete(&object).await?;
+                self.notes.deleted.push(id.to_string());
+            }
+        }
+        Ok(())
     }
 
     async fn fail_over(
@@ -234,19 +260,24 @@ impl<E: Engine> Story<'_, E> {
     }
 }
 
-/// Whether the product must name an administrator's object that the standby lacks. It cannot know of a CRD that has no
-/// object, nor of what stands in other namespaces.
+/// Whether the product must name an administrator's object that the standby lacks. It need not name a CRD that has no
+/// object, a network that nothing uses, or what stands in other namespaces.
 fn is_needed(app: &Application, object: &Value) -> bool {
+    let (home, name) = (namespace_of(object), name_of(object));
     match text(&object["kind"]) {
-        CRD => (app.manifests.iter().chain(&app.platform)).any(|it| {
-            it["kind"] == object["spec"]["names"]["kind"]
-                && object["spec"]["group"] == Id::of(it).group.as_str()
-                && is_needed(app, it)
-        }),
+        CRD => (app.manifests.iter().chain(&app.platform))
+            .any(|it| defines(object, it) && is_needed(app, it)),
         "Namespace" => false,
-        _ => {
-            let home = namespace_of(object);
-            home.is_empty() || app.namespaces.iter().any(|it| it == home)
-        }
+        "NetworkAttachmentDefinition" => app.manifests.iter().any(|it| {
+            let content = it.to_string();
+            content.contains(&format!("{home}/{name}"))
+                || (namespace_of(it) == home && content.contains(name))
+        }),
+        _ => home.is_empty() || app.namespaces.iter().any(|it| it == home),
     }
+}
+
+fn defines(definition: &Value, object: &Value) -> bool {
+    let spec = &definition["spec"];
+    spec["names"]["kind"] == object["kind"] && spec["group"] == Id::of(object).group.as_str()
 }

@@ -10,7 +10,8 @@ use farshore_ramen_lab::{App, DRPC, PV, PVC, classes};
 use serde_json::{Value, json};
 
 use super::{Application, Data, Engine, Listing, Verdict, complaints, is_true};
-use crate::applications::cluster::{Cluster, Id};
+use crate::applications::cluster::Cluster;
+use crate::applications::install::WORKLOADS;
 
 const NAMESPACE: &str = "ramen-ops";
 
@@ -24,6 +25,9 @@ fn placed(app: &Application) -> App {
 }
 
 impl Engine for Ramen {
+    const NOTICE: u64 = 640;
+    const LEFTOVERS: &[&str] = &["only cluster SITE has", "cluster SITE has another"];
+
     async fn start() -> Result<Self> {
         let lab = super::start(crate::RAMEN).await?;
         for site in SITES {
@@ -107,17 +111,23 @@ impl Engine for Ramen {
     ) -> Result<()> {
         let (user, placed) = (self.0.ramen_user()?, placed(app));
         user.ask(&placed, "Relocate", to).await?;
-        user.progressed(&placed, "WaitOnUserToCleanUp").await?;
+        // Without a PVC it does not wait for the cleanup.
+        let has_arrived = |it: &Value| {
+            let status = &it["status"];
+            status["phase"] == "Relocated" && status["preferredDecision"]["clusterName"] == to
+        };
+        let waits =
+            |it: &Value| it["status"]["progression"] == "WaitOnUserToCleanUp" || has_arrived(it);
+        user.until_drpc(&placed, waits).await?;
         let source = Cluster::connect(&self.0.lab, peer_of(to)).await?;
         for (id, object) in primary {
-            let is_platform = app.platform.iter().any(|it| Id::of(it) == *id);
-            if app.namespaces.contains(&id.namespace) && !is_platform {
+            let kind = id.kind.as_str();
+            let is_asked_for = WORKLOADS.contains(&kind) || [PVC, "Secret"].contains(&kind);
+            if app.namespaces.contains(&id.namespace) && is_asked_for {
                 source.delete(object).await?;
             }
         }
-        let relocated = |it: &Value| {
-            it["status"]["phase"] == "Relocated" && it["status"]["progression"] == "Completed"
-        };
+        let relocated = |it: &Value| has_arrived(it) && it["status"]["progression"] == "Completed";
         user.until_drpc(&placed, relocated).await.map(drop)
     }
 }

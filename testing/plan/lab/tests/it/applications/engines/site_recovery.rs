@@ -29,6 +29,9 @@ fn machines(app: &Application) -> Vec<Vm> {
 }
 
 impl Engine for SiteRecovery {
+    const NOTICE: u64 = 370;
+    const LEFTOVERS: &[&str] = &["only cluster SITE has"];
+
     async fn start() -> Result<Self> {
         let lab = super::start(crate::VMS).await?;
         let user = lab.site_recovery_user()?;

@@ -28,6 +28,9 @@ impl Testudo {
 }
 
 impl Engine for Testudo {
+    const NOTICE: u64 = 100;
+    const LEFTOVERS: &[&str] = &[];
+
     async fn start() -> Result<Self> {
         let lab = super::start(crate::TESTUDO).await?;
         lab.testudo_user()?.register().await?;
