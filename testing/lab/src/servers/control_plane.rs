@@ -197,6 +197,8 @@ impl ControlPlane {
             &[
                 &format!("--etcd-servers=unix://{STORE}"),
                 "--bind-address=127.0.0.1",
+                // Otherwise it looks for a default route, and ends on a machine without one.
+                "--advertise-address=127.0.0.1",
                 &format!("--secure-port={own}"),
                 "--tls-cert-file=serving.pem",
                 "--tls-private-key-file=serving.key",
