@@ -61,7 +61,7 @@ pub async fn power_off(cluster: Cluster) -> anyhow::Result<()> {
 }
 
 /// Starts MinIO in the hub's folder, which belongs to neither site.
-fn start_store() -> anyhow::Result<()> {
+pub fn start_store() -> anyhow::Result<()> {
     let [access, secret] = STORE_KEYS;
     let minio = format!(
         "MINIO_ROOT_USER={access} MINIO_ROOT_PASSWORD={secret} MINIO_UPDATE=off MINIO_BROWSER=off

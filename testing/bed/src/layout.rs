@@ -8,7 +8,7 @@ pub const NAMESPACE: &str = "farshore-bed";
 pub const GATEWAY: &str = "10.77.0.1";
 /// Where guests report their writes.
 pub const LEDGER: &str = "10.77.0.1:9100";
-/// The object store of Testudo's bed, and the keys of every bed's stores, which are valid only there.
+/// The object store of Testudo's bed and of a VM's backups, and the keys of every bed's stores, which are valid only there.
 pub const STORE: &str = "10.77.0.1:9000";
 pub const STORE_KEYS: [&str; 2] = ["bed-access", "bed-secret"];
 

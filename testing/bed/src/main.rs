@@ -23,6 +23,7 @@ mod shell;
 mod stand_ins;
 mod stories;
 mod topolvm;
+mod velero;
 mod watch;
 
 use std::fs;
@@ -76,6 +77,9 @@ enum Command {
         /// Run Site Recovery's story of a Linux VM that is restored after its namespace was deleted in place of the main one
         #[arg(long, group = "story")]
         deleted_namespace: bool,
+        /// Run Site Recovery's story of a Linux VM that Velero backs up and restores in place of the main one
+        #[arg(long, group = "story")]
+        backup: bool,
         /// Run Site Recovery's story of drains and a retired node in place of the main one
         #[arg(long, group = "story")]
         maintenance: bool,
@@ -171,6 +175,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             storage,
             libvirt,
             deleted_namespace,
+            backup,
             maintenance,
             applications,
             benchmark,
@@ -185,6 +190,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
                 (deleted_namespace, Variant::DeletedNamespace),
+                (backup, Variant::Backup),
                 (maintenance, Variant::Maintenance),
                 (applications, Variant::Applications),
                 (benchmark, Variant::Benchmark),
@@ -193,10 +199,13 @@ async fn run(command: Command) -> anyhow::Result<()> {
             .find_map(|(chosen, variant)| chosen.then_some(variant))
             .unwrap_or(Variant::Main);
             let steps = stories::steps(build.engine, variant, from.as_deref())?;
+            if backup {
+                velero::prepare().await?;
+            }
             // These stories run on the bed of another.
             let variant = match (build.engine, variant) {
                 (Engine::Testudo, Variant::Points) => Variant::Main,
-                (_, Variant::DeletedNamespace) => Variant::Libvirt,
+                (_, Variant::DeletedNamespace | Variant::Backup) => Variant::Libvirt,
                 _ => variant,
             };
             test(build, variant, steps, keep, from).await

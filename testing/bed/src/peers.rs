@@ -9,6 +9,7 @@ use crate::shell::run;
 
 const KUBEVIRT: [&str; 2] = ["virt-api", "virt-controller"];
 pub const VELERO: [&str; 3] = ["velero", "velero-restore-helper", "velero-plugin-for-aws"];
+pub const VELERO_PLUGINS: [&str; 2] = ["velero-plugin-for-aws", "kubevirt-velero-plugin"];
 const TOPOLVM: [&str; 6] = [
     "hypertopolvm",
     "csi-provisioner",
@@ -125,6 +126,11 @@ impl Peers {
 /// The folder with Velero's programs. Nothing stands in for them: the lab does that.
 pub fn velero() -> anyhow::Result<PathBuf> {
     required("Testudo", &VELERO)
+}
+
+/// The folder with Velero and the plugins that it needs for a VM.
+pub fn velero_for_vms() -> anyhow::Result<PathBuf> {
+    required("this story", &[&["velero"], &VELERO_PLUGINS[..]].concat())
 }
 
 /// The folder with the programs of Ramen's peers, and the original operator.

@@ -145,6 +145,13 @@ pub(super) const PARTS: &[Part] = &[
         |shell| bed(shell, "site-recovery --deleted-namespace"),
     )
     .peer("FARSHORE_PEERS/virt-launcher"),
+    Part::new(
+        "bed/backup",
+        "Velero's backup and restore of that VM",
+        |shell| bed(shell, "site-recovery --backup"),
+    )
+    .tools(&["curl"])
+    .peer("FARSHORE_PEERS/kubevirt-velero-plugin"),
     Part::new("bed/maintenance", "drains and a retired node", |shell| {
         bed(shell, "site-recovery --maintenance")
     }),

@@ -24,6 +24,7 @@ pub enum Variant {
     Storage,
     Libvirt,
     DeletedNamespace,
+    Backup,
     Maintenance,
     Applications,
     Benchmark,
@@ -45,13 +46,14 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
             | Variant::Storage
             | Variant::Libvirt
             | Variant::DeletedNamespace
+            | Variant::Backup
             | Variant::Maintenance,
         ) => {
             bail!("only Site Recovery has that story")
         }
         (Engine::Testudo, Variant::Applications) => names(applications::Step::value_variants()),
         (_, Variant::Applications) => bail!("--applications: only Testudo has that story"),
-        (Engine::SiteRecovery, Variant::Libvirt | Variant::DeletedNamespace) => {
+        (Engine::SiteRecovery, Variant::Libvirt | Variant::DeletedNamespace | Variant::Backup) => {
             names(libvirt::steps(variant))
         }
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),

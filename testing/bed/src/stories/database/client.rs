@@ -18,10 +18,23 @@ use crate::packages::POSTGRESQL;
 /// Creates the tables, and waits until the client writes to them.
 pub async fn start(database: &Database) -> anyhow::Result<()> {
     database.create_tables().await?;
+    resume()?;
+    ledger::writes(database.site).await
+}
+
+/// Leaves the nodes' processors to other work.
+pub async fn pause() -> anyhow::Result<()> {
+    if daemons::is_started(Cluster::Hub, "client") {
+        daemons::kill(Cluster::Hub, "client").await?;
+    }
+    Ok(())
+}
+
+pub fn resume() -> anyhow::Result<()> {
     if !daemons::is_started(Cluster::Hub, "client") {
         daemons::start(Cluster::Hub, "client", "farshore-bed client")?;
     }
-    ledger::writes(database.site).await
+    Ok(())
 }
 
 pub async fn serve() -> anyhow::Result<()> {

@@ -4,13 +4,13 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
 use super::user::{ZONE, command, output, policy, reported, show};
-use super::{BOTH, checks, deleted_namespace, leftovers, linux, manual, specs};
+use super::{BOTH, backup, checks, deleted_namespace, leftovers, linux, manual, specs};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{now, progress, until};
 use crate::stories::Variant;
 use crate::stories::database::ledger::{self, Ledger};
 use crate::stories::database::{Database, SHOP, client};
-use crate::{clusters, layout};
+use crate::{clusters, layout, velero};
 
 const WAIT: &str = "--yes --wait --timeout 30m";
 
@@ -29,6 +29,9 @@ pub enum Step {
     DeleteNamespace,
     Restore,
     Restored,
+    StartVelero,
+    BackUp,
+    RestoreBackup,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -43,6 +46,14 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             Restore,
             Restored,
         ],
+        Variant::Backup => &[
+            StartVm,
+            Install,
+            Protect,
+            StartVelero,
+            BackUp,
+            RestoreBackup,
+        ],
         _ => &Step::value_variants()[..TakePoint as usize],
     }
 }
@@ -56,6 +67,9 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::DeleteNamespace => return deleted_namespace::delete().await,
         Step::Restore => return deleted_namespace::restore().await,
         Step::Restored => return deleted_namespace::check().await,
+        Step::StartVelero => return velero::start(East).await,
+        Step::BackUp => backup::take().await?,
+        Step::RestoreBackup => return without_restart(&[East], backup::restore()).await,
         Step::Protect => {
             let options = "--group shop --online --copy-dependencies";
             show(&format!("kubectl dr protect shop/db01 {options} {WAIT}")).await?;

@@ -13,7 +13,7 @@ use crate::stories::database::SHOP;
 
 pub const VM: &str = "db01";
 /// Each volume, with the offset of its file system.
-const VOLUMES: [(&str, u32); 2] = [("root", 32 << 20), ("log", 0)];
+pub const VOLUMES: [(&str, u32); 2] = [("root", 32 << 20), ("log", 0)];
 
 /// Writes the images to new volumes on east, as CDI would, and creates the VM.
 pub async fn create() -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! Site Recovery's story, as a user would type it.
 
+mod backup;
 mod checks;
 mod deleted_namespace;
 mod disks;
