@@ -1,6 +1,6 @@
 //! The parts of `verify`. They use the build of the tests.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::part::{Part, UPSTREAM_CRDS, VELERO};
 use super::shell::Shell;
@@ -34,6 +34,19 @@ pub(super) const PARTS: &[Part] = &[
     )
     .tools(&["minio", "iproute2"])
     .peer(VELERO),
+    Part::new(
+        "flux",
+        "a failover and a failback under Flux's controllers and Sealed Secrets",
+        flux,
+    )
+    .tools(&["kubectl", "jq", "busybox-static", "iproute2"])
+    .peer("FARSHORE_PEERS/helm-controller"),
+    Part::new(
+        "applications",
+        "a folder of applications is protected, tested, failed over and failed back",
+        applications,
+    )
+    .peer(APPLICATIONS),
     Part::new("browser", "every test of the console in Chromium", browser)
         .tools(&["kubectl", "chromium", "curl", "openssl"]),
     Part::new("demos", "the demos that the gate does not run", |shell| {
@@ -123,6 +136,8 @@ pub(super) const PARTS: &[Part] = &[
     .tools(&["actionlint", "shellcheck"]),
 ];
 
+const APPLICATIONS: &str = "FARSHORE_APPLICATIONS";
+
 /// Webhooks, validation rules, finalizers, garbage collection, permissions, and the servers' own processes.
 const ABOUT_THE_SERVER: &[&str] = &[
     "scenarios::admission::",
@@ -169,6 +184,19 @@ fn velero(shell: &mut Shell) -> Result<()> {
     shell.pass_folder(UPSTREAM_CRDS)?;
     shell.kube_assets()?;
     shell.tests(&["comparison::"], &["--include-ignored"])
+}
+
+fn flux(shell: &mut Shell) -> Result<()> {
+    shell.pass_folder("FARSHORE_PEERS")?;
+    shell.kube_assets()?;
+    let lab = shell.built("dev", "farshore")?;
+    shell.put_on_path(lab.parent().context("the lab has no folder")?.into())?;
+    run(&mut shell.command("testing/flux/run"))
+}
+
+fn applications(shell: &mut Shell) -> Result<()> {
+    shell.pass_folder(APPLICATIONS)?;
+    shell.tests(&["applications::"], &["--ignored", "--nocapture"])
 }
 
 fn upstream_crds(shell: &mut Shell) -> Result<()> {
