@@ -1,7 +1,6 @@
 //! What is kept of an object: enough to tell whose it is and whether another equals it, and none of its content.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -9,9 +8,9 @@ use kube::core::{Selector, SelectorExt};
 use serde_json::Value;
 
 use super::links::{self, Labels, Links};
-use super::{Class, Resource, Rule};
+use super::{Class, Id, Resource, Rule};
 use crate::object::{annotation, controller, is_deleted, label, labels, name, namespace, uid};
-use crate::{ObjectRef, digest, once};
+use crate::{digest, once};
 
 /// Users make these the owners of other objects, so that both are deleted together. No controller recreates what they own.
 const PASSIVE_OWNERS: [&str; 9] = [
@@ -25,32 +24,6 @@ const PASSIVE_OWNERS: [&str; 9] = [
     "VirtualMachine",
     "VirtualMachineInstance",
 ];
-
-/// An object as others refer to it. Most references do not state the API group.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Id {
-    pub kind: String,
-    /// Empty for a cluster-scoped object.
-    pub namespace: String,
-    pub name: String,
-}
-
-impl Id {
-    pub fn new(kind: &str, namespace: &str, name: &str) -> Self {
-        Self {
-            kind: kind.into(),
-            namespace: namespace.into(),
-            name: name.into(),
-        }
-    }
-}
-
-/// `Ingress shop/storefront`.
-impl fmt::Display for Id {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        ObjectRef::new(&self.kind, &self.namespace, &self.name).fmt(f)
-    }
-}
 
 /// One object of an inventory.
 #[derive(Clone, Debug)]

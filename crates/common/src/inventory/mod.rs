@@ -13,6 +13,7 @@
 
 mod compare;
 mod discovery;
+mod id;
 mod item;
 mod links;
 mod members;
@@ -22,6 +23,7 @@ mod tests;
 
 pub use compare::{ACCEPT, Difference, Entry, OBJECTS_NOT_CARRIED, State, is_accepted, problem};
 pub use discovery::{Discovery, Resource};
-pub use item::{Id, Item, content};
+pub use id::Id;
+pub use item::{Item, content};
 pub use members::{Inventory, Site};
 pub use rules::{Class, HeldField, Rule, Rules};
