@@ -56,7 +56,8 @@ fn operator(cluster: &str) -> &'static str {
     }
 }
 
-/// Whether a request may change something. A Lease is renewed whatever happens.
+/// Whether a request may change something. A Lease is renewed whatever happens, and a review stores nothing.
 fn is_work(method: &str, target: &str) -> bool {
-    !["GET", "HEAD", "OPTIONS"].contains(&method) && !target.contains("/leases")
+    let harmless = ["/leases", "/selfsubjectrulesreviews"];
+    !["GET", "HEAD", "OPTIONS"].contains(&method) && !harmless.iter().any(|it| target.contains(it))
 }

@@ -165,7 +165,8 @@ async fn is_quiet(user: &CheckedUser) {
     pass(60).await;
     for (cluster, mark) in CLUSTERS.into_iter().zip(marks) {
         let mut writes = user.lab.cluster(cluster).server.writes_since(mark);
-        writes.retain(|write| write.user.contains(NAMESPACE) && write.resource != "leases");
+        let harmless = ["leases", "selfsubjectrulesreviews"];
+        writes.retain(|it| it.user.contains(NAMESPACE) && !harmless.contains(&&*it.resource));
         assert!(writes.is_empty(), "{cluster}: {writes:?}");
     }
 }
