@@ -736,6 +736,11 @@ spec:
                           The captured objects, as `Kind namespace/name`. One has a checksum if a restore
                           would not update an existing copy.
                         type: object
+                      excluded:
+                        description: The types that its cluster neither captures nor restores.
+                        items:
+                          type: string
+                        type: array
                       required:
                         description: The objects that neither a restore nor GitOps creates.
                         items:

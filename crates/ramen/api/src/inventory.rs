@@ -47,6 +47,9 @@ pub struct ObjectList {
     /// The captured objects, as `Kind namespace/name`. One has a checksum if a restore would not update an existing copy.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub captured: BTreeMap<String, String>,
+    /// The types that its cluster neither captures nor restores.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub excluded: Vec<String>,
     /// The objects that neither a restore nor GitOps creates.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub required: Vec<Entry>,

@@ -62,7 +62,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use namespaces::lacks_permission_to_label;
 pub use placement::Placement;
-pub use relocate::removal_notice;
+pub use relocate::{is_removed_by_user, removal_notice};
 use serde_json::Value;
 pub use site::{Delivery, Namespace, Site};
 

@@ -103,10 +103,27 @@ pub(super) fn cleanup(site: &Site) -> String {
     let claims = site.status().into_iter().flat_map(|it| &it.protected_pvcs);
     let claims = claims.map(|it| format!("PVC {}/{}", it.namespace, it.name));
     let all = Vec::from_iter(former.workloads.iter().cloned().chain(claims)).join(", ");
-    match former.starters.join(", ") {
-        starters if starters.is_empty() => format!("Delete {all}"),
+    request(&former.starters, &all)
+}
+
+/// A starter that is only suspended is still named by `Recoverable`, until it is accepted.
+fn request(starters: &[String], rest: &str) -> String {
+    match starters.join(", ") {
+        starters if starters.is_empty() => format!("Delete {rest}"),
         starters => format!(
-            "First delete or suspend what would start it again: {starters}. Then delete {all}"
+            "First delete or suspend what would start it again: {starters}. Add the Kind/name of what you suspend to the DRPC's annotation {ACCEPT}. Then delete {rest}"
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_to_suspend_says_how_to_accept_what_stays() {
+        let advice = request(&["HelmRelease shop/web".into()], "Deployment shop/web");
+        assert!(advice.contains("suspend") && advice.contains(ACCEPT));
+        assert_eq!(request(&[], "PVC shop/a"), "Delete PVC shop/a");
     }
 }

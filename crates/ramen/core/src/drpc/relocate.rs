@@ -70,10 +70,15 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
     Ok(())
 }
 
+/// Whether the user has to delete the application on the cluster that it leaves. Otherwise GitOps does.
+pub fn is_removed_by_user(drpc: &DRPlacementControl) -> bool {
+    let placement = drpc.spec.placement_ref.name.as_deref().unwrap_or_default();
+    placement.is_empty() || !drpc.spec.protected_namespaces.is_empty()
+}
+
 /// What a relocation will wait for, and who has to do it.
 pub fn removal_notice(drpc: &DRPlacementControl) -> String {
-    let placement = drpc.spec.placement_ref.name.as_deref().unwrap_or_default();
-    let who = match placement.is_empty() || !drpc.spec.protected_namespaces.is_empty() {
+    let who = match is_removed_by_user(drpc) {
         true => "At WaitOnUserToCleanUp, you",
         false => "GitOps",
     };

@@ -3,21 +3,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rules};
+use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rule, Rules};
 use farshore_common::object::{controller, has_finished, name, namespace, text, uid};
+use farshore_common::text::fits;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::kinds::SECRET;
 
-/// Derived kinds that users also create themselves. Nothing would recreate such an object.
-const ALSO_STANDALONE: [&str; 5] = [
-    "pods",
-    "replicasets.apps",
-    "endpoints",
-    "endpointslices.discovery.k8s.io",
-    "virtualmachineinstances.kubevirt.io",
+/// Derived kinds that only report on their cluster, and OpenShift's second names for other kinds. Any other may have an
+/// object that nothing would recreate.
+const NEVER_RESTORED: [&str; 13] = [
+    "events",
+    "events.events.k8s.io",
+    "leases.coordination.k8s.io",
+    "*.metrics.k8s.io",
+    "ciliumendpoints.cilium.io",
+    "secretproviderclasspodstatuses.secrets-store.csi.x-k8s.io",
+    "*.wgpolicyk8s.io",
+    "*.openreports.io",
+    "*.reports.kyverno.io",
+    "*.aquasecurity.github.io",
+    "roles.authorization.openshift.io",
+    "rolebindings.authorization.openshift.io",
+    "*.project.openshift.io",
 ];
+/// The one kind that is restored before its Secret. Its controller adopts no Secret, and can only write the same content.
+/// Others would generate a new password or key.
+const SEALED_SECRETS: &str = "sealedsecrets.bitnami.com";
 /// Part of the annotations of Velero's restore hooks. They run only in a pod that Velero has restored.
 const RESTORE_HOOK: &str = "hook.restore.velero.io/";
 
@@ -29,7 +42,9 @@ pub struct Contents {
     uids: BTreeSet<String>,
     /// Each derived resource, with the UIDs of the objects that must be restored for all of its objects to come back.
     derived: BTreeMap<String, BTreeSet<String>>,
-    /// The objects whose controller writes a Secret, by their UID.
+    /// The resources of which [`keeps_content`] holds.
+    kept: BTreeSet<String>,
+    /// The SealedSecrets, by their UID.
     writers: BTreeMap<String, Arc<Resource>>,
     secrets: Vec<Value>,
 }
@@ -58,13 +73,19 @@ impl Contents {
         self.uids.insert(uid(object).into());
         if rule.class == Class::Derived {
             let needed = self.derived.entry(resource.into()).or_default();
-            if ALSO_STANDALONE.contains(&resource) && !has_finished(object) {
+            let has_run =
+                (kind == "Pod" || resource.ends_with(".kubevirt.io")) && has_finished(object);
+            if !(has_run || NEVER_RESTORED.iter().any(|it| fits(it, resource))) {
                 needed.insert(recreator(object).unwrap_or("nothing").into());
             }
         }
         if !rule.class.is_compared() {
             return;
         }
+        if keeps_content(resource, rule) {
+            self.kept.insert(resource.into());
+        }
+        let is_sealed = resource == SEALED_SECRETS;
         let resource = Arc::new(Resource {
             api_version: text(&object["apiVersion"]).into(),
             kind: kind.into(),
@@ -73,7 +94,7 @@ impl Contents {
         });
         self.items
             .extend(Item::read(&resource, rule, object).map(Arc::new));
-        if !rule.secret.is_empty() {
+        if is_sealed {
             self.writers.insert(uid(object).into(), resource);
         }
     }
@@ -105,7 +126,12 @@ impl Contents {
         recreated.map(|(resource, _)| resource)
     }
 
-    /// The Secrets of the captured objects whose kind is known to write one.
+    /// The resources of which [`keeps_content`] holds.
+    pub(super) fn kept_resources(&self) -> impl Iterator<Item = &String> {
+        self.kept.iter()
+    }
+
+    /// The Secrets of the captured SealedSecrets.
     pub(super) fn owned_secrets(&self) -> Vec<OwnedSecret> {
         let owned = self.secrets.iter().filter_map(|secret| {
             let (owner, of) = (controller(secret)?, &secret["metadata"]);
@@ -128,13 +154,24 @@ impl Contents {
     }
 }
 
+/// Whether a failback leaves an existing object of this kind as it is, because each site may have its own content.
+pub(super) fn keeps_content(resource: &str, rule: &Rule) -> bool {
+    rule.per_site
+        && rule.class != Class::Workload
+        && !["secrets", "serviceaccounts"].contains(&resource)
+}
+
 /// The UID of the controller that would create an equal object.
 fn recreator(object: &Value) -> Option<&str> {
     let annotations = object["metadata"]["annotations"].as_object();
     if (annotations.into_iter().flatten()).any(|(key, _)| key.contains(RESTORE_HOOK)) {
         return None;
     }
-    Some(controller(object)?.uid)
+    let owner = controller(object)?;
+    // A VM's revision is the only copy of its instance type as it was.
+    let is_recreated = object["kind"] != "ControllerRevision"
+        || ["StatefulSet", "DaemonSet"].contains(&owner.kind);
+    is_recreated.then_some(owner.uid)
 }
 
 fn without_nulls(value: Value) -> Value {

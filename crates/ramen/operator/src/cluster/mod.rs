@@ -36,6 +36,7 @@ struct SharedState {
     vgr_lock: tokio::sync::Mutex<()>,
     tasks: kube_objects::Tasks,
     captures: needs::Captures,
+    readings: needs::Readings,
 }
 
 /// Runs the process until it is shut down or loses its Lease.
@@ -49,6 +50,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             vgr_lock: ().into(),
             tasks: kube_objects::Tasks::new(&frame),
             captures: Default::default(),
+            readings: needs::Readings::new(&frame),
         });
         let cx = Context::new(frame, CLUSTER, state);
         let controllers = vec![

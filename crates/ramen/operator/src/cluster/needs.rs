@@ -3,23 +3,70 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use farshore_common::inventory::Rules;
+use farshore_common::inventory::{Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::added::Capture;
-use farshore_ramen_core::kinds::POD;
+use farshore_ramen_core::kinds::{POD, VRG};
 use farshore_ramen_core::vrg::Observed;
 use farshore_ramen_core::vrg::needs::{Captured, reference};
-use farshore_runtime::frame::lock;
+use farshore_runtime::frame::{Frame, lock};
 use farshore_runtime::needs::{lacks, unserved};
 use farshore_velero::stored::{each_file, resource_at};
 use serde_json::Value;
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::Context;
 
 /// The last capture of each VRG, by its UID and whether it is being restored, so that each is downloaded once.
 pub(super) type Captures = Mutex<BTreeMap<(String, bool), (Capture, Arc<Captured>)>>;
+
+/// The longest that a reconcile waits for the inventory. One slow webhook must not delay every failover.
+const INVENTORY_WAIT: Duration = Duration::from_secs(2);
+
+/// The reads of the inventory. Each outlasts its reconcile, so that a slow one ends too.
+pub(super) struct Readings {
+    /// Belongs to no reconcile.
+    frame: Frame,
+    running: Mutex<JoinSet<()>>,
+}
+
+impl Readings {
+    pub fn new(frame: &Frame) -> Self {
+        Self {
+            frame: frame.clone(),
+            running: Mutex::default(),
+        }
+    }
+
+    /// If the receiver is dropped, the VRG is woken when the read ends.
+    fn start(&self, o: &Observed) -> oneshot::Receiver<Result<Arc<Inventory>, Cause>> {
+        let (frame, vrg, since) = (
+            self.frame.clone(),
+            o.vrg.metadata.clone(),
+            o.inventory_since(),
+        );
+        let namespaces = Vec::from_iter(o.namespaces().into_iter().map(String::from));
+        let (sender, receiver) = oneshot::channel();
+        let mut running = lock(&self.running);
+        while running.try_join_next().is_some() {}
+        running.spawn(async move {
+            let (cluster, names) = (
+                frame.home(),
+                Vec::from_iter(namespaces.iter().map(String::as_str)),
+            );
+            let read = frame.inventory(&cluster, &names, since).await;
+            if sender.send(read).is_err() {
+                frame.wake(VRG.kind, meta::namespace(&vrg), meta::name(&vrg));
+            }
+        });
+        receiver
+    }
+}
 
 /// Fills in [`Observed::needs`], once the PVCs and the stores are read.
 pub(super) async fn observe(cx: &Context, o: &mut Observed) -> Result<(), Cause> {
@@ -52,12 +99,14 @@ pub(super) async fn compare(cx: &Context, o: &mut Observed) {
         return;
     }
     o.inventory.rules = frame.kind_rules().await;
-    let read = (frame.inventory(&cluster, &o.namespaces(), o.inventory_since())).await;
-    match read {
-        Ok(objects) => o.inventory.objects = Some(objects),
-        Err(why) => o.inventory.error = Some(why),
+    match timeout(INVENTORY_WAIT, cx.state.readings.start(o)).await {
+        Ok(Ok(Ok(objects))) => o.inventory.objects = Some(objects),
+        Ok(Ok(Err(why))) => o.inventory.error = Some(why),
+        _ => o.inventory.is_pending = true,
     }
-    o.inventory.differences = frame.recheck(&cluster, o.differences()).await;
+    let found = o.differences();
+    let rechecked = timeout(INVENTORY_WAIT, frame.recheck(&cluster, found.clone())).await;
+    o.inventory.differences = rechecked.unwrap_or(found);
 }
 
 async fn captured(

@@ -7,7 +7,7 @@
 mod primary;
 mod standby;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::sync::Arc;
 
@@ -38,12 +38,14 @@ pub struct Check {
     pub objects: Option<Arc<Inventory>>,
     /// What is left of [`Observed::differences`] after each was read again.
     pub differences: Vec<Difference>,
+    /// Whether they are still being read. The last verdict stays.
+    pub is_pending: bool,
     /// Why the objects could not be read.
     pub error: Option<Cause>,
 }
 
 impl Observed {
-    /// Whether [`Self::inventory`] must be read. No step of an action waits for that.
+    /// Whether [`Self::inventory`] must be read. A slow read continues in the background.
     pub fn reads_inventory(&self, now: Timestamp) -> bool {
         if !self.is_primary() {
             return self.is_standby() && self.stores_inventory() && self.asked_objects().is_some();
@@ -124,7 +126,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Probl
         false => standby::run(pass),
     };
     let is_waiting = o.inventory.objects.is_some() && o.current_objects().is_none();
-    if is_waiting || o.inventory.error.is_some() {
+    if is_waiting || o.inventory.is_pending || o.inventory.error.is_some() {
         pass.requeue = pass.requeue.min(POLL);
     } else if !is_known && o.is_primary() && !o.is_captured() {
         // Only for its wake-up.

@@ -43,6 +43,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
         status.capture_time = o.capture_to_check().and_then(|it| it.start_time.clone());
         status.plan = o.current_plan();
         list_captured(o, &captured, &mut status.objects);
+        status.objects.excluded = o.excluded_types();
         status.removable = captured.items().filter_map(removable).collect();
         truncate(&mut status.removable, |it| json!(it).to_string().len());
         if !o.vrg.spec.protected_namespaces.is_empty() {

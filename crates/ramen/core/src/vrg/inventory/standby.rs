@@ -19,6 +19,11 @@ impl Observed {
             return Vec::new();
         }
         let mut all = here.differences(&asked.required);
+        // Whoever can annotate the VRG must learn nothing about other namespaces.
+        let namespaces = self.namespaces();
+        all.retain(|it| {
+            it.entry.namespace.is_empty() || namespaces.contains(&it.entry.namespace.as_str())
+        });
         // The check of the application's needs has named these.
         let absent = Vec::from_iter(self.needs.absent.iter().map(ToString::to_string));
         all.retain(|it| !absent.contains(&it.entry.id().to_string()));

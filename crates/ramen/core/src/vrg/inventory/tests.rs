@@ -11,7 +11,7 @@ use crate::vrg::tests::typed;
 
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
 
-fn object(version: &str, kind: &str, name: &str, mut rest: Value) -> Value {
+pub(in crate::vrg) fn object(version: &str, kind: &str, name: &str, mut rest: Value) -> Value {
     (rest["apiVersion"], rest["kind"]) = (json!(version), json!(kind));
     (rest["metadata"]["name"], rest["metadata"]["uid"]) = (json!(name), json!(name));
     if !kind.starts_with("Cluster") {
@@ -50,7 +50,7 @@ fn binding() -> Value {
 }
 
 /// The primary VRG of a discovered application.
-fn discovered() -> Observed {
+pub(in crate::vrg) fn discovered() -> Observed {
     let spec = json!({
         "pvcSelector": {}, "replicationState": "primary", "s3Profiles": [], "protectedNamespaces": ["shop"],
         "kubeObjectProtection": {},
@@ -65,10 +65,11 @@ fn discovered() -> Observed {
     o
 }
 
-fn captured(objects: &[Value]) -> Captured {
+pub(in crate::vrg) fn captured(objects: &[Value]) -> Captured {
     let mut all = Captured::default();
     for object in objects {
         (all.contents).add(&Rules::built_in(), &resource(object).name(), object);
+        (all.contents).keep_if_owned_secret(&resource(object).name(), object.clone());
     }
     all
 }
@@ -243,7 +244,7 @@ fn a_derived_kind_is_restored_only_for_an_object_that_nothing_would_recreate() {
         "cert-manager.io/v1",
         "CertificateRequest",
         "tls-1",
-        json!({}),
+        json!({"metadata": {"ownerReferences": [{"uid": "web", "controller": true}]}}),
     );
     let left_out = |pod: Value| {
         let all = captured(&[web(json!({})), request.clone(), pod]);
@@ -256,4 +257,93 @@ fn a_derived_kind_is_restored_only_for_an_object_that_nothing_would_recreate() {
     let mut hooked = owned;
     hooked["metadata"]["annotations"] = json!({"post.hook.restore.velero.io/command": "load"});
     assert_eq!(left_out(hooked), [requests]);
+}
+
+#[test]
+fn a_vms_revision_and_a_users_own_claim_or_chart_are_restored() {
+    let left_out = |version: &str, kind: &str, owner: Option<&str>| {
+        let owners =
+            Vec::from_iter(owner.map(|it| json!({"kind": it, "uid": "web", "controller": true})));
+        let derived = object(
+            version,
+            kind,
+            "x",
+            json!({"metadata": {"ownerReferences": owners}}),
+        );
+        let all = captured(&[web(json!({})), derived]);
+        all.contents.derived_resources().count() == 1
+    };
+    assert!(!left_out(
+        "apps/v1",
+        "ControllerRevision",
+        Some("VirtualMachine")
+    ));
+    assert!(left_out(
+        "apps/v1",
+        "ControllerRevision",
+        Some("StatefulSet")
+    ));
+    assert!(!left_out("resource.k8s.io/v1", "ResourceClaim", None));
+    assert!(!left_out("source.toolkit.fluxcd.io/v1", "HelmChart", None));
+    assert!(left_out("coordination.k8s.io/v1", "Lease", None));
+}
+
+#[test]
+fn a_leftover_is_named_and_not_deleted_if_the_primary_excludes_more_or_it_owns_a_pvc() {
+    let (kept, both) = ([map("kept", "x")], [map("kept", "x"), map("gone", "x")]);
+    let (mut east, mut west) = (primary_with(&both), primary_with(&kept));
+    assert!(compare(&mut east, &both, &west).is_empty());
+    assert_eq!(east.removable_leftovers().len(), 2);
+
+    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "gone"});
+    let claim = json!({"metadata": {"name": "data", "ownerReferences": [owner]}});
+    east.claims
+        .push(serde_json::from_str(&claim.to_string()).unwrap());
+    assert_eq!(
+        compare(&mut east, &both, &west),
+        ["leftover ConfigMap/gone"]
+    );
+
+    east.claims.clear();
+    west.kube_objects.excluded = Some("cm".into());
+    look(&mut west, &kept);
+    assert_eq!(
+        compare(&mut east, &both, &west),
+        ["leftover ConfigMap/gone"]
+    );
+    assert!(east.removable_leftovers().is_empty());
+}
+
+#[test]
+fn nothing_in_another_namespace_is_deleted_or_looked_up() {
+    let mut foreign = map("foreign", "x");
+    foreign["metadata"]["namespace"] = json!("bank");
+    let mut east = primary_with(&[foreign]);
+    assert_eq!(status(&east).removable.len(), 1);
+    let mut west = primary_with(&[map("kept", "x"), binding()]);
+    west.added.inventory.as_mut().unwrap().objects.required[0].namespace = "bank".into();
+    assert!(compare(&mut east, &[], &west).is_empty());
+    assert!(east.removable_leftovers().is_empty());
+}
+
+#[test]
+fn a_slow_inventory_leaves_the_last_verdict_and_is_asked_for_again() {
+    let mut o = discovered();
+    assert_eq!(compare(&mut o, &[], &primary_with(&[binding()])).len(), 1);
+    o.inventory = Check {
+        is_pending: true,
+        ..Check::default()
+    };
+    let mut pass = Pass {
+        o: &o,
+        status: Default::default(),
+        added: o.added.clone(),
+        report: Report::new(&[], None, Timestamp::UNIX_EPOCH),
+        steps: Vec::new(),
+        notes: Vec::new(),
+        requeue: POLL * 10,
+    };
+    assert!(run(&mut pass, &[]).is_empty());
+    assert_eq!(pass.added.comparison, o.added.comparison);
+    assert_eq!(pass.requeue, POLL);
 }

@@ -43,7 +43,7 @@ impl Observed {
     /// Whether the next capture is certain to take an object, and a restore to create it.
     pub(in crate::vrg) fn would_capture(&self, item: &Item) -> bool {
         let takes = |workflow: &Workflow| workflow.groups().any(|it| it.selects(item));
-        let excluded = velero::excluded(self, &Group::default());
+        let excluded = self.excluded_types();
         let names = [item.resource.plural.clone(), item.resource.name()];
         (self.valid_plan()).is_some_and(|it| takes(&it.backup) && takes(&it.restore))
             && !excluded.iter().any(|it| names.contains(it))

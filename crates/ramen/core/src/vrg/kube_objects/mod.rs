@@ -36,7 +36,7 @@ pub use observed::{Attempt, KubeObjects};
 pub(super) use record::adopt;
 pub(super) use release::release;
 use release::{delete_recipe_copy, release_objects};
-pub use restores::Restore;
+pub use restores::{Deletion, Restore};
 pub(super) use runs::interrupt;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -2,24 +2,31 @@
 
 use farshore_common::object::{namespace, path, text, uid};
 use farshore_common::words::list;
-use farshore_ramen_core::Write;
 use farshore_ramen_core::kinds::SECRET;
 use farshore_ramen_core::vrg::contents::OwnedSecret;
-use farshore_ramen_core::vrg::kube_objects::Restore;
+use farshore_ramen_core::vrg::kube_objects::{Deletion, Restore};
 use farshore_runtime::frame::Frame;
 use farshore_velero::kinds::RESTORE;
 use serde_json::{Value, json};
 
 use super::Context;
-use crate::shared;
 
 /// A success may have a warning: the application must start even if a leftover stays.
 pub(super) async fn start(cx: &Context, request: &Restore) -> Result<Option<String>, String> {
     let (frame, mut warnings) = (cx.frame.unwatched().live(), Vec::new());
-    for write in &request.deletions {
-        if let (Err(why), Write::Delete(kind, object)) = (shared::write(&frame, write).await, write)
-        {
-            let object = format!("{} {}", kind.kind, path(object));
+    for Deletion {
+        kind,
+        object,
+        cascades,
+    } in &request.deletions
+    {
+        let objects = frame.local::<Value>(*kind, &object.namespace);
+        let deleted = match cascades {
+            true => objects.delete_uid(&object.name, &object.uid).await,
+            false => objects.delete_orphaning(&object.name, &object.uid).await,
+        };
+        if let Err(why) = deleted {
+            let object = format!("{} {}/{}", kind.kind, object.namespace, object.name);
             warnings.push(format!("the leftover {object} was not deleted ({why})"));
         }
     }

@@ -124,6 +124,11 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     );
     assert_eq!(secret["data"]["a"], "Yg==");
 
+    let settings = on("east", "ConfigMap").get("settings").await?;
+    let owner =
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "settings", "uid": uid(&settings)});
+    let owned = json!({"metadata": {"name": "owned", "ownerReferences": [owner]}});
+    on("east", "Secret").create(owned).await?;
     let address = on("east", "Service").get("shop").await?["spec"]["clusterIP"].take();
     let host = json!({"spec": {"rules": [{"host": "new.example"}]}});
     on("west", "Ingress").patch("shop", host).await?;
@@ -144,6 +149,7 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     assert_eq!(service["spec"]["sessionAffinity"], "ClientIP");
     assert_eq!(service["spec"]["clusterIP"], address);
     assert!(on("east", "ConfigMap").get("settings").await?.is_null());
+    assert!(on("east", "Secret").get("owned").await?.is_object());
     assert!(sealed_on("east").get("password").await?.is_object());
     has_nothing_to_accept(&user, &app).await.map(drop)
 }
