@@ -37,6 +37,8 @@ fn names_of(resource: &DRBDResource, pvc: &str, index: i32) -> Names {
 pub(crate) enum Frontend {
     /// The PVC and PV, as they shall be.
     Ready,
+    /// It works, but an earlier release made its PV, which is not yet left out of backups.
+    Unlabelled,
     /// One of them is missing, being deleted, or has lost the label of its zone.
     Incomplete,
     /// A PVC that does not lead to the DRBD device.
@@ -67,7 +69,8 @@ pub(crate) async fn look(
         && pv.metadata.deletion_timestamp.is_none();
     Ok(match local.is_some_and(|l| l.path == device(volume)) {
         false => Frontend::Replaced,
-        true if is_complete => Frontend::Ready,
+        true if is_complete && pv.labels().contains_key(labels::NO_BACKUP) => Frontend::Ready,
+        true if is_complete => Frontend::Unlabelled,
         true => Frontend::Incomplete,
     })
 }
@@ -88,6 +91,11 @@ pub(crate) async fn ensure(
     let names = names_of(resource, &volume.pvc_name, volume.index);
     let claims = agent.own::<PersistentVolumeClaim>(&names.namespace);
     let volumes = agent.own::<PersistentVolume>("");
+    // Only the label: the spec of a PV in use cannot change.
+    if look(agent, resource, volume).await? == Frontend::Unlabelled {
+        let patch = json!({"metadata": {"labels": {labels::NO_BACKUP: "true"}}});
+        return volumes.merge(&names.volume, &patch).await;
+    }
     let labels = inherited_labels(resource);
     let existing = claims.get(&names.claim).await?;
     if let Some(claim) = existing.as_ref().filter(|c| !owned(c, resource)) {

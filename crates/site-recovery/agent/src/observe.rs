@@ -104,7 +104,8 @@ pub(crate) async fn observe(
     for volume in seen.resource.spec.all_volumes() {
         let frontend = frontend::look(agent, &seen.resource, volume).await?;
         let mut known = VolumeSeen {
-            frontend: frontend == Frontend::Ready,
+            frontend: matches!(frontend, Frontend::Ready | Frontend::Unlabelled),
+            frontend_unlabelled: frontend == Frontend::Unlabelled,
             frontend_replaced: frontend == Frontend::Replaced,
             ..VolumeSeen::default()
         };

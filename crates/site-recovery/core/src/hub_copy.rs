@@ -108,7 +108,7 @@ impl OpenRestore {
 }
 
 /// The copy of a request, for its DRBDResources. None if it has nothing but defaults.
-pub fn of_request(request: &ProtectionRequest) -> Option<String> {
+pub fn of_request(request: &ProtectionRequest, copy_networking: Option<bool>) -> Option<String> {
     let mut spec = fields(json!(request.spec));
     for shown in [
         "vmName",
@@ -121,6 +121,10 @@ pub fn of_request(request: &ProtectionRequest) -> Option<String> {
     }
     let defaults = json!({"rpo": 0, "syncMode": "Offline", "copyDependencies": false});
     spec.retain(|field, value| defaults[field] != *value);
+    // Its default is in the status, which a rebuilt hub lacks.
+    if let Some(chosen) = copy_networking.filter(|it| !it || request.spec.copy_dependencies) {
+        spec.insert("copyNetworking".into(), chosen.into());
+    }
     text(copy(&request.metadata, spec))
 }
 

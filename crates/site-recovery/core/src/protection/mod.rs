@@ -124,6 +124,12 @@ pub struct Observed {
     /// The name of its group; read only when the source has no VM.
     #[serde(default)]
     pub group: Option<String>,
+    /// The request's `copyNetworking`, or its default.
+    #[serde(default)]
+    pub copy_networking: Option<bool>,
+    /// Whether an earlier release or an earlier hub began the protection.
+    #[serde(default)]
+    pub is_inherited: bool,
     /// What was last found of the VM's surroundings on the standby site.
     #[serde(skip)]
     pub checks: Checks,

@@ -263,7 +263,12 @@ impl<'a> Repair<'a> {
                 .then(|| Write::patch(REQUEST, &json!({"metadata": left.metadata}), fields));
         }
         let copy = &self.seen.manifests(vm)?.record.request_copy;
-        for field in ["copyDependencies", "replicationPolicyRef", "syncMode"] {
+        for field in [
+            "copyDependencies",
+            "copyNetworking",
+            "replicationPolicyRef",
+            "syncMode",
+        ] {
             if let Some(value) = copy["spec"].get(field) {
                 fields["spec"][field] = value.clone();
             }

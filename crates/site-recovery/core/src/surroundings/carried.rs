@@ -5,6 +5,7 @@
 //! | any object | none, or a copy | the copy follows |
 //! | none | a copy | the copy is deleted |
 //! | a copy | its original | the original follows, unless it was changed too |
+//! | none, since its copy was deleted there | an unchanged original | the original is deleted |
 //! | none, or your own | your own | it is left alone, and a difference is named |
 
 use std::collections::BTreeMap;
@@ -110,6 +111,24 @@ pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<(Id, Resource)> {
         .collect()
 }
 
+/// The policies that restrict a VM on its primary site, and that the standby site is not seen to have.
+pub fn lacking_policies([primary, standby]: [&Inventory; 2], vm: &Item) -> Vec<Id> {
+    let members = super::members(primary, vm).into_iter();
+    let mut all = primary.entries(members.filter(|it| it.class == Class::Policy));
+    all.retain(|it| standby.find(it).is_none());
+    all.iter().map(|it| it.id()).collect()
+}
+
+/// Whether a workload other than a standby needs an object of this site. It need not be protected.
+pub fn is_in_use(site: &Inventory, object: &Id, is_standby: impl Fn(&Id) -> bool) -> bool {
+    let mut others = (site.items()).filter(|it| it.class == Class::Workload && !is_standby(&it.id));
+    others.any(|workload| {
+        let members = super::members(site, workload);
+        workload.links.contains(object)
+            || (members.iter()).any(|it| it.id == *object || it.links.contains(object))
+    })
+}
+
 /// One object, as both sites have it now.
 pub struct Pair<'a> {
     /// Its kind.
@@ -124,6 +143,12 @@ pub struct Pair<'a> {
     pub primary: Option<&'a Value>,
     /// The object on the standby site.
     pub standby: Option<&'a Value>,
+    /// Whether a request accepts that the sites differ in it.
+    pub is_accepted: bool,
+    /// Whether the standby site lacks a policy that restricts the VM. Nothing may lead to it from outside then.
+    pub is_unguarded: bool,
+    /// The [`origin`] of the copy that the primary site was seen to have while it was the primary.
+    pub origin: Option<&'a str>,
 }
 
 /// The next write for a [`Pair`], or the end.
@@ -135,19 +160,33 @@ pub enum Next {
     PatchStandby(Value),
     /// A merge patch for the primary site.
     PatchPrimary(Value),
-    /// Deletes the copy on the standby site.
+    /// Deletes the object on the standby site.
     Delete,
     /// Nothing is to be written. This difference remains.
     Done(Option<State>),
 }
 
-/// Whether Farshore has made it, and no deployment tool has taken it over.
-fn is_copy(object: &Value) -> bool {
+/// Whether a deployment tool counts it as its own.
+fn is_deployed(object: &Value) -> bool {
     let maps = ["labels", "annotations"].map(|map| object["metadata"][map].as_object());
     let mut keys = maps.into_iter().flatten().flat_map(|all| all.keys());
+    keys.any(|key| ownership::is_mark(key))
+}
+
+/// Whether Farshore has made it, and no deployment tool has taken it over.
+fn is_copy(object: &Value) -> bool {
     !label(object, labels::ZONE).is_empty()
         && !annotation(object, annotations::COPIED_FROM).is_empty()
-        && !keys.any(|key| ownership::is_mark(key))
+        && !is_deployed(object)
+}
+
+/// Of a copy: identifies its original, and the settings that this had.
+pub fn origin(object: &Value) -> Option<String> {
+    let original = annotation(object, annotations::COPIED_FROM)
+        .split('/')
+        .nth(1)?;
+    let stamp = annotation(object, annotations::COPIED_CONTENT);
+    is_copy(object).then(|| format!("{original}/{stamp}"))
 }
 
 /// The patch that lets external-dns publish a copy on the site where its VM runs.
@@ -162,7 +201,7 @@ pub fn release(object: &Value) -> Option<Value> {
 }
 
 impl Pair<'_> {
-    /// `is_in_use` tells whether another VM runs behind the object on the standby site.
+    /// `is_in_use` tells whether another workload runs behind the object on the standby site.
     pub fn next(&self, is_in_use: impl Fn() -> bool) -> Next {
         let primary = self.primary.filter(|it| !is_deleted(*it));
         // A token is valid on its own cluster only.
@@ -177,13 +216,52 @@ impl Pair<'_> {
             (_, Some(standby)) if is_deleted(standby) => {
                 Next::Done(primary.map(|_| State::Missing))
             }
-            (None, Some(standby)) if is_copy(standby) && !is_in_use() => Next::Delete,
+            (None, Some(standby))
+                if (is_copy(standby) || self.is_revoked(standby)) && !is_in_use() =>
+            {
+                Next::Delete
+            }
             (None, Some(_)) => Next::Done((!self.kind.is_secret()).then_some(State::Leftover)),
+            (Some(primary), None) if self.is_unguarded && self.exposes(primary) => {
+                Next::Done(Some(State::Missing))
+            }
+            (Some(primary), Some(standby))
+                if self.is_unguarded && self.exposes(primary) && !self.exposes(standby) =>
+            {
+                Next::Done(Some(State::Changed))
+            }
             (Some(primary), None) => Next::Create(self.new_copy(primary)),
             (Some(primary), Some(copy)) if is_copy(copy) => self.follow(primary, copy, is_in_use),
             (Some(copy), Some(original)) if is_copy(copy) => self.write_back(copy, original),
             (Some(primary), Some(standby)) => self.compare(primary, standby),
         }
+    }
+
+    /// Whether it leads to the VM from outside its cluster.
+    fn exposes(&self, object: &Value) -> bool {
+        let type_ = &object["spec"]["type"];
+        self.rule.class == Class::Route
+            || is_service(self.kind) && (*type_ == "LoadBalancer" || *type_ == "NodePort")
+    }
+
+    /// Whether the user has deleted this original's copy where the VM runs, and nothing else has a say in it.
+    fn is_revoked(&self, original: &Value) -> bool {
+        let has_selector = ["podSelector", "endpointSelector", "selector"]
+            .iter()
+            .any(|at| {
+                original["spec"][*at]
+                    .as_object()
+                    .is_some_and(|it| !it.is_empty())
+            });
+        // A policy for the whole namespace also guards pods that no inventory has.
+        let is_narrow = self.rule.class != Class::Policy || has_selector;
+        let identity = format!("{}/{}", uid(original), self.stamp(original));
+        self.origin == Some(identity.as_str())
+            && is_narrow
+            && !self.is_accepted
+            && !self.kind.is_secret()
+            && !is_deployed(original)
+            && original["metadata"]["ownerReferences"][0].is_null()
     }
 
     fn new_copy(&self, original: &Value) -> Value {
@@ -221,7 +299,10 @@ impl Pair<'_> {
     fn write_back(&self, copy: &Value, original: &Value) -> Next {
         let (wanted, found) = (self.settings(copy), self.settings(original));
         match (wanted == found, self.is_made_from(copy, original)) {
-            (false, true) => Next::PatchStandby(guarded(changes(&found, &wanted), original)),
+            // An accepted difference is each site's own setting.
+            (false, true) if !self.is_accepted => {
+                Next::PatchStandby(guarded(changes(&found, &wanted), original))
+            }
             (true, false) => {
                 let mut patch = Value::Null;
                 self.mark(&mut patch, self.clusters[1], original);

@@ -51,6 +51,10 @@ pub struct Checks {
 pub struct Comparison {
     /// What is not carried.
     pub differences: Vec<Difference>,
+    /// How many further differences were found, and not kept.
+    pub omitted: usize,
+    /// Whether a route or Service was not copied because a policy is missing.
+    pub is_withheld: bool,
     /// Whether the request could have one of them copied, and does not.
     pub could_copy: bool,
     /// Why an object was not copied.
@@ -79,11 +83,10 @@ pub fn rules() -> Rules {
     extended.expect("a test parses the table")
 }
 
-/// Whether a request has its VM's policies, routes and Services kept by [`carried`].
-pub fn copies_networking(request: &Extended<ProtectionRequest>) -> bool {
+/// A request's `copyNetworking`, or its default. With `copyDependencies` it turns [`carried`] on.
+pub fn copy_networking(request: &Extended<ProtectionRequest>) -> Option<bool> {
     let later = &request.extension;
-    let chosen = (later.spec.copy_networking).or(later.status.copy_networking_default);
-    request.spec.copy_dependencies && chosen == Some(true)
+    (later.spec.copy_networking).or(later.status.copy_networking_default)
 }
 
 /// A namespaced kind, as inventories name it.

@@ -1,15 +1,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::inventory::{Class, State};
-use farshore_common::kind::{Kind, SECRET, SERVICE, kind};
+use farshore_common::inventory::{Class, Id, Inventory, Item, State};
+use farshore_common::isolation::POLICY;
+use farshore_common::kind::{INGRESS, Kind, SECRET, SERVICE, kind};
 use farshore_common::object::annotation;
 use farshore_site_recovery_api::VmRef;
 use serde_json::{Value, json};
 
 use super::capacity::Demand;
-use super::carried::{Next, Pair};
+use super::carried::{self, Next, Pair};
 use super::{managers, resource, rules};
+use crate::kinds::VM;
 use crate::placement::{Node, Running};
 
 const DNS: &str = "external-dns.alpha.kubernetes.io/controller";
@@ -33,6 +35,9 @@ struct Sites {
     kind: Kind,
     both: [Option<Value>; 2],
     is_in_use: bool,
+    is_accepted: bool,
+    is_unguarded: bool,
+    origin: Option<String>,
 }
 
 impl Sites {
@@ -45,6 +50,9 @@ impl Sites {
             kind,
             both: [Some(original), None],
             is_in_use: false,
+            is_accepted: false,
+            is_unguarded: false,
+            origin: None,
         };
         assert_eq!(sites.settle(), None);
         sites
@@ -83,6 +91,9 @@ impl Sites {
                 clusters: ["a", "b"],
                 primary: self.both[0].as_ref(),
                 standby: self.both[1].as_ref(),
+                is_accepted: self.is_accepted,
+                is_unguarded: self.is_unguarded,
+                origin: self.origin.as_deref(),
             };
             match pair.next(|| self.is_in_use) {
                 Next::Done(state) => return state,
@@ -217,6 +228,105 @@ fn what_farshore_has_not_made_is_named_and_never_deleted() {
     assert_eq!(sites.settle(), Some(State::Changed));
     sites.both[0] = None;
     assert_eq!(sites.settle(), Some(State::Leftover));
+}
+
+#[test]
+fn an_accepted_difference_is_not_written_to_the_original() {
+    let mut sites = Sites::service();
+    let original = sites.get(0).clone();
+    sites.edit(1, &port(81));
+    sites.is_accepted = true;
+    assert_eq!(sites.fail_over(), Some(State::Changed));
+    assert_eq!(*sites.get(1), original);
+}
+
+#[test]
+fn nothing_leads_to_a_vm_from_outside_while_its_policy_is_missing() {
+    let typed = |type_: &str| json!({"spec": {"type": type_}});
+    for (kind, original, named) in [
+        (SERVICE, typed("ClusterIP"), None),
+        (SERVICE, typed("NodePort"), Some(State::Missing)),
+        (SERVICE, typed("LoadBalancer"), Some(State::Missing)),
+        (INGRESS, json!({"spec": {}}), Some(State::Missing)),
+    ] {
+        let mut sites = Sites::new(kind, original);
+        (sites.both[1], sites.is_unguarded) = (None, true);
+        assert_eq!(sites.settle(), named);
+        assert_eq!(sites.both[1].is_some(), named.is_none());
+    }
+    let mut sites = Sites::new(SERVICE, typed("ClusterIP"));
+    sites.is_unguarded = true;
+    sites.edit(0, &typed("LoadBalancer"));
+    assert_eq!(sites.settle(), Some(State::Changed));
+    assert_eq!(sites.get(1)["spec"]["type"], "ClusterIP");
+}
+
+#[test]
+fn an_original_goes_with_its_copy_only_if_nothing_else_has_a_say_in_it() {
+    let is_deleted = |mut sites: Sites, change: &dyn Fn(&mut Sites)| {
+        sites.fail_over();
+        sites.origin = carried::origin(sites.get(0));
+        sites.both[0] = None;
+        change(&mut sites);
+        let named = sites.settle();
+        assert_eq!(named.is_none(), sites.both[1].is_none());
+        named.is_none()
+    };
+    assert!(is_deleted(Sites::service(), &|_| {}));
+    assert!(!is_deleted(Sites::service(), &|it| it.is_in_use = true));
+    assert!(!is_deleted(Sites::service(), &|it| it.is_accepted = true));
+    for edit in [
+        port(81),
+        json!({"metadata": {"uid": "2"}}),
+        json!({"metadata": {"annotations": {"meta.helm.sh/release-name": "shop"}}}),
+        json!({"metadata": {"ownerReferences": [{"kind": "ConfigMap", "name": "shop"}]}}),
+    ] {
+        assert!(
+            !is_deleted(Sites::service(), &|it| it.edit(1, &edit)),
+            "{edit}"
+        );
+    }
+    let policy = |selector: Value| Sites::new(POLICY, json!({"spec": {"podSelector": selector}}));
+    assert!(is_deleted(
+        policy(json!({"matchLabels": {"app": "web"}})),
+        &|_| {}
+    ));
+    assert!(!is_deleted(policy(json!({})), &|_| {}));
+}
+
+#[test]
+fn a_vm_that_is_no_standby_keeps_its_service_and_its_secret_in_use() {
+    let item = |kind: Kind, name: &str, spec: Value| {
+        let kind = Arc::new(resource(kind));
+        let object = json!({"kind": kind.kind, "metadata": {"name": name, "namespace": "shop"}, "spec": spec});
+        Arc::new(Item::read(&kind, rules().get(&kind.name()), &object).unwrap())
+    };
+    let volumes = json!([{"name": "tls", "secret": {"secretName": "tls"}}]);
+    let template = json!({"metadata": {"labels": {"app": "web"}}, "spec": {"volumes": volumes}});
+    let items = vec![
+        item(VM, "web", json!({"template": template})),
+        item(SERVICE, "web", json!({"selector": {"app": "web"}})),
+        item(SERVICE, "db", json!({"selector": {"app": "db"}})),
+    ];
+    let site = Inventory::new(
+        Arc::default(),
+        ["shop".into()].into(),
+        items,
+        jiff::Timestamp::UNIX_EPOCH,
+    );
+    for (kind, name, is_used) in [
+        ("Service", "web", true),
+        ("Secret", "tls", true),
+        ("Service", "db", false),
+    ] {
+        let object = Id::new(kind, "shop", name);
+        assert_eq!(
+            carried::is_in_use(&site, &object, |_| false),
+            is_used,
+            "{object}"
+        );
+        assert!(!carried::is_in_use(&site, &object, |it| it.name == "web"));
+    }
 }
 
 #[test]

@@ -127,7 +127,7 @@ pub struct Target {
     pub nodes: Seen<Vec<Node>>,
     /// The labels of the members' namespaces. Read until the test has its own.
     pub namespace_labels: Seen<BTreeMap<String, BTreeMap<String, String>>>,
-    /// The Services and NetworkPolicies of those namespaces. Read while the test VMs are created.
+    /// The Services and NetworkPolicies of those in which a member has them copied. Read while the test VMs are created.
     pub network: Vec<Value>,
     /// The group's mirror. Read while the test is pending.
     pub mirror: Seen<ProtectionGroup>,

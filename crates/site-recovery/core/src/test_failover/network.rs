@@ -39,10 +39,27 @@ pub(super) fn objects(ctx: &TestContext, standby: &Value) -> Vec<Value> {
                 SERVICE.manifest(json!({"metadata": metadata, "spec": internal(&object["spec"])})),
             );
         } else if has_policies {
-            all.push(POLICY.manifest(json!({"metadata": metadata, "spec": object["spec"]})));
+            all.push(
+                POLICY.manifest(json!({"metadata": metadata, "spec": for_vms(&object["spec"])})),
+            );
         }
     }
     all
+}
+
+/// The spec of a policy that restricts the test VMs alone, and lets the test's Jobs reach them.
+fn for_vms(spec: &Value) -> Value {
+    let (mut own, (key, value)) = (spec.clone(), ("kubevirt.io", "virt-launcher"));
+    crate::vm::set(&mut own, &["podSelector", "matchLabels", key], json!(value));
+    let types = spec["policyTypes"].as_array();
+    if types.is_none_or(|all| all.is_empty() || all.contains(&json!("Ingress"))) {
+        let jobs =
+            json!({"matchExpressions": [{"key": key, "operator": "NotIn", "values": [value]}]});
+        let mut rules = spec["ingress"].as_array().cloned().unwrap_or_default();
+        rules.push(json!({"from": [{"podSelector": jobs}]}));
+        own["ingress"] = rules.into();
+    }
+    own
 }
 
 /// The spec of a Service without an address or port outside the cluster.

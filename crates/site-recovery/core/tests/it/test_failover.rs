@@ -1118,6 +1118,12 @@ fn a_test_gets_internal_services_and_policies_only_where_they_cannot_open_its_is
             Vec::from_iter(policies.iter().map(|it| text(it, "/metadata/name"))),
             [policy]
         );
+        if policy == "office" {
+            let spec = &policies[0]["spec"];
+            assert_eq!(spec["podSelector"], json!({"matchLabels": selector}));
+            let jobs = &spec["ingress"][1]["from"][0]["podSelector"]["matchExpressions"][0];
+            assert_eq!(jobs["operator"], "NotIn");
+        }
         let [service] = world.objects(farshore_common::kind::SERVICE)[..] else {
             panic!("not one Service");
         };

@@ -28,6 +28,7 @@ use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM}
 use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::manifest::volumes;
 use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy};
+use farshore_site_recovery_core::surroundings::copy_networking;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt;
@@ -208,8 +209,12 @@ pub async fn observe(
     };
     let added = added.unwrap_or_default().spec;
     let swept = needs.deleting && is_swept(hub).await?;
+    let stored = surroundings::stored(hub, &request).await?;
 
     let mut seen = Observed {
+        copy_networking: stored.as_ref().and_then(copy_networking),
+        is_inherited: stored
+            .is_some_and(|it| it.extension.status.copy_networking_default.is_none()),
         strict: added.strict,
         metadata_classes: added.metadata_storage_classes,
         verify_schedule: added.verify_schedule,
@@ -262,7 +267,8 @@ pub async fn observe(
             references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
         }
     } else if needs.settled || needs.building {
-        let has_services = !surroundings::copies_networking(hub, &seen.request).await?;
+        let has_services =
+            !seen.request.spec.copy_dependencies || seen.copy_networking != Some(true);
         references::observe(&mut seen, &reachable, has_services).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }

@@ -1,6 +1,6 @@
 //! Notices changes of the commonest copied kinds at once, by their watches. Other kinds wait for the next inventory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
@@ -22,16 +22,31 @@ const SETTINGS: &[&str] = &[
     "/metadata/deletionTimestamp",
 ];
 
-/// An object's name, and a hash of its [`SETTINGS`].
+/// An object's name, a hash of its [`SETTINGS`], and one of those without its annotations.
 #[derive(Clone, Deserialize)]
 #[serde(from = "Value")]
-struct Version(String, String);
+struct Version(String, String, String);
 
 impl From<Value> for Version {
     fn from(object: Value) -> Self {
-        let settings = Vec::from_iter(SETTINGS.iter().map(|at| object.pointer(at)));
-        Self(object::name(&object).into(), digest::of(&json!(settings)))
+        let without = |skipped: &str| {
+            let parts = SETTINGS.iter().filter(|at| **at != skipped);
+            digest::of(&json!(Vec::from_iter(parts.map(|at| object.pointer(at)))))
+        };
+        Self(
+            object::name(&object).into(),
+            without(""),
+            without("/metadata/annotations"),
+        )
     }
+}
+
+/// Hashes of some watched objects on both sites.
+#[derive(Clone, Copy, Default, PartialEq, Hash)]
+pub(super) struct Watched {
+    /// Of their names, labels and specs. Only these decide which VM an object belongs to.
+    pub shape: u64,
+    settings: u64,
 }
 
 /// The kinds that both credentials may watch. A role of release 0.2.0 lists policies only, and knows no Ingress.
@@ -50,13 +65,18 @@ pub(super) fn watchable(sites: [&Inventory; 2]) -> Vec<Kind> {
 
 /// For each name, a hash of the objects on both sites.
 type ByName = BTreeMap<String, u64>;
+/// By namespace and kind. None while a cache cannot be used.
+type Read = BTreeMap<(String, Kind), Option<(Watched, ByName)>>;
 
 /// The watched objects at the beginning of one round.
 #[derive(Default)]
 pub(super) struct Changes {
     clusters: Clusters,
-    /// By namespace and kind, with a hash of all. None while a cache cannot be used.
-    read: BTreeMap<(String, Kind), Option<(u64, ByName)>>,
+    read: Read,
+    /// The same of the round before.
+    earlier: Read,
+    /// By namespace, the NetworkPolicies that have appeared or changed since then.
+    policies: BTreeMap<String, Vec<String>>,
 }
 
 fn hash(value: impl Hash) -> u64 {
@@ -66,30 +86,46 @@ fn hash(value: impl Hash) -> u64 {
 }
 
 impl Changes {
-    /// What is read on these clusters starts the next round when it changes.
-    pub fn on(clusters: Clusters) -> Self {
-        Self {
+    /// Begins a round. What is read on these clusters starts the next when it changes.
+    pub fn begin(&mut self, clusters: Clusters) {
+        *self = Self {
             clusters,
+            earlier: std::mem::take(&mut self.read),
             ..Self::default()
-        }
+        };
     }
 
-    /// A hash of the objects of these kinds in a namespace, on both sites. None without kinds.
-    pub async fn read(&mut self, namespace: &str, kinds: &[Kind]) -> Option<u64> {
+    /// The hashes of the objects of these kinds in a namespace. None without kinds.
+    pub async fn read(&mut self, namespace: &str, kinds: &[Kind]) -> Option<Watched> {
         let mut all = Vec::new();
         for kind in kinds {
             let key = (namespace.to_owned(), *kind);
             if !self.read.contains_key(&key) {
                 let found = self.versions(namespace, *kind).await;
-                self.read
-                    .insert(key.clone(), found.map(|it| (hash(&it), it)));
+                if *kind == POLICY
+                    && let (Some((_, new)), Some(Some((_, old)))) = (&found, self.earlier.get(&key))
+                {
+                    let changed = new.iter().filter(|(name, it)| old.get(*name) != Some(*it));
+                    let names = changed.map(|(name, _)| name.clone()).collect();
+                    self.policies.insert(namespace.into(), names);
+                }
+                self.read.insert(key.clone(), found);
             }
             all.push(self.read[&key].as_ref().map(|it| it.0));
         }
-        (!all.is_empty()).then(|| hash(all))
+        let shapes = Vec::from_iter(all.iter().map(|it| it.map(|it| it.shape)));
+        (!all.is_empty()).then(|| Watched {
+            shape: hash(shapes),
+            settings: hash(all),
+        })
     }
 
-    async fn versions(&self, namespace: &str, kind: Kind) -> Option<ByName> {
+    /// The NetworkPolicies of a namespace that have appeared or changed since the last round.
+    pub fn policies(&self, namespace: &str) -> &[String] {
+        self.policies.get(namespace).map_or(&[], Vec::as_slice)
+    }
+
+    async fn versions(&self, namespace: &str, kind: Kind) -> Option<(Watched, ByName)> {
         let caches = self.clusters.iter().map(|(name, cluster)| {
             let objects = cluster
                 .view::<Version>(kind, namespace)
@@ -97,16 +133,18 @@ impl Changes {
                 .shared();
             (name.clone(), objects.is_cached().then_some(objects))
         });
-        let mut all = ByName::new();
+        let (mut all, mut shapes) = (ByName::new(), BTreeSet::new());
         // Collected first, so that both watches start.
         for (cluster, objects) in Vec::from_iter(caches) {
             let found: Vec<Arc<Version>> = objects?.list("").await.ok()?;
-            for Version(name, settings) in found.iter().map(Arc::as_ref) {
+            for Version(name, settings, shape) in found.iter().map(Arc::as_ref) {
                 let both = all.entry(name.clone()).or_default();
                 *both = hash((*both, &cluster, settings));
+                shapes.insert(hash((&cluster, name, shape)));
             }
         }
-        Some(all)
+        let (shape, settings) = (hash(shapes), hash(&all));
+        Some((Watched { shape, settings }, all))
     }
 
     /// The hash of one object on both sites, if it is watched.
@@ -116,5 +154,23 @@ impl Changes {
             .find(|it| resource(*it) == *kind)?;
         let (_, all) = self.read.get(&(id.namespace.clone(), kind))?.as_ref()?;
         all.get(&id.name).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::Version;
+
+    #[test]
+    fn an_annotation_changes_the_settings_of_an_object_but_not_its_shape() {
+        let of = |map: &str, value: &str| {
+            Version::from(json!({"metadata": {"name": "web", map: {"a": value}}}))
+        };
+        let (old, new) = (of("annotations", "1"), of("annotations", "2"));
+        assert_ne!(old.1, new.1);
+        assert_eq!(old.2, new.2);
+        assert_ne!(of("labels", "1").2, of("labels", "2").2);
     }
 }

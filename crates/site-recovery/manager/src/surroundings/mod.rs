@@ -4,6 +4,7 @@
 mod capacity;
 mod carry;
 mod changes;
+mod once;
 mod visit;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use farshore_common::inventory::ACCEPT;
 use farshore_common::meta;
-use farshore_runtime::frame::Frame;
+use farshore_runtime::frame::{Frame, INVENTORY_PAUSE};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{HUB_BEHIND, PROTECTED};
@@ -22,8 +23,9 @@ use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use tokio::time::sleep;
 
-use crate::hub::Hub;
-use changes::Changes;
+use crate::hub::{Clusters, Hub};
+use carry::Origins;
+use changes::{Changes, Watched};
 use visit::{Progress, Visit};
 
 /// The shortest time between two rounds.
@@ -54,8 +56,16 @@ fn record(hub: &Hub, request: &ProtectionRequest, change: impl FnOnce(&mut Check
     }
 }
 
-/// Whether a request has its VM's policies, routes and Services copied here. Only this process writes the default, and its
-/// cache has its own writes.
+/// A request with its later fields. Only this process writes the default of `copyNetworking`, and its cache has its own writes.
+pub(crate) async fn stored(
+    hub: &Hub,
+    request: &ProtectionRequest,
+) -> Result<Option<Extended<ProtectionRequest>>, ReconcileError> {
+    let all = hub.cached().unwatched().own(&hub.namespace);
+    all.get(meta::name(&request.metadata)).await
+}
+
+/// Whether a request has its VM's policies, routes and Services copied here.
 pub(crate) async fn copies_networking(
     hub: &Hub,
     request: &ProtectionRequest,
@@ -63,10 +73,17 @@ pub(crate) async fn copies_networking(
     if !request.spec.copy_dependencies {
         return Ok(false);
     }
-    let all = hub.cached().unwatched().own(&hub.namespace);
-    let stored: Option<Extended<ProtectionRequest>> =
-        all.get(meta::name(&request.metadata)).await?;
-    Ok(stored.is_some_and(|it| surroundings::copies_networking(&it)))
+    let stored = stored(hub, request).await?;
+    Ok(stored.as_ref().and_then(surroundings::copy_networking) == Some(true))
+}
+
+/// What one round leaves for the next.
+#[derive(Default)]
+struct Memory {
+    /// By the request's UID.
+    followed: BTreeMap<String, Followed>,
+    changes: Changes,
+    origins: Origins,
 }
 
 /// What is remembered of one request.
@@ -74,7 +91,7 @@ struct Followed {
     /// What its last visit depended on.
     asked: Asked,
     /// The state of its namespace's watched objects at that time.
-    watched: Option<u64>,
+    watched: Option<Watched>,
     due: Timestamp,
     progress: Progress,
 }
@@ -109,11 +126,11 @@ fn has_standby(request: &ProtectionRequest) -> bool {
 /// Never ends.
 pub(crate) async fn follow(hub: &Hub) {
     hub.set_kind_rules(surroundings::rules());
-    let mut followed = BTreeMap::new();
+    let mut memory = Memory::default();
     loop {
         let (frame, changed) = hub.following("surroundings");
         let watching = hub.with(|_| frame.cached());
-        let next = round(&hub.with(Frame::cached), &watching, &mut followed).await;
+        let next = round(&hub.with(Frame::cached), &watching, &mut memory).await;
         let next =
             next.inspect_err(|why| tracing::debug!(%why, "cannot check the VMs' surroundings"));
         let wait = next.ok().flatten().map_or(PERIOD, |due| {
@@ -132,8 +149,13 @@ pub(crate) async fn follow(hub: &Hub) {
 async fn round(
     hub: &Hub,
     watching: &Hub,
-    followed: &mut BTreeMap<String, Followed>,
+    memory: &mut Memory,
 ) -> Result<Option<Timestamp>, ReconcileError> {
+    let Memory {
+        followed,
+        changes,
+        origins,
+    } = memory;
     let requests = watching.objects::<ProtectionRequest>().shared();
     let requests = requests.wake_on(&["/spec", "/status/phase", "/metadata/annotations"]);
     let mut requests = requests.list("").await?;
@@ -141,18 +163,22 @@ async fn round(
     let uids = BTreeSet::from_iter(requests.iter().map(|it| meta::uid(&it.metadata)));
     followed.retain(|uid, _| uids.contains(&**uid));
     hub.findings.retain(|uid| uids.contains(uid));
+    let namespaces = BTreeSet::from_iter(requests.iter().map(|it| &it.spec.vm_namespace));
+    origins.retain(|id| namespaces.contains(&id.namespace));
     if requests.is_empty() {
+        *changes = Changes::default();
         return Ok(None);
     }
     let zone = hub.read_zone().await?;
     let clusters = hub.clusters(zone.as_ref()).await;
-    let mut changes = Changes::default();
+    let mut watched = Clusters::new();
     if followed
         .values()
         .any(|it| !it.progress.watchable.is_empty())
     {
-        changes = Changes::on(watching.clusters(zone.as_ref()).await);
+        watched = watching.clusters(zone.as_ref()).await;
     }
+    changes.begin(watched);
     let (now, mut due) = (hub.now(), Vec::new());
     for request in &requests {
         let (uid, asked) = (meta::uid(&request.metadata), Asked::of(request));
@@ -173,7 +199,16 @@ async fn round(
             .await;
         // A change during the wait for an inventory is noticed after it, so that the wait ends.
         if watched != own.watched && own.progress.since.is_none() {
-            (own.watched, own.due, own.progress.since) = (watched, now, Some(now));
+            if watched.map(|it| it.shape) == own.watched.map(|it| it.shape) {
+                // Controllers change annotations all the time. Those are copied without a new inventory.
+                own.due = own.due.min(now + INVENTORY_PAUSE);
+            } else {
+                (own.due, own.progress.since) = (now, Some(now));
+            }
+            own.watched = watched;
+        }
+        if copies && !changes.policies(&request.spec.vm_namespace).is_empty() {
+            own.due = now;
         }
         if has_standby(request) && own.due <= now {
             due.push((request.clone(), own.progress.clone()));
@@ -185,7 +220,10 @@ async fn round(
         hub,
         clusters: &clusters,
         requests: &requests,
-        changes: &changes,
+        changes,
+        origins,
+        shared: Default::default(),
+        fixed: Default::default(),
     };
     let visits = Vec::from_iter(
         due.into_iter()

@@ -1,10 +1,10 @@
 //! Compares the sites for one VM, after copying what its request wants copied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::inventory::{self, Difference, Id, Inventory, Item};
+use farshore_common::inventory::{self, Class, Difference, Id, Inventory};
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::frame::{ClusterClient, INVENTORY_PAUSE, INVENTORY_PERIOD};
@@ -13,12 +13,24 @@ use farshore_site_recovery_core::kinds::{QUOTA, VM};
 use farshore_site_recovery_core::surroundings::{self, Comparison, carried};
 use jiff::Timestamp;
 
-use super::carry::{self, Carrier};
+use super::carry::{self, Carrier, Origins, Shared};
 use super::changes::{self, Changes};
+use super::once::Once;
 use crate::hub::{Clusters, Hub, named};
 
 /// How soon a difference is read again, or a site that could not be read.
 const AGAIN: Duration = Duration::from_mins(1);
+/// The most differences of a VM that are read again.
+const MOST_RECHECKS: usize = 20;
+/// The most that are kept. All VMs of a namespace may have the same thousand.
+const MOST_KEPT: usize = 100;
+
+/// The next multiple of [`AGAIN`]. The VMs that share a difference then read it again in one round.
+fn again(now: Timestamp) -> Timestamp {
+    now + AGAIN
+        - Duration::from_secs(now.as_second().unsigned_abs() % AGAIN.as_secs())
+        - Duration::from_nanos(now.subsec_nanosecond().unsigned_abs().into())
+}
 
 /// What one visit leaves for the next.
 #[derive(Clone, Default)]
@@ -29,8 +41,8 @@ pub(super) struct Progress {
     pub has_begun: bool,
     /// The next verdict needs inventories from after this time.
     pub since: Option<Timestamp>,
-    /// Whether the copies on the source are known to be published.
-    is_released: bool,
+    /// The copies on the source may be unpublished until an inventory from after this time was gone through.
+    unreleased: Option<Timestamp>,
     /// The watched objects that needed nothing, with their [`Changes::version`] at that time.
     settled: BTreeMap<Id, u64>,
     /// The kinds to watch for it.
@@ -45,6 +57,7 @@ impl Progress {
         Self {
             source: request.spec.source_cluster.clone(),
             since: Some(now),
+            unreleased: Some(now),
             ..Self::default()
         }
     }
@@ -68,6 +81,10 @@ pub(super) struct Visit<'a> {
     pub clusters: &'a Clusters,
     pub requests: &'a [Arc<ProtectionRequest>],
     pub changes: &'a Changes,
+    pub origins: &'a Origins,
+    pub shared: Shared,
+    /// Whether a difference on a cluster is gone.
+    pub fixed: Once<(String, Difference), bool>,
 }
 
 impl Visit<'_> {
@@ -114,17 +131,37 @@ impl Visit<'_> {
         else {
             return Ok(hub.now() + AGAIN);
         };
-        let is_fresh = |it: &Inventory| Some(it.read_at) >= progress.since;
-        // Before the other site is read, which may be lost.
-        if progress.copies && !progress.is_released {
-            carry::release(source, &primary, &vm).await?;
-            progress.is_released = is_fresh(&primary);
+        let carrier = Carrier {
+            zone: &hub.zone,
+            rules: &rules,
+            source,
+            target,
+            vm: machine,
+            requests: self.requests,
+            origins: self.origins,
+            shared: &self.shared,
+        };
+        // Before the other site is read, which may be lost. Copies may be there although none is made any more.
+        if let Some(since) = progress.unreleased {
+            carrier.release(&primary, &vm).await?;
+            progress.unreleased = (primary.read_at < since).then_some(since);
         }
-        if !is_fresh(&primary) {
+        // A failover may begin before the next inventory.
+        if progress.copies {
+            for name in self.changes.policies(&spec.vm_namespace) {
+                let copied = carrier.hurry(&spec.vm_namespace, name).await;
+                copied.unwrap_or_else(|why| tracing::debug!(%why, "cannot copy a changed policy"));
+            }
+        }
+        let since = progress.since;
+        let is_fresh = |it: &Inventory| Some(it.read_at) >= since;
+        // A first verdict that promises no copies may rest on the inventories of a VM that was protected a moment ago.
+        let waits = progress.copies || matches!(hub.findings.get(request).objects, Some(Ok(_)));
+        if waits && !is_fresh(&primary) {
             return Ok(primary.read_at + INVENTORY_PAUSE);
         }
-        let standby = hub.inventory(target, &namespaces, progress.since).await?;
-        if !is_fresh(&standby) {
+        let standby = hub.inventory(target, &namespaces, since).await?;
+        if waits && !is_fresh(&standby) {
             return Ok(standby.read_at + INVENTORY_PAUSE);
         }
         let mut found = Comparison {
@@ -135,21 +172,20 @@ impl Visit<'_> {
         };
         let mut of_copies = Vec::new();
         if progress.copies {
-            let carrier = Carrier {
-                zone: &hub.zone,
-                rules: &rules,
-                source,
-                target,
-                vm: machine,
-            };
+            let mut lacking = carried::lacking_policies([&primary, &standby], &vm);
+            lacking.retain(|id| !inventory::is_accepted(&request.metadata, id));
             let mut settled = BTreeMap::new();
             for (id, kind) in carried::objects([&primary, &standby], &vm) {
                 let version = self.changes.version(&id, &kind);
                 let is_in_use = || self.is_in_use(target, &standby, &id);
+                let class = rules.get(&kind.name()).class;
+                // The policies come first, so only those that could not be copied are left.
+                let is_unguarded =
+                    !lacking.is_empty() && (class == Class::Route || carried::is_service(&kind));
                 let remains =
                     match version.is_some() && progress.settled.get(&id) == version.as_ref() {
                         true => Ok(Some(Vec::new())),
-                        false => carrier.follow(&id, &kind, &is_in_use).await,
+                        false => carrier.follow(&id, &kind, is_unguarded, &is_in_use).await,
                     };
                 let remains = match remains {
                     Ok(Some(remains)) => remains,
@@ -162,6 +198,13 @@ impl Visit<'_> {
                     }
                     Err(why) => return Err(why),
                 };
+                found.is_withheld |= is_unguarded && !remains.is_empty();
+                lacking.retain(|it| {
+                    *it != id
+                        || remains
+                            .iter()
+                            .any(|it| it.state == inventory::State::Missing)
+                });
                 found.differences.retain(|it| it.entry.id() != id);
                 settled.extend(version.filter(|_| remains.is_empty()).map(|it| (id, it)));
                 of_copies.extend(remains);
@@ -171,7 +214,7 @@ impl Visit<'_> {
         }
         let is_open = |it: &Difference| !inventory::is_accepted(&request.metadata, &it.entry.id());
         found.differences.retain(is_open);
-        found.differences = hub.recheck(target, found.differences).await;
+        found.differences = self.recheck(target, found.differences).await;
         found
             .differences
             .extend(of_copies.into_iter().filter(is_open));
@@ -180,30 +223,43 @@ impl Visit<'_> {
                 .any(|it| primary.find(&it.entry).is_some_and(carried::is_carried));
         let members = surroundings::members(&standby, &vm).into_iter();
         let quotas = members.filter(|it| it.id.kind == QUOTA.kind);
-        (progress.quotas, progress.since) = (quotas.map(|it| it.id.name.clone()).collect(), None);
-        let due = match found.differences.is_empty() {
-            true => primary.read_at.min(standby.read_at) + INVENTORY_PERIOD,
-            false => hub.now() + AGAIN,
+        progress.quotas = quotas.map(|it| it.id.name.clone()).collect();
+        found.omitted = found.differences.len().saturating_sub(MOST_KEPT);
+        found.differences.truncate(MOST_KEPT);
+        found.differences.shrink_to_fit();
+        let read_at = primary.read_at.min(standby.read_at);
+        progress.since = since.filter(|it| read_at < *it);
+        let due = match (progress.since, found.differences.is_empty()) {
+            (Some(_), _) => read_at + INVENTORY_PAUSE,
+            (None, true) => read_at + INVENTORY_PERIOD,
+            (None, false) => again(hub.now()),
         };
         super::record(hub, request, |checks| checks.objects = Some(Ok(found)));
         Ok(due)
     }
 
-    /// Whether another VM runs behind an object on this cluster.
+    /// Drops the differences that are gone. Each is read once in a round.
+    async fn recheck(&self, cluster: &ClusterClient, all: Vec<Difference>) -> Vec<Difference> {
+        let mut remaining = Vec::new();
+        for (index, difference) in all.into_iter().enumerate() {
+            if index < MOST_RECHECKS {
+                let read = self.hub.recheck(cluster, vec![difference.clone()]);
+                let key = (cluster.name.clone(), difference.clone());
+                if self.fixed.get(key, async { read.await.is_empty() }).await {
+                    continue;
+                }
+            }
+            remaining.push(difference);
+        }
+        remaining
+    }
+
+    /// Whether something else than this zone's standbys runs behind an object on this cluster.
     fn is_in_use(&self, cluster: &ClusterClient, site: &Inventory, object: &Id) -> bool {
-        let uses = |vm: &Item| {
-            let members = surroundings::members(site, vm);
-            members
-                .iter()
-                .any(|it| it.id == *object || it.links.contains(object))
-        };
-        let mut others = self.requests.iter().map(|it| &it.spec);
-        others.any(|it| {
-            it.source_cluster == cluster.name
-                && it.vm_namespace == object.namespace
-                && site
-                    .resolve(&Id::new(VM.kind, &it.vm_namespace, &it.vm_name))
-                    .any(uses)
-        })
+        let specs = self.requests.iter().map(|it| &it.spec);
+        let standbys = specs.filter(|it| it.source_cluster != cluster.name);
+        let standbys =
+            BTreeSet::from_iter(standbys.map(|it| Id::new(VM.kind, &it.vm_namespace, &it.vm_name)));
+        carried::is_in_use(site, object, |id| standbys.contains(id))
     }
 }

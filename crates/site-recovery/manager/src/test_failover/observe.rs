@@ -21,8 +21,8 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use crate::hub::Hub;
-use crate::point_reads;
 use crate::reads::{OF_REQUEST, failovers, requests};
+use crate::{point_reads, surroundings};
 
 /// Also returns the test's cluster, if the zone has it.
 pub(super) async fn observe(
@@ -95,7 +95,13 @@ pub(super) async fn observe(
             seen.target.namespace_labels = namespace_labels(&cluster, &seen.requests).await;
         }
         if phase == Some(TestPhase::Provisioning) {
-            match network(&cluster, &seen.requests).await {
+            let mut namespaces = BTreeSet::new();
+            for request in &seen.requests {
+                if surroundings::copies_networking(hub, request).await? {
+                    namespaces.insert(request.spec.vm_namespace.clone());
+                }
+            }
+            match network(&cluster, &namespaces).await {
                 Ok(all) => seen.target.network = all,
                 Err(cause) => seen.target.vms = Seen::Unknown(cause),
             }
@@ -177,12 +183,8 @@ async fn namespace_labels(
     Seen::Present(all)
 }
 
-/// The Services and NetworkPolicies in the members' namespaces. A credential of release 0.1.0 may not list Services.
-async fn network(
-    cluster: &ClusterClient,
-    requests: &[ProtectionRequest],
-) -> Result<Vec<Value>, Cause> {
-    let names = BTreeSet::from_iter(requests.iter().map(|r| &r.spec.vm_namespace));
+/// The Services and NetworkPolicies in these namespaces. A credential of release 0.1.0 may not list Services.
+async fn network(cluster: &ClusterClient, names: &BTreeSet<String>) -> Result<Vec<Value>, Cause> {
     let (cluster, mut all) = (cluster.unwatched().live(), Vec::new());
     for name in names {
         for kind in [POLICY, SERVICE] {

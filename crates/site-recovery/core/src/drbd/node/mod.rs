@@ -387,7 +387,10 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     origin::copy_state(seen, plan);
     for (volume, known) in spec.volumes.iter().zip(&seen.volumes) {
         let up = seen.kernel.contains_key(&kernel_name(resource, volume));
-        if up && !known.frontend && origin::may_be_mounted(seen, volume) {
+        if up
+            && (!known.frontend || known.frontend_unlabelled)
+            && origin::may_be_mounted(seen, volume)
+        {
             plan.steps.push(Step::EnsureFrontend(volume.index));
         }
     }

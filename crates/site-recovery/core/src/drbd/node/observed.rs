@@ -155,6 +155,8 @@ pub struct VolumeSeen {
     pub frontend: bool,
     /// Whether a PVC of the frontend's name leads somewhere else.
     pub frontend_replaced: bool,
+    /// Whether its frontend works, and its PV is not yet left out of backups.
+    pub frontend_unlabelled: bool,
     /// The volume of the data.
     pub data_disk: Option<Disk>,
     /// The volume of the metadata.

@@ -84,7 +84,10 @@ pub(crate) fn new(
     let notes = [
         (annotations::NODE_CONSTRAINTS, constraints(ctx, side)),
         (annotations::OPTIONS, options.annotation()),
-        (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
+        (
+            HUB_COPY,
+            hub_copy::of_request(&ctx.seen.request, ctx.seen.copy_networking),
+        ),
     ];
     let notes = notes
         .into_iter()
@@ -240,7 +243,10 @@ pub(crate) fn changes(
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
             (annotations::OPTIONS, options.annotation()),
-            (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
+            (
+                HUB_COPY,
+                hub_copy::of_request(&ctx.seen.request, ctx.seen.copy_networking),
+            ),
         ];
         // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
         // against it; without the pinned host name, it is the same before and after a failover.

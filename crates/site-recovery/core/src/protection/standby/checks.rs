@@ -83,6 +83,14 @@ fn not_carried(ctx: &RequestContext, found: &Comparison) -> Option<String> {
     if let Some(why) = &found.refusal {
         problem = problem.advise(format!("Copying failed: {why}"));
     }
+    if found.omitted > 0 {
+        problem = problem.advise(format!("Another {} objects differ too", found.omitted));
+    }
+    if found.is_withheld {
+        problem = problem.advise(
+            "No route, LoadBalancer or NodePort Service is copied until each of the VM's policies is there or accepted",
+        );
+    }
     if found.could_copy {
         problem = problem.advise(
             "To have network policies, routes and Services copied instead, set spec.copyDependencies and spec.copyNetworking to true",

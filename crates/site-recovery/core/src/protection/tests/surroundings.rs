@@ -6,6 +6,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, observed};
+use crate::hub_copy;
 use crate::protection::protect::quota;
 use crate::surroundings::{Checks, Comparison};
 
@@ -126,6 +127,51 @@ fn backing_claims_have_the_vms_labels_while_it_is_protected_and_keep_their_own()
     world.delete();
     world.settle();
     assert_eq!(labels(&world, EAST), json!({"app": "importer"}));
+}
+
+#[test]
+fn the_claims_of_an_earlier_protection_get_no_label_until_its_request_allows_that() {
+    let mut world = settled();
+    world.seen.is_inherited = true;
+    let Seen::Present(vm) = &mut world.side(EAST).vm else {
+        panic!("no VM")
+    };
+    vm["metadata"]["labels"]["nightly"] = json!("yes");
+    let is_labelled = |world: &World| {
+        let claim = world.seen.sides[EAST].claim("db01-root").unwrap();
+        claim.labels().contains_key("nightly")
+    };
+    let key = "siterecovery.trilio.io/backup-labels";
+    for cluster in [EAST, WEST] {
+        for claim in world.side(cluster).pvcs.values_mut() {
+            if let Seen::Present(claim) = claim {
+                claim.annotations_mut().remove(key);
+            }
+        }
+    }
+    world.settle();
+    assert!(!is_labelled(&world));
+    let (_, _, offer) = world.says("BackupLabelsMissing").unwrap();
+    assert!(offer.ends_with(&format!("{key}=true")), "{offer}");
+    (world.seen.request.annotations_mut()).insert(key.into(), "true".into());
+    world.settle();
+    assert!(is_labelled(&world));
+}
+
+#[test]
+fn the_sites_keep_whether_a_request_copies_its_networking() {
+    let mut request = observed().request;
+    for (copies, chosen, kept) in [
+        (true, Some(true), Some(true)),
+        (false, Some(false), Some(false)),
+        (false, Some(true), None),
+        (true, None, None),
+    ] {
+        request.spec.copy_dependencies = copies;
+        let text = hub_copy::of_request(&request, chosen).unwrap_or_else(|| "{}".into());
+        let copy: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(copy["spec"]["copyNetworking"].as_bool(), kept);
+    }
 }
 
 #[test]

@@ -125,6 +125,8 @@ pub fn observed() -> Observed {
         metadata_classes: BTreeMap::new(),
         verify_schedule: None,
         swept: false,
+        copy_networking: None,
+        is_inherited: false,
         checks: Checks {
             objects: Some(Ok(Comparison::default())),
             shortages: None,

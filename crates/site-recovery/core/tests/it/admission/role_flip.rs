@@ -192,6 +192,8 @@ fn told(
         metadata_classes: [].into(),
         verify_schedule: None,
         swept: false,
+        copy_networking: None,
+        is_inherited: false,
         checks: Default::default(),
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);

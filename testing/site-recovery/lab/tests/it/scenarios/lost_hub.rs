@@ -146,7 +146,11 @@ async fn each_site_has_what_rebuilds_the_hubs_objects_and_no_credential() {
             &rebuilt.policies[0],
         ];
         for ((kind, name, _), manifest) in changes.iter().zip(found) {
-            let live = user(&lab).hub(kind).get(name).await.unwrap();
+            let mut live = user(&lab).hub(kind).get(name).await.unwrap();
+            if *kind == "ProtectionRequest" {
+                // Its default was in the status.
+                live["spec"]["copyNetworking"] = json!(true);
+            }
             // The server fills in the defaults.
             let applied = super::plain(&user(&lab).apply("hub", manifest).await.unwrap());
             assert_eq!(applied["spec"], live["spec"], "{kind} from {site}");

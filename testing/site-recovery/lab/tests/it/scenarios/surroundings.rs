@@ -104,6 +104,72 @@ async fn what_leads_to_a_vm_is_copied_and_follows_through_a_failover_and_a_failb
     request_says(&lab, "db01", ("Recoverable", "True"), "").await;
 }
 
+/// A surrounded VM in a group, whose copies are on west.
+async fn lab_with_copies() -> SiteRecoveryLab {
+    let lab = lab_with_zone().await;
+    user(&lab).apply("east", &namespace("shop")).await.unwrap();
+    surround(&lab).await;
+    let (lab, _) = with_vms(lab, vec![Vm::new("shop", "db01", 1, 32)]).await;
+    dependencies::copy(&lab, "db01").await;
+    until(&lab, "west", "Ingress", Value::is_object).await;
+    lab
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_publishes_the_copies_although_copying_was_turned_off() {
+    let lab = lab_with_copies().await;
+    let off = json!({"spec": {"copyNetworking": false}});
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests.patch("db01", off).await.unwrap();
+    pass(5).await;
+    fail_over(&lab, "west").await;
+    pass(300).await;
+    until(&lab, "west", "Ingress", |it| {
+        it.is_object() && annotation(it, DNS).is_empty()
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_is_deleted_after_a_failover_does_not_wait_for_the_failback() {
+    let lab = lab_with_copies().await;
+    fail_over(&lab, "west").await;
+    until(&lab, "west", "Ingress", |it| annotation(it, DNS).is_empty()).await;
+    let copies = lab.objects("west", "Ingress", "shop");
+    copies.delete("db").await.unwrap();
+    until(&lab, "east", "Ingress", Value::is_null).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_changed_policy_is_copied_without_waiting_for_an_inventory() {
+    let lab = lab_with_copies().await;
+    pass(90).await;
+    let on = |cluster| lab.objects(cluster, "NetworkPolicy", "shop");
+    // The first change starts an inventory, so the second comes in the pause after it.
+    for cidr in ["198.51.100.0/24", "203.0.113.0/24"] {
+        on("east").patch("db", policy(cidr)).await.unwrap();
+        pass(6).await;
+        let copy = on("west").get("db").await.unwrap();
+        assert!(copy["spec"].to_string().contains(cidr), "{copy}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_of_an_earlier_release_is_left_out_of_backups_too() {
+    let (lab, _) = with_vms(lab_with_zone().await, vec![Vm::new("shop", "db01", 1, 32)]).await;
+    let claims = lab.objects("east", "PersistentVolumeClaim", "shop");
+    let frontend = claims.get("db01-0-drbd").await.unwrap();
+    let (name, key) = (
+        text(&frontend["spec"]["volumeName"]),
+        "velero.io/exclude-from-backup",
+    );
+    let volumes = lab.objects("east", "PersistentVolume", "");
+    let unlabelled = json!({"metadata": {"labels": {key: null}}});
+    volumes.patch(name, unlabelled).await.unwrap();
+    pass(400).await;
+    assert_eq!(label(&volumes.get(name).await.unwrap(), key), "true");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_request_of_an_earlier_release_names_new_kinds_until_it_asks_for_them_and_never_gets_a_permission()
  {
