@@ -162,6 +162,10 @@ pub struct SyncStatusExtension {
     /// How often the run in progress has begun its backup again, because a pod started or ended on one of those PVCs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_retries: Option<i32>,
+    /// The PVCs that the last sync before a failover did not copy, as `namespace/name`. The former primary has their data,
+    /// so a sync copies each only once a pod of the application mounts it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims_left_behind: Vec<String>,
 }
 
 /// How long the parts of a sync take, without the time in Velero's queues.

@@ -15,6 +15,11 @@ pub(crate) fn claim_name(volume: &Volume) -> String {
     format!("PVC {}/{}", volume.namespace, volume.pvc)
 }
 
+/// `<namespace>/<name>`.
+pub(crate) fn claim_path(volume: &Volume) -> String {
+    format!("{}/{}", volume.namespace, volume.pvc)
+}
+
 /// The PVC, and why its copy failed.
 pub(crate) fn failure(volume: &Volume) -> String {
     let why = errors::quote(volume.message.as_deref().unwrap_or_default());

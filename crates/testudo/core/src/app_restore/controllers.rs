@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::inventory::Resource;
-use farshore_common::object::{find, is_deleted, items, namespace, path, text, uid};
+use farshore_common::object::{find, is_deleted, items, name, namespace, path, text, uid};
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{
     AUTOMATION_NOT_HELD, AppRestoreSpec, OWNERS_PENDING, OWNERS_UNREAD, Part,
@@ -126,6 +126,10 @@ impl Controllers {
                 }
                 if is_denied && !is_drill(spec) {
                     denied.insert(resource.as_str());
+                    // A lossless failover has held it on the source.
+                    let released = automation::released(fields, object);
+                    self.rules
+                        .extend(released.map(|it| only_for(object, rule(resource, it))));
                     continue;
                 }
                 let held = rule(resource, automation::for_standby(fields, object));
@@ -137,9 +141,31 @@ impl Controllers {
             .extend(message.map(|it| (AUTOMATION_NOT_HELD, it)));
     }
 
+    /// Velero's update leaves an owner in place, and the garbage collector would delete the object with that.
+    fn unlink(
+        &mut self,
+        spec: &AppRestoreSpec,
+        contents: &Contents,
+        target: &Target,
+        links: &[Link],
+    ) {
+        for (resource, object) in contents.all() {
+            let id = format!("{resource}/{}/{}", namespace(object), name(object));
+            if target.linked.contains(&id)
+                && takes_resource(&spec.template, &resource, object)
+                && !links.iter().any(|it| std::ptr::eq(it.object, object))
+            {
+                let none = patch("add", "/metadata/ownerReferences", "[]");
+                self.rules
+                    .push(only_for(object, rule(&resource, vec![none])));
+            }
+        }
+    }
+
     fn link(&mut self, spec: &AppRestoreSpec, contents: &Contents, target: &Target) {
         let (mut pending, mut unread) = (Vec::new(), Vec::new());
         let all = links(spec, contents, &target.table);
+        self.unlink(spec, contents, target, &all);
         for own in all.chunk_by(|a, b| std::ptr::eq(a.object, b.object)) {
             let (resource, object) = (&own[0].resource, own[0].object);
             let there = mapped(&spec.template, namespace(object));
@@ -181,6 +207,78 @@ impl Controllers {
                 words::list(&unread)
             );
             self.messages.insert(OWNERS_UNREAD, message);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::application::Automation;
+    use crate::typed;
+
+    /// The patches of a restore of one object, as `operation path value`.
+    fn patches(resource: &str, object: &Value, target: &Target) -> Vec<String> {
+        let mut contents = Contents::default();
+        let path = format!("resources/{resource}/namespaces/shop/web.json");
+        contents.add(&path, object.to_string().as_bytes()).unwrap();
+        let template = json!({"includedNamespaces": ["shop"]});
+        let mut spec: AppRestoreSpec =
+            typed(json!({"cluster": "west", "backupSource": "b", "template": template}));
+        spec.standby = Some(Part::Resources);
+        let rules = json!(Controllers::new(&spec, &contents, target).rules);
+        let all = items(&rules).flat_map(|it| items(&it["patches"]));
+        all.map(|it| {
+            format!(
+                "{} {} {}",
+                text(&it["operation"]),
+                text(&it["path"]),
+                text(&it["value"])
+            )
+        })
+        .collect()
+    }
+
+    #[test]
+    fn an_object_that_has_lost_its_owner_on_the_source_loses_it_on_the_standby() {
+        let secret = json!({"metadata": {"namespace": "shop", "name": "web"}});
+        let mut target = Target::default();
+        assert_eq!(patches("secrets", &secret, &target), [""; 0]);
+        target.linked.insert("secrets/shop/web".into());
+        assert_eq!(
+            patches("secrets", &secret, &target),
+            ["add /metadata/ownerReferences []"]
+        );
+    }
+
+    #[test]
+    fn what_the_source_has_held_arrives_released_where_no_failover_could_release_it() {
+        let resource = "helmreleases.helm.toolkit.fluxcd.io";
+        let served = Served {
+            unholdable: [resource.into()].into(),
+            ..Served::default()
+        };
+        let target = Target {
+            served: Some(Arc::new(served)),
+            ..Target::default()
+        };
+        for (spec, wanted) in [
+            (json!({}), "remove /spec/suspend "),
+            (json!({"suspend": false}), "add /spec/suspend false"),
+        ] {
+            let mut object =
+                json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": spec});
+            assert_eq!(patches(resource, &object, &target), [""; 0]);
+            let read = Automation::read(
+                &Resource::default(),
+                &target.table.get(resource).hold,
+                &object,
+            );
+            json_patch::merge(&mut object, &read.hold.unwrap());
+            let note = "remove /metadata/annotations/testudo.softcdata.com~1original-fields ";
+            assert_eq!(patches(resource, &object, &target), [wanted, note]);
         }
     }
 }

@@ -118,6 +118,8 @@ pub struct Target {
     pub served: Option<Arc<Served>>,
     /// The metadata of the objects of [`controllers::owners_to_read`], by resource.
     pub owners: BTreeMap<String, Vec<Value>>,
+    /// What earlier runs of the ResourceSync may have given an owner, as `resource/namespace/name`.
+    pub linked: BTreeSet<String>,
     /// All PersistentVolumes if [`binding::has_unbound`], else those of [`binding::volumes_to_read`] and
     /// [`placement::volumes_to_read`].
     pub volumes: Vec<Value>,

@@ -60,6 +60,27 @@ pub(crate) fn for_standby(fields: &[HeldField], object: &Value) -> Vec<JsonPatch
     held.chain([note]).collect()
 }
 
+/// What a restore changes to give such an object its owner's values, if Testudo has held it on the source.
+pub(crate) fn released(fields: &[HeldField], object: &Value) -> Option<Vec<JsonPatch>> {
+    if annotation(object, ORIGINAL_FIELDS).is_empty() {
+        return None;
+    }
+    let originals = originals(fields, object);
+    let changed = (fields.iter()).filter(|it| originals[&it.path] != *current(it, object));
+    let patches = changed.map(|it| match &originals[&it.path] {
+        Value::Null => patch("remove", &it.path, ""),
+        Value::String(plain) if value_at(&it.path, plain) == *plain => {
+            patch("add", &it.path, plain)
+        }
+        other => patch("add", &it.path, &other.to_string()),
+    });
+    let note = format!(
+        "/metadata/annotations/{}",
+        ORIGINAL_FIELDS.replace('/', "~1")
+    );
+    Some(patches.chain([patch("remove", &note, "")]).collect())
+}
+
 /// The message about resources that the credential of a cluster may not hold.
 pub(crate) fn not_held(cluster: &str, resources: &[&str]) -> Option<String> {
     let first = resources.first()?;

@@ -17,13 +17,19 @@ use crate::sync::follow::Id;
 /// How long a step waits for automation to be held or released.
 const PATIENCE: Duration = Duration::from_secs(15);
 
+fn unread(application: &Application) -> Option<String> {
+    let why = application.automation_unread.as_ref()?;
+    Some(format!("any automation that could not be read ({why})"))
+}
+
 /// The sentence about the automation that is not held, if there is any.
 pub(super) fn not_held(application: &Application, cluster: &str) -> Option<String> {
-    let active = Vec::from_iter(application.automation.iter().filter(|it| it.hold.is_some()));
+    let active = application.automation.iter().filter(|it| it.hold.is_some());
+    let active = Vec::from_iter(active.map(ToString::to_string).chain(unread(application)));
     (!active.is_empty()).then(|| {
         format!(
             "Testudo could not hold {} on cluster {cluster}, which can start the application again. Suspend each.",
-            words::list_by(&active, ToString::to_string)
+            words::list(&active)
         )
     })
 }
@@ -41,6 +47,7 @@ impl Step<'_> {
                 active.push(one.to_string());
             }
         }
+        active.extend(unread(side.application()?));
         if active.is_empty() || tried >= PATIENCE {
             return Ok(());
         }
@@ -70,8 +77,7 @@ impl Step<'_> {
                 held.push(one.to_string());
             }
         }
-        let unread = application.automation_unread.iter();
-        held.extend(unread.map(|why| format!("any automation that could not be read ({why})")));
+        held.extend(unread(application));
         if held.is_empty() {
             farshore_common::conditions::remove(
                 &mut self.out.status.conditions,

@@ -15,7 +15,7 @@ use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, refuse, wait, wa
 use super::{Observed, step_at_work};
 use crate::modifiers::{Direction, Refusal, compile};
 use crate::readiness::cluster_ref;
-use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity};
+use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity, without_hooks};
 
 const OVERRIDE: &str = "To fail over regardless, set spec.allowIncompleteStandby: true.";
 
@@ -57,10 +57,13 @@ fn is_planned(operation: &DisasterOperation) -> bool {
 /// Why a group's failover does not begin: a reason and a message. Members that have moved are not moved back.
 pub(super) fn refuse_group(
     operation: &DisasterOperation,
+    is_lossless: bool,
     members: &[(String, Report)],
 ) -> Option<(&'static str, String)> {
     let of_members = |wanted: &dyn Fn(&Report, Severity) -> bool| {
         let lines = members.iter().filter_map(|(member, report)| {
+            let own = is_lossless.then(|| without_hooks(report));
+            let report = own.as_ref().unwrap_or(report);
             Some(format!(
                 "\nMember {member}: {}",
                 report.lines(|severity| wanted(report, severity))?
@@ -149,6 +152,10 @@ impl Step<'_> {
     fn judge_standby(&mut self, least: Severity) -> Outcome<()> {
         let (Some(report), target) = (&self.seen.standby, self.target.cluster) else {
             return Ok(());
+        };
+        let report = match self.seen.lossless.wanted && self.seen.point.is_none() {
+            true => without_hooks(report),
+            false => report.clone(),
         };
         match report.lines(|severity| severity == Severity::NotCarried) {
             Some(lines) => self.warn(OBJECTS_NOT_CARRIED, OBJECTS_NOT_CARRIED, lines),

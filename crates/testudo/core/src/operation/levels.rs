@@ -126,7 +126,9 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     if let Some(why) = group::spec_error(group).or_else(|| crossing(seen)) {
         return out.fail(reason::INVALID_STATE, why, now);
     }
-    if let Some((reason, why)) = checks::refuse_group(&seen.operation, &seen.standbys) {
+    let is_lossless = seen.lossless.contains(name(&seen.operation.metadata));
+    if let Some((reason, why)) = checks::refuse_group(&seen.operation, is_lossless, &seen.standbys)
+    {
         return out.fail(reason, why, now);
     }
     let level = |(index, members): (i32, &Vec<String>)| LevelStatus {

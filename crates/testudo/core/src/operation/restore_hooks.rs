@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::object::{creation_time, name, namespace, path};
+use farshore_common::object::{annotation, creation_time, items, matches, name, namespace, path};
 use farshore_common::projection::Pod;
 use farshore_common::{meta, time, words};
 use farshore_testudo_api::AppBackup;
@@ -15,9 +15,12 @@ use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::extension::{HookState, RestoreHook};
 use farshore_testudo_api::operation::condition::RESTORE_HOOKS;
 use farshore_testudo_api::operation::{OperationType, reason};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use serde::Deserialize;
+use serde_json::Value;
 
-use super::Action;
 use super::step::{Outcome, Step, fail, wait};
+use super::{Action, drill_steps};
 use crate::application::{HookedPod, restore_hook};
 use crate::sync::last::was_live;
 use crate::volumes::{claim_name, entry, have_run};
@@ -233,7 +236,74 @@ impl<'a> Step<'a> {
         });
         let record = seen.hooks.backup.as_ref().and_then(|it| it.record(backup));
         let of_record = record.and_then(|it| it.velero_status.as_ref()?.hook_status.as_ref());
-        (!have_run(of_run.or(of_record)))
-            .then(|| format!("backup {backup} ran no backup hook, or one failed"))
+        if !have_run(of_run.or(of_record)) {
+            return Some(format!("backup {backup} ran no backup hook, or one failed"));
+        }
+        let instance = seen.instance.as_ref();
+        let hooks = instance.and_then(|it| it.spec.velero_hooks.as_ref()?.data_backup.as_ref());
+        let drill = (self.spec.drill_config.as_ref()).filter(|_| self.is(OperationType::Drill));
+        let mapping = instance
+            .zip(drill)
+            .map(|(it, drill)| drill_steps::mapping(it, drill));
+        let mapped = mapping.iter().flatten().find(|it| *it.1 == namespace(pod));
+        let home = mapped.map_or(namespace(pod), |it| it.0.as_str());
+        (!has_backup_hook(pod, home, hooks.unwrap_or(&Value::Null))).then(|| {
+            "this pod has no backup hook, so a dump in it may be older than its data".into()
+        })
+    }
+}
+
+/// Whether a backup with these hooks runs one in a pod before it copies that. `home` is its namespace on the source.
+fn has_backup_hook(pod: &Pod, home: &str, hooks: &Value) -> bool {
+    let has = |list: &Value, name: &str| items(list).any(|it| it == name || it == "*");
+    let selects = |hook: &Value| {
+        let selector = Option::<LabelSelector>::deserialize(&hook["labelSelector"]);
+        let included = &hook["includedNamespaces"];
+        items(&hook["pre"]).next().is_some()
+            && (items(included).next().is_none() || has(included, home))
+            && !has(&hook["excludedNamespaces"], home)
+            && selector.is_ok_and(|it| it.is_none_or(|it| matches(&it, pod)))
+    };
+    let own = [
+        "pre.hook.backup.velero.io/command",
+        "hook.backup.velero.io/command",
+    ];
+    own.iter().any(|key| !annotation(pod, key).is_empty())
+        || items(&hooks["resources"]).any(selects)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::typed;
+
+    #[test]
+    fn only_a_backup_hook_of_the_pod_itself_counts() {
+        let pod = |annotations: Value| -> Pod {
+            typed(json!({"metadata": {"labels": {"app": "db"}, "annotations": annotations}}))
+        };
+        let annotated = pod(json!({"pre.hook.backup.velero.io/command": "dump"}));
+        assert!(has_backup_hook(&annotated, "shop", &Value::Null));
+        let of = |app: &str| json!({"matchLabels": {"app": app}});
+        for (hook, counts) in [
+            (json!({"pre": [{}]}), true),
+            (
+                json!({"pre": [{}], "labelSelector": of("db"), "includedNamespaces": ["shop"]}),
+                true,
+            ),
+            (json!({"pre": [{}], "labelSelector": of("redis")}), false),
+            (json!({"pre": [{}], "includedNamespaces": ["other"]}), false),
+            (json!({"pre": [{}], "excludedNamespaces": ["shop"]}), false),
+            (json!({"post": [{}]}), false),
+        ] {
+            let hooks = json!({"resources": [hook]});
+            assert_eq!(
+                has_backup_hook(&pod(json!({})), "shop", &hooks),
+                counts,
+                "{hooks}"
+            );
+        }
     }
 }

@@ -179,7 +179,8 @@ impl Step<'_> {
         volumes.map(claim_name).collect()
     }
 
-    /// A reset: the cluster that alone runs the application is the primary. Nothing is started or stopped.
+    /// A reset: the cluster that alone runs the application is the primary. Its automation is released; no workload is
+    /// started or stopped.
     pub(super) fn observe_roles(&mut self) -> Outcome {
         let (source, target) = (self.source.cluster, self.target.cluster);
         let both = "A reset needs both clusters.";
@@ -195,7 +196,10 @@ impl Step<'_> {
             (true, true, ..) => refuse(format!(
                 "The application runs on both {source} and {target}. Stop it on one of them, then reset again."
             )),
-            (false, true, ..) => self.set_roles(target, source, Some(StandbyLock::FormerPrimary)),
+            (false, true, ..) => {
+                self.release_automation(self.target)?;
+                self.set_roles(target, source, Some(StandbyLock::FormerPrimary))
+            }
             (_, false, Some(_), Some(workload)) => refuse(format!(
                 "{workload} was stopped on cluster {source}. To restart it, create a cancel operation."
             )),

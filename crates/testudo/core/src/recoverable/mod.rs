@@ -80,6 +80,23 @@ pub struct Standby {
     pub denied: Denied,
 }
 
+const CANNOT_RUN_HOOKS: &str = "Testudo cannot run the restore hooks on cluster";
+
+/// A report for a lossless failover, after which no restore hook runs.
+pub(crate) fn without_hooks(report: &Report) -> Report {
+    let mut report = report.clone();
+    (report.findings).retain(|it| !it.message.starts_with(CANNOT_RUN_HOOKS));
+    report
+}
+
+/// The finding about a credential that may not run restore hooks.
+pub(crate) fn cannot_run_hooks(cluster: &str) -> String {
+    let fact = format!("{CANNOT_RUN_HOOKS} {cluster}");
+    let command = grant_resource(cluster, "testudo-exec", "get,create", "pods/exec");
+    let problem = Problem::new(fact, "its credential may not create pods/exec");
+    problem.run(command).into()
+}
+
 /// What the standby is judged by.
 #[derive(Clone, Copy, Debug)]
 pub struct Observed<'a> {
@@ -166,13 +183,7 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
         return;
     }
     if standby.lacks_exec {
-        let fact = format!(
-            "Testudo cannot run the restore hooks on cluster {}",
-            seen.target
-        );
-        let command = grant_resource(seen.target, "testudo-exec", "get,create", "pods/exec");
-        let problem = Problem::new(fact, "its credential may not create pods/exec");
-        report.add(Severity::Missing, problem.run(command));
+        report.add(Severity::Missing, cannot_run_hooks(seen.target));
     }
     lost(seen, standby, report);
     references::judge(seen, standby, report);

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use farshore_common::Note;
 use farshore_common::object::{
     WithJson, has_finished, is_deleted, is_owned_by, items, label, name, namespace, path, phase,
     text,
@@ -212,9 +213,15 @@ impl Pass<'_> {
             last::select_source_pods(&mut template, &observed.sync.instance);
             spare_source_pods(&mut template);
         }
-        let selected = (source.pods.iter()).filter(|it| selects(instance, *it));
-        template.resource_policy =
-            volume_policy::reference(&Vec::from_iter(selected), &source.claims);
+        let selected = (source.pods.iter())
+            .filter(|it| selects(instance, *it) && label(*it, source_pod::EXCLUDED) != "true");
+        match volume_policy::reference(&Vec::from_iter(selected), &source.claims) {
+            Ok(policy) => template.resource_policy = policy,
+            Err(why) => self
+                .out
+                .notes
+                .push(Note::warning("SecretVolumesUploaded", why)),
+        }
         self.out.needs_volume_policy = template.resource_policy.is_some();
         self.watch_idle_claims();
         Some(template)
@@ -274,6 +281,7 @@ impl Pass<'_> {
         let known = entry(&sync.status.volumes, namespace(claim), name(claim));
         if !self.observed.copies_unmounted
             || self.retries() >= MOST_RETRIES
+            || self.out.extension.claims_left_behind.contains(&path(claim))
             || source.users(claim).any(|pod| !has_finished(pod))
             || !source_pod::can_copy(claim, known, &source.volumes)
         {

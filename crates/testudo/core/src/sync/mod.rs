@@ -262,6 +262,7 @@ pub fn decide(observed: &Observed) -> Decision {
         .extension
         .timing
         .clone_from(&observed.extension.timing);
+    (pass.out.extension.claims_left_behind).clone_from(&observed.extension.claims_left_behind);
     match sync.invalid_trigger() {
         Some((reason, message)) => {
             let mut report = Report::new(&mut pass.out.status.conditions, &sync.metadata, pass.now);

@@ -13,7 +13,7 @@ use farshore_testudo_api::sync::{Run, RunResult, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pass, Step, points};
-use crate::volumes::{claim_name, entry, have_run};
+use crate::volumes::{claim_name, claim_path, entry, have_run};
 
 /// Pause after one failure. It doubles with each further one.
 const FIRST_RETRY: Duration = Duration::from_secs(30);
@@ -92,6 +92,17 @@ impl Pass<'_> {
         let whole = self.take_volumes(run, volumes);
         let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
         let from_snapshots = self.observed.takes_snapshots(run);
+        (self.out.extension.claims_left_behind)
+            .retain(|claim| skipped.iter().any(|it| claim_path(it) == *claim));
+        let left = self.out.extension.claims_left_behind.clone();
+        let spared = match self.observed.copies_unmounted && !left.is_empty() {
+            true => format!(
+                "The failover did not bring the data of PVC {}. Save it from cluster {} first: a sync overwrites it once a pod mounts the PVC. ",
+                words::list(&left),
+                run.target_cluster
+            ),
+            false => String::new(),
+        };
         let advice = match self.observed.copies_unmounted {
             true => "",
             false => "set spec.copyUnmountedVolumes in the instance, ",
@@ -105,7 +116,7 @@ impl Pass<'_> {
                 );
             }
             format!(
-                "The backup has no data for {}. Velero needs a running pod to read a volume. Start one, {advice}or label the PVC velero.io/exclude-from-backup=true. Run: kubectl --context {} -n {} get pods,pvc",
+                "{spared}The backup has no data for {}. Velero needs a running pod to read a volume. Start one, {advice}or label the PVC velero.io/exclude-from-backup=true. Run: kubectl --context {} -n {} get pods,pvc",
                 words::list_by(volumes, |volume| why_skipped(volume)),
                 run.source_cluster,
                 volumes[0].namespace
@@ -138,6 +149,8 @@ impl Pass<'_> {
         // A PVC that nothing uses, as a StatefulSet leaves when it shrinks, must not end the protection of the others. But
         // one that had a pod a run ago may be between two pods, and fails this run.
         let nothing_copied = !volumes.iter().any(|volume| volume.state.is_carried());
+        // A planned failover pauses the schedules before its final sync. No later run would replace an old copy.
+        let is_final = self.observed.sync.paused;
         let is_missed = |v: &&Volume| {
             // Its Job started or ended at the wrong moment, or its source pod did not run.
             let idle = &self.observed.extension.idle_claims;
@@ -146,10 +159,11 @@ impl Pass<'_> {
             if matches!(
                 v.state,
                 VolumeState::NotMounted | VolumeState::PodNotRunning
-            ) && idle.contains(&format!("{}/{}", v.namespace, v.pvc))
+            ) && self.observed.copies_unmounted
+                && idle.contains(&claim_path(v))
                 && (has_copy || !nothing_copied)
             {
-                return false;
+                return is_final && has_copy && !left.contains(&claim_path(v));
             }
             v.state != VolumeState::NotMounted
                 || nothing_copied

@@ -158,6 +158,7 @@ impl<'a> Pass<'a> {
             }
             return;
         }
+        self.note_left_behind(&run);
         run.manual = sync.manual().map(Into::into);
         self.out.status.observed_manual.clone_from(&run.manual);
         let named = Run {
@@ -177,6 +178,24 @@ impl<'a> Pass<'a> {
             Ok(false) => self.skip(run),
             Err(fault) => self.fail(run, fault.reason, &fault.cause.to_string()),
         }
+    }
+
+    /// When the direction turns, remembers the PVCs whose data stayed on the former primary.
+    fn note_left_behind(&mut self, run: &Run) {
+        let (status, source) = (&self.observed.sync.status, &run.source_cluster);
+        let previous = (status.history.iter()).rfind(|it| !it.source_cluster.is_empty());
+        if source.is_empty() || previous.is_none_or(|it| it.source_cluster == *source) {
+            return;
+        }
+        let was_standby =
+            (status.last_success.as_ref()).is_some_and(|it| it.target_cluster == *source);
+        // The data of those from the turn before is on this source.
+        let earlier = &self.observed.extension.claims_left_behind;
+        let left = crate::volumes::left_behind(&status.volumes).into_iter();
+        self.out.extension.claims_left_behind = left
+            .map(crate::volumes::claim_path)
+            .filter(|it| was_standby && !earlier.contains(it))
+            .collect();
     }
 
     fn new_run(&self, trigger: Cause) -> Run {

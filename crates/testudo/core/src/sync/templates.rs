@@ -15,9 +15,7 @@ use farshore_testudo_api::velero::BackupSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
-use crate::app_restore::left_out::is_derived;
 use crate::app_restore::{DATA, skeleton};
-use crate::kinds::is_custom;
 use crate::modifiers::{self, Direction, system};
 use crate::served::Table;
 use crate::settings::Settings;
@@ -26,15 +24,22 @@ fn data_resources() -> Vec<String> {
     DATA.map(|kind| kind.plural.to_owned()).into()
 }
 
-/// Kubernetes' own derived resources are not even backed up. Each restore leaves out the others: a new entry in this list
-/// would make the standby's earlier copies look deleted.
+/// These are not even backed up. Each restore leaves out the other derived resources: a change of this list would make the
+/// standby's earlier copies look deleted, and change the scope of every instance.
+const NOT_BACKED_UP: [&str; 4] = [
+    "controllerrevisions.apps",
+    "events",
+    "events.events.k8s.io",
+    "leases.coordination.k8s.io",
+];
+
 fn outside_skeleton(more: &[String]) -> Vec<String> {
-    let table = Table::default();
-    let is_own = |it: &str| it.ends_with(".k8s.io") || !is_custom(it);
-    let resources = table.iter().map(|(resource, _)| resource);
-    let derived = resources.filter(|it| is_own(it) && is_derived(&table, it));
-    let derived = Vec::from_iter(derived.map(String::from));
-    [&data_resources()[..], &derived, more].concat()
+    [
+        &data_resources()[..],
+        &NOT_BACKED_UP.map(String::from),
+        more,
+    ]
+    .concat()
 }
 
 /// An AppBackup has another default than its instance, and would take the instance's for a choice.

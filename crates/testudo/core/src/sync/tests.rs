@@ -57,6 +57,7 @@ backup: None,
         self.0.sync.status = decision.status;
         self.0.extension.idle_claims = decision.extension.idle_claims;
         self.0.extension.backup_retries = decision.extension.backup_retries;
+        self.0.extension.claims_left_behind = decision.extension.claims_left_behind;
         decision.step
     }
 
@@ -673,4 +674,86 @@ fn a_backup_fails_its_run_unless_a_job_has_ended_under_it() {
         env.look();
         assert_eq!(env.status().consecutive_failures, failures);
     }
+}
+
+/// Gives the source the PVC `v1`, which no pod mounts.
+fn leave_idle(env: &mut SyncEnv) {
+    let claim = json!({"metadata": {"namespace": "shop", "name": "v1"}, "spec": {"volumeName": "pv"}, "status": {"phase": "Bound"}});
+    let volume =
+        json!({"metadata": {"name": "pv"}, "spec": {"persistentVolumeReclaimPolicy": "Delete"}});
+    env.0.live = Some(Ok(live::Source {
+        claims: typed([claim]),
+        volumes: vec![volume],
+        ..live::Source::default()
+    }));
+}
+
+#[test]
+fn a_reprotect_does_not_overwrite_a_pvc_that_the_failover_left_behind() {
+    let turn = |env: &mut SyncEnv, primary: &str, secondary: &str| {
+        env.instance(json!({"primaryCluster": primary, "secondaryCluster": secondary}));
+    };
+    let mut env = SyncEnv::new();
+    env.run(succeeded(&["Verified", "NotMounted"]));
+    env.0.copies_unmounted = true;
+    leave_idle(&mut env);
+    turn(&mut env, "west", "east");
+    for _ in 0..2 {
+        env.ask();
+        env.look();
+        assert_eq!(decide(&env.0).create.len(), 0);
+        env.run(succeeded(&["Verified", "NotMounted"]));
+        let said = json!(env.status().conditions).to_string();
+        assert!(
+            said.contains("PVC shop/v1. Save it from cluster east"),
+            "{said}"
+        );
+    }
+    // After a failback, the source has the data again.
+    turn(&mut env, "east", "west");
+    env.ask();
+    env.look();
+    assert_eq!(decide(&env.0).create.len(), 1);
+}
+
+#[test]
+fn a_missed_pvc_of_a_job_fails_a_final_sync_and_one_that_mounts_nothing() {
+    for (copies_unmounted, is_final, failures) in
+        [(true, false, 0), (true, true, 1), (false, false, 1)]
+    {
+        let mut env = SyncEnv::new();
+        env.run(succeeded(&["Verified", "Verified"]));
+        (env.0.copies_unmounted, env.0.sync.paused) = (copies_unmounted, is_final);
+        env.ask();
+        env.look();
+        env.0.extension.idle_claims = vec!["shop/v1".into()];
+        env.run(succeeded(&["Verified", "NotMounted"]));
+        assert_eq!(env.status().consecutive_failures, failures);
+    }
+}
+
+#[test]
+fn the_pod_that_keeps_the_volume_policy_out_of_a_backup_is_named() {
+    let mut env = SyncEnv::new();
+    leave_idle(&mut env);
+    let volumes = json!([{"name": "shm", "emptyDir": {"medium": "Memory"}}]);
+    add_pod(
+        &mut env,
+        &json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"volumes": volumes}}),
+    );
+    env.look();
+    assert!(decide(&env.0).needs_volume_policy);
+    add_pod(&mut env, &pod_of_job("a", json!({"phase": "Succeeded"})));
+    let said = format!("{:?}", decide(&env.0).notes);
+    assert!(said.contains("while pod shop/export-1 has a PVC"), "{said}");
+}
+
+#[test]
+fn a_backup_of_resources_excludes_what_release_0_2_0_did() {
+    let instance = SyncEnv::new().0.instance.unwrap();
+    let excluded = templates::backup(Part::Resources, &instance, "s3", &[]).excluded_resources;
+    assert_eq!(
+        excluded[crate::app_restore::DATA.len()..].join(" "),
+        "controllerrevisions.apps events events.events.k8s.io leases.coordination.k8s.io"
+    );
 }

@@ -1,7 +1,8 @@
 //! The volume policy that keeps secrets and memory out of a backup. No standby keeps such volumes.
 
-use farshore_common::object::{WithJson, find, has_finished, items, namespace, phase, text};
+use farshore_common::object::{WithJson, find, has_finished, items, namespace, path, phase, text};
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::words;
 use farshore_testudo_api::meta::{MANAGER, labels};
 use serde_json::{Value, json};
 
@@ -33,9 +34,12 @@ pub fn config_map() -> Value {
     CONFIG_MAP.manifest(json!({"metadata": metadata, "data": {"policy.yaml": policy.to_string()}}))
 }
 
-/// The `resourcePolicy` for a backup of these pods, if they need one and Velero can apply it: with any policy, it fails a
-/// backup in which a pod has a PVC that is not bound.
-pub(super) fn reference(pods: &[&WithJson<Pod>], claims: &[Claim]) -> Option<Value> {
+/// The `resourcePolicy` for a backup of these pods, if they need one. With any policy, Velero fails a backup in which a pod
+/// has a PVC that is not bound. The error names those pods.
+pub(super) fn reference(
+    pods: &[&WithJson<Pod>],
+    claims: &[Claim],
+) -> Result<Option<Value>, String> {
     let has_secrets = |pod: &&WithJson<Pod>| {
         let object = pod.json();
         let mut volumes = items(&object["spec"]["volumes"]);
@@ -51,6 +55,15 @@ pub(super) fn reference(pods: &[&WithJson<Pod>], claims: &[Claim]) -> Option<Val
             find(claims, namespace(*pod), &it.claim_name).is_some_and(|it| phase(it) == "Bound")
         })
     };
-    (pods.iter().any(has_secrets) && pods.iter().all(is_bound))
-        .then(|| json!({"kind": "configmap", "name": NAME}))
+    if !pods.iter().any(has_secrets) {
+        return Ok(None);
+    }
+    let unbound = Vec::from_iter(pods.iter().filter(|it| !is_bound(it)).map(|it| path(*it)));
+    if unbound.is_empty() {
+        return Ok(Some(json!({"kind": "configmap", "name": NAME})));
+    }
+    Err(format!(
+        "This backup uploads volumes of secrets or memory. Velero cannot skip them while pod {} has a PVC that is missing or not bound. Delete the pod, or label it velero.io/exclude-from-backup=true.",
+        words::list(&unbound)
+    ))
 }

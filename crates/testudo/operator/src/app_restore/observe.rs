@@ -146,6 +146,10 @@ async fn target(
             }
             if spec.standby == Some(Part::Resources) {
                 Box::pin(read_controllers(cx, cluster, spec, plan, &mut target)).await;
+                if let Some(sync) = restore.labels().get(labels::OWNER_NAME) {
+                    let record = restored_objects::read_record(&cx.unwatched(), sync).await?;
+                    target.linked = record.linked();
+                }
             }
             for (kind, namespace, name) in recreate::objects(&status) {
                 match cluster.json(kind, namespace).look_metadata(name).await {
@@ -233,7 +237,12 @@ async fn read_controllers(
     if !controllers::needs_kinds(spec, &plan.contents, &target.table) {
         return;
     }
-    let Ok(kinds) = served::kinds(cx, cluster, Duration::ZERO).await else {
+    let mut kinds = served::kinds(cx, cluster, Duration::ZERO).await;
+    if kinds.is_err() {
+        // Else a kind would be held that no failover may release.
+        kinds = served::kinds(cx, cluster, served::USUAL_AGE).await;
+    }
+    let Ok(kinds) = kinds else {
         return;
     };
     for (resource, namespace) in

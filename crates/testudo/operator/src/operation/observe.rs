@@ -151,7 +151,7 @@ pub(super) async fn instance(
         seen.record = sync::replica_record(cx, &seen.syncs.resources.name).await?;
     }
     match step_at_work(status).map(|step| step.name) {
-        Some(StepName::ScaleUpTarget)
+        Some(StepName::ScaleUpTarget | StepName::ObserveRoles)
             if seen
                 .target
                 .present()

@@ -160,6 +160,7 @@ async fn follow(
                 _ = field_managers::of_account(&standby, &id.namespace, &id.name, applier).await;
                 Ok(())
             }
+            Step::Delete(uid) if id.is_custom() => objects.delete_orphaning(&id.name, uid).await,
             Step::Delete(uid) => objects.delete_uid(&id.name, uid).await,
         };
         match done.map_err(Cause::from) {

@@ -206,8 +206,10 @@ impl Checker {
     /// There was a Restore of which no history has told.
     pub fn all_is_recorded(&self) -> Result<(), Broken> {
         for name in self.restores.keys() {
+            // A run may restore its objects a second time.
+            let first = name.strip_suffix("-2").unwrap_or(name);
             invariant!(
-                self.recorded.contains(name),
+                self.recorded.contains(name) || self.recorded.contains(first),
                 "history",
                 "no sync history records Restore {name}"
             );

@@ -486,6 +486,9 @@ impl OperationEnv {
             Action::DeleteRestore(restore) => {
                 self.restores.retain(|it| name(&it.metadata) != restore)
             }
+            Action::PatchAutomation(cluster, object, _) => {
+                self.on(&cluster).automation.retain(|it| *it != *object);
+            }
             Action::GiveUpFields { .. } => {}
             other => panic!("{other:?}"),
         }

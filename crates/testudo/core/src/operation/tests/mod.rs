@@ -482,3 +482,52 @@ fn a_replaced_cluster_is_neither_a_standby_nor_a_place_to_return_to() {
     env.run("reprotect", &[]);
     assert_eq!(env.summary(), "Protected west 0:3");
 }
+
+#[test]
+fn a_reset_releases_the_automation_of_the_new_primary() {
+    let mut env = OperationEnv::protected();
+    env.on("east").workloads[0].replicas = 0;
+    env.on("west").workloads[0].replicas = 2;
+    env.on("west")
+        .automation
+        .push(crate::application::Automation {
+            resource: Default::default(),
+            namespace: "shop".into(),
+            name: "web".into(),
+            hold: None,
+            release: Some(serde_json::json!({})),
+        });
+    env.run("reset", &[]);
+    assert_eq!(env.summary(), "Active west 0:2");
+    assert_eq!(env.on("west").automation, []);
+}
+
+#[test]
+fn a_failover_names_automation_that_it_could_not_read_on_the_source() {
+    let mut env = OperationEnv::protected();
+    env.on("east").automation_unread = Some("no answer".into());
+    let status = env.run("failover", &[]);
+    assert_eq!(env.summary(), "Active west 0:3");
+    let fenced = farshore_common::conditions::get(&status.conditions, "SourceFenced").unwrap();
+    assert!(
+        fenced
+            .message
+            .contains("could not hold any automation that could not be read"),
+        "{fenced:?}"
+    );
+}
+
+#[test]
+fn a_missing_permission_for_restore_hooks_blocks_no_lossless_failover() {
+    use crate::recoverable::{Report, Severity, cannot_run_hooks};
+    for (switches, summary) in [
+        (&["lossless"][..], "Active west 0:3"),
+        (&[], "Protected east 3:0"),
+    ] {
+        let (mut env, mut report) = (OperationEnv::protected(), Report::default());
+        report.add(Severity::Missing, cannot_run_hooks("west"));
+        env.standby = Some(report);
+        env.run("failover", switches);
+        assert_eq!(env.summary(), summary);
+    }
+}

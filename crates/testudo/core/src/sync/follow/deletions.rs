@@ -17,9 +17,11 @@ const STATEFUL_SETS: &str = "statefulsets.apps";
 /// The workloads whose absence makes a backup an empty one.
 const LASTING: [&str; 3] = ["deployments.apps", STATEFUL_SETS, "daemonsets.apps"];
 
-/// Whether a controller on the standby looks after an object, or it is on its way out.
-fn is_settled(live: &Value) -> bool {
-    is_deleted(live) || !owners(live).is_empty()
+/// Whether a controller on the standby looks after an object, or it is on its way out. An owner from a restore does not
+/// count: its controller may be held.
+fn is_settled(seen: &Observed, id: &Id, live: &Value) -> bool {
+    let is_linked = is_created(seen, id) && seen.record.objects.get(id).is_some_and(|it| it.linked);
+    is_deleted(live) || !(owners(live).is_empty() || is_linked)
 }
 
 /// What is or may be on the standby and is not in the backup, workloads first.
@@ -36,7 +38,7 @@ fn stale(seen: &Observed) -> Vec<Id> {
     all.retain(|id| match seen.standby.get(id) {
         // A restore has given it that owner, whose controller may be held.
         Some(Seen::Present(live)) if id.is_custom() && is_routine(seen, id) => !is_deleted(live),
-        Some(Seen::Present(live)) => !is_settled(live),
+        Some(Seen::Present(live)) => !is_settled(seen, id, live),
         Some(Seen::Unknown(_)) => true,
         Some(Seen::Absent) | None => false,
     });

@@ -60,7 +60,7 @@ pub enum Step {
     Patch(Value),
     /// Removes Testudo and Velero from its [`crate::field_managers`]. This one has applied it on the source.
     GiveUpFields(String),
-    /// Deletes the object, if it still has this UID.
+    /// Deletes the object, if it still has this UID. What a custom resource owns stays: the source may still have that.
     Delete(String),
 }
 

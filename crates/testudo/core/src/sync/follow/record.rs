@@ -69,7 +69,7 @@ impl Id {
     }
 
     /// Whether its kind is none of Kubernetes' own.
-    pub(super) fn is_custom(&self) -> bool {
+    pub fn is_custom(&self) -> bool {
         is_custom(&self.resource)
     }
 }
@@ -108,6 +108,9 @@ pub(super) struct Entry {
     /// The UID of its controller on the source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub controller: Option<String>,
+    /// Whether a restore may have given it a custom resource as its owner.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub linked: bool,
     /// The source's values that the standby last had, of fields that Velero does not update.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fields: Option<Fields>,
@@ -220,7 +223,14 @@ impl Record {
             entry.kind = text(&object["kind"]).into();
             entry.applied = applied(object);
             entry.controller = controller(object).map(|owner| owner.uid.into());
-            if actions.get(&(&*kind, &*path)) == Some(&"created") {
+            let action = actions.get(&(&*kind, &*path)).copied();
+            let has_link = owners(object).into_iter().any(|owner| {
+                let group = owner.api_version.split_once('/');
+                group.is_some_and(|(group, _)| is_custom(&format!("owners.{group}")))
+            });
+            entry.linked =
+                has_link || (entry.linked && !matches!(action, Some("created" | "updated")));
+            if action == Some("created") {
                 entry.created_on.insert(restore.cluster.clone());
                 entry.fields = None;
             }
@@ -262,6 +272,12 @@ impl Record {
             .into_iter()
             .filter(|(_, it)| !it.created_on.is_empty());
         created.map(|(id, _)| id.into()).collect()
+    }
+
+    /// The objects that may have an owner from a restore, as `resource/namespace/name`.
+    pub fn linked(self) -> BTreeSet<String> {
+        let linked = self.objects.into_iter().filter(|(_, it)| it.linked);
+        linked.map(|(id, _)| id.into()).collect()
     }
 
     /// Has an object never deleted.

@@ -427,3 +427,21 @@ fn the_data_of_a_secret_is_not_kept() {
     assert_eq!(pair.seen.contents.resource("secrets").len(), 1);
     assert!(!format!("{:?}{:?}", pair.seen.contents, pair.seen.record).contains("hunter2"));
 }
+
+#[test]
+fn a_deleted_object_that_a_restore_gave_an_owner_is_named_and_stays_held() {
+    let release = "helmreleases.helm.toolkit.fluxcd.io/shop/web";
+    let owner = json!({"apiVersion": "fluxcd.controlplane.io/v1", "kind": "ResourceSet", "name": "all", "uid": "1"});
+    let mut pair = Pair::new();
+    pair.seen.deletes = false;
+    pair.add(
+        release,
+        "HelmRelease",
+        json!({"metadata": {"ownerReferences": [owner], "finalizers": ["flux"]}}),
+    );
+    assert!(pair.sync().record.linked().contains(release));
+    pair.source.remove(&id(release));
+    let decision = pair.sync();
+    names(&decision, STALE_OBJECTS, "HelmRelease shop/web");
+    assert!(decision.record.deleted().contains(&id(release)));
+}

@@ -66,6 +66,11 @@ impl Source {
         self.claims.iter().filter(is_protected).collect()
     }
 
+    /// Why a sync from snapshots would be refused, if it would.
+    pub fn refusal(&self, instance: &DisasterInstance, cluster: &str) -> Option<String> {
+        Some(self.select(instance, cluster).err()?.cause.to_string())
+    }
+
     /// Refuses before any snapshot is taken.
     pub(super) fn select(
         &self,

@@ -154,3 +154,15 @@ fn an_unschedulable_pod_is_stuck_once_its_clones_are_bound() {
         assert_eq!(super::is_stuck(&pod, &[clone]), stuck);
     }
 }
+
+#[test]
+fn the_refusal_can_be_known_before_a_sync() {
+    let mut source = source(json!({}));
+    assert_eq!(source.refusal(&instance(), "east"), None);
+    source.snapshot_classes.clear();
+    let why = source.refusal(&instance(), "east").unwrap();
+    assert!(
+        why.contains("Cluster east cannot sync these PVCs from snapshots"),
+        "{why}"
+    );
+}
