@@ -87,6 +87,8 @@ async fn a_site_that_a_newer_hub_has_claimed_refuses_this_one() -> Result<()> {
     );
     let mut writes = server.writes_since(mark);
     writes.retain(|write| write.user.ends_with(":testudo"));
+    // A review of permissions is a POST that stores nothing.
+    writes.retain(|write| !write.resource.starts_with("selfsubject"));
     assert_eq!(writes, []);
     assert_eq!(user.places("shop"), ["east"]);
 

@@ -37,6 +37,8 @@ async fn writes(user: &User, site: &str) -> Vec<String> {
     pass(130).await;
     let all = server.writes_since(mark).into_iter();
     all.filter(|write| write.user.ends_with(":testudo") && write.name != "testudo-hub-index")
+        // A review of permissions is a POST that stores nothing.
+        .filter(|write| !write.resource.starts_with("selfsubject"))
         .map(|write| write.resource)
         .collect()
 }
