@@ -497,6 +497,7 @@ fn a_reset_releases_the_automation_of_the_new_primary() {
             hold: None,
             release: Some(serde_json::json!({})),
         });
+    env.settle();
     env.run("reset", &[]);
     assert_eq!(env.summary(), "Active west 0:2");
     assert_eq!(env.on("west").automation, []);
