@@ -222,8 +222,8 @@ spec:
                 x-kubernetes-list-type: map
               copyNetworkingDefault:
                 description: >-
-                  The default of spec.copyNetworking. It is absent if an earlier release protected
-                  the VM.
+                  The default of spec.copyNetworking. It is absent if an earlier release
+                  protected the VM.
                 nullable: true
                 type: boolean
               copyRanOn:

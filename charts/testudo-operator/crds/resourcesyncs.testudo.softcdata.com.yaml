@@ -126,6 +126,14 @@ spec:
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
+              claimsLeftBehind:
+                description: >-
+                  The PVCs that the last sync before a failover did not copy, as
+                  `namespace/name`. The former primary has their data, so a sync copies each only once a pod of the
+                  application mounts it.
+                items:
+                  type: string
+                type: array
               conditions:
                 description: Failures and warnings. Each is present only while it applies.
                 items:
