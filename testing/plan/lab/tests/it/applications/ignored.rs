@@ -11,10 +11,12 @@ pub enum Ignored {
     Storage(&'static [&'static str]),
     /// Keys of labels and annotations.
     Keys(&'static [&'static str]),
+    /// The same, in an input with VMs.
+    VmKeys(&'static [&'static str]),
     /// Fields of a kind, unless the input sets them.
     Fields(&'static str, &'static [&'static str]),
 }
-use Ignored::{Derived, Fields, Keys, Namespaces, Records, Storage};
+use Ignored::{Derived, Fields, Keys, Namespaces, Records, Storage, VmKeys};
 
 #[rustfmt::skip]
 pub const IGNORED: &[Ignored] = &[
@@ -34,6 +36,8 @@ pub const IGNORED: &[Ignored] = &[
     Fields("Service", &["/spec/clusterIP", "/spec/clusterIPs", "/spec/healthCheckNodePort", "/spec/ports/*/nodePort"]),
     Fields("Secret", &["/data/token", "/data/ca.crt"]),
     Keys(&["kubernetes.io/service-account.uid", "deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation"]),
+    // Site Recovery leaves these out on purpose: the tool would prune a copy that has them.
+    VmKeys(&["meta.helm.sh/*", "app.kubernetes.io/managed-by", "app.kubernetes.io/instance", "argocd.argoproj.io/tracking-id"]),
     // A standby VM states the identity that KubeVirt has derived for the original.
     Fields("VirtualMachine", &["/spec/template/spec/domain/firmware/uuid"]),
     // A protected VM is pinned to a node of each site.
@@ -64,8 +68,12 @@ pub fn has_namespace(name: &str) -> bool {
     (IGNORED.iter()).any(|it| matches!(it, Namespaces(all) if fits(all, name)))
 }
 
-pub fn has_key(key: &str) -> bool {
-    (IGNORED.iter()).any(|it| matches!(it, Keys(all) if fits(all, key)))
+pub fn has_key(key: &str, has_vms: bool) -> bool {
+    IGNORED.iter().any(|it| match it {
+        Keys(all) => fits(all, key),
+        VmKeys(all) => has_vms && fits(all, key),
+        _ => false,
+    })
 }
 
 pub fn fields(kind: &str) -> impl Iterator<Item = &'static str> {

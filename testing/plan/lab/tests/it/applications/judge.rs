@@ -76,6 +76,7 @@ impl<'a> Judge<'a> {
                     .or_insert(uid_of(job).into());
             }
         }
+        let has_vms = app.of_kind(VM).next().is_some();
         let manifests = BTreeMap::from_iter(app.manifests.iter().map(|it| (Id::of(it), it)));
         let mut all = Vec::new();
         for id in BTreeSet::from_iter(before.keys().chain(after.keys())) {
@@ -92,8 +93,8 @@ impl<'a> Judge<'a> {
                     let mut fields = Vec::new();
                     differ(
                         "",
-                        &content(old, manifest),
-                        &content(new, manifest),
+                        &content(old, manifest, has_vms),
+                        &content(new, manifest, has_vms),
                         &mut fields,
                     );
                     (!fields.is_empty()).then(|| format!("differs in {}", fields.join(", ")))
@@ -255,14 +256,14 @@ async fn list(
 }
 
 /// An object without its status, its identity in its cluster, and what is ignored.
-fn content(object: &Value, manifest: &Value) -> Value {
+fn content(object: &Value, manifest: &Value, has_vms: bool) -> Value {
     let (mut content, metadata) = (object.clone(), &object["metadata"]);
     let owners = items(&metadata["ownerReferences"]).map(|it| json!([it["kind"], it["name"]]));
     content["metadata"] = json!({
         "labels": metadata["labels"], "annotations": metadata["annotations"], "owners": Value::from_iter(owners),
     });
     content["status"] = Value::Null;
-    drop_keys(&mut content);
+    drop_keys(&mut content, has_vms);
     for pointer in ignored::fields(text(&object["kind"])) {
         drop_field(
             &mut content,
@@ -274,13 +275,13 @@ fn content(object: &Value, manifest: &Value) -> Value {
 }
 
 /// Also those of templates.
-fn drop_keys(value: &mut Value) {
+fn drop_keys(value: &mut Value, has_vms: bool) {
     for (key, field) in value.as_object_mut().into_iter().flatten() {
         match field {
             Value::Object(all) if key == "labels" || key == "annotations" => {
-                all.retain(|key, _| !ignored::has_key(key));
+                all.retain(|key, _| !ignored::has_key(key, has_vms));
             }
-            _ => drop_keys(field),
+            _ => drop_keys(field, has_vms),
         }
     }
 }

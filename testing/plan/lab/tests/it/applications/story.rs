@@ -46,6 +46,7 @@ pub async fn run<E: Engine>(input: &Input, lost: Option<&Value>, notes: &mut Not
         judge,
         app,
         notes,
+        granted: Vec::new(),
     };
     let mut standby = Standby::watch(lab, "west", &story.app);
     story.protect().await.context("protecting it")?;
@@ -98,6 +99,8 @@ struct Story<'a, E> {
     judge: Judge<'a>,
     app: Application,
     notes: &'a mut Notes,
+    /// The permissions that the product has asked for on a standby. They are no part of the application.
+    granted: Vec<Id>,
 }
 
 impl<E: Engine> Story<'_, E> {
@@ -186,6 +189,14 @@ impl<E: Engine> Story<'_, E> {
         self.app.runs(self.lab, site, &[]).await?;
         self.engine.sync(&self.app).await?;
         pass(E::NOTICE).await;
+        let granted = self.engine.grant(&self.app).await?;
+        if !granted.is_empty() {
+            self.notes
+                .provided
+                .extend(granted.iter().map(Id::to_string));
+            self.granted.extend(granted);
+            self.engine.sync(&self.app).await?;
+        }
         if round > 1 {
             self.delete_leftovers(peer_of(site)).await?;
         }
@@ -239,7 +250,9 @@ impl<E: Engine> Story<'_, E> {
         let mut faults = Vec::new();
         for difference in self.judge.compare(app, &before, &after) {
             let object = before.get(&difference.id).or(after.get(&difference.id));
-            if !object.is_some_and(|it| is_named(named, it)) {
+            if !object.is_some_and(|it| is_named(named, it))
+                && !self.granted.contains(&difference.id)
+            {
                 faults.push(format!("{} {}", difference.id, difference.how));
             }
         }

@@ -11,6 +11,7 @@ use farshore_lab::objects::{condition, text};
 use farshore_plan_lab::CombinedLab;
 use serde_json::Value;
 
+use super::cluster::Id;
 use super::install::Application;
 use super::judge::Listing;
 pub use ramen::Ramen;
@@ -44,6 +45,10 @@ pub trait Engine: Sized {
     /// Does now what a schedule would do.
     async fn sync(&self, _app: &Application) -> Result<()> {
         Ok(())
+    }
+    /// Grants the permissions that the hub's messages ask for, and returns the new objects.
+    async fn grant(&self, _app: &Application) -> Result<Vec<Id>> {
+        Ok(Vec::new())
     }
     async fn verdict(&self, app: &Application) -> Result<Verdict>;
     /// Starts a test on west, and returns its namespaces: none if the engine has no test.
