@@ -166,7 +166,7 @@ mod tests {
         shop["status"]["conditions"] = serde_json::json!([left]);
         let all = [config(), shop, plan("night", "shop")];
         assert_eq!(chains(&all, "shop"), [["di/shop"]]);
-        assert_eq!(chains(&all, "night"), [["di/shop"]]);
+        assert_eq!(chains(&all, "night"), [["plan/night", "di/shop"]]);
     }
 
     #[test]
