@@ -96,6 +96,10 @@ pub mod annotations {
     pub const COPIED_CONTENT: &str = "siterecovery.trilio.io/copied-content";
     /// On a backing claim: the labels that it got from its VM, as `key=value,key=value`.
     pub const BACKUP_LABELS: &str = "siterecovery.trilio.io/backup-labels";
+    /// On a backing claim: the keys of its owner's labels that both sites' claims have, with commas between them.
+    pub const SHARED_LABELS: &str = "siterecovery.trilio.io/shared-labels";
+    /// On a copy of what a VM refers to: `true` if it also has its original's labels and annotations.
+    pub const COPIED_METADATA: &str = "siterecovery.trilio.io/copied-metadata";
     /// "true" on a FailoverRequest that is a failback: a second failback must not move the group away again.
     pub const FAILBACK: &str = "siterecovery.trilio.io/failback";
     /// On a ProtectionRequest: the node that the standby leaves for another, or `primary/<node>` for the primary.

@@ -18,7 +18,7 @@ pub mod kinds;
 mod message;
 pub mod needs;
 mod new_condition;
-mod ownership;
+pub mod ownership;
 pub mod placement;
 pub mod points;
 pub mod protection;

@@ -8,7 +8,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_core::needs::Need;
 use farshore_site_recovery_core::protection::Found;
-use farshore_site_recovery_core::vm;
+use farshore_site_recovery_core::{ownership, vm};
 use serde_json::{Value, json};
 
 /// Reads an object, and keeps only a hash of its content. A cluster that does not serve the kind has none.
@@ -20,6 +20,11 @@ pub async fn look_at(cluster: &ClusterClient, need: &Need) -> Seen<Found> {
             .as_str()
             .map(Into::into),
         digest,
+        metadata: has_metadata(metadata).then(|| {
+            digest::of(&ownership::portable_metadata(
+                &json!({"metadata": metadata}),
+            ))
+        }),
     };
     if !need.is_portable() {
         return objects
@@ -35,6 +40,12 @@ pub async fn look_at(cluster: &ClusterClient, need: &Need) -> Seen<Found> {
         Ok(None) => Seen::Absent,
         Err(error) => Seen::Unknown(error.0),
     }
+}
+
+/// Whether an object with this `metadata` is an original, or a copy with its original's labels and annotations.
+fn has_metadata(metadata: &Value) -> bool {
+    let all = &metadata["annotations"];
+    all[annotations::COPIED_FROM].is_null() || all[annotations::COPIED_METADATA] == "true"
 }
 
 fn version(metadata: &Value) -> String {
@@ -54,6 +65,7 @@ pub async fn follow(
     seen: Option<&Found>,
     origin: Option<&str>,
     zone: &str,
+    copies_metadata: bool,
 ) -> Result<(), ReconcileError> {
     let [originals, copies] = [from, to].map(|cluster| cluster.json(need.kind, &need.namespace));
     let Some(original) = originals.get_if_served(&need.name).await? else {
@@ -68,21 +80,37 @@ pub async fn follow(
     {
         return Ok(());
     }
-    let mut new = need.content(&original);
+    // A copy that was made without labels and annotations takes none off its original, and loses none of its own.
+    let with_metadata = copies_metadata && has_metadata(&original["metadata"]);
+    let content = |object: &Value| {
+        let mut content = need.content(object);
+        if with_metadata && has_metadata(&object["metadata"]) {
+            content["metadata"] = ownership::portable_metadata(object);
+        }
+        content
+    };
+    let mut new = content(&original);
     if let Some(origin) = origin {
-        new["metadata"] = json!({"labels": {labels::ZONE: zone}, "annotations": {annotations::COPIED_FROM: origin}});
+        vm::label(&mut new, labels::ZONE, Some(zone));
+        vm::annotate(&mut new, annotations::COPIED_FROM, Some(origin));
+        if copies_metadata {
+            vm::annotate(&mut new, annotations::COPIED_METADATA, Some("true"));
+        }
     }
     let Some(live) = live else {
         (new["apiVersion"], new["kind"]) = (json!(need.kind.api_version), json!(need.kind.kind));
         new["metadata"]["name"] = json!(need.name);
         return copies.create(&new).await.map(drop);
     };
-    let mut patch = vm::difference(&need.content(&live), &new).unwrap_or_else(|| json!({}));
+    let mut patch = vm::difference(&content(&live), &new).unwrap_or_else(|| json!({}));
+    if origin.is_some() && !copies_metadata {
+        patch["metadata"]["annotations"][annotations::COPIED_METADATA] = Value::Null;
+    }
     patch["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
     copies.merge(&need.name, &patch).await?;
     if origin.is_none()
         && let Some(written) = copies.get_if_served(&need.name).await?
-        && need.content(&written) == new
+        && content(&written) == new
     {
         // If this waited for the next reconcile, a second change until then would look like one on both sides.
         let origin = format!("{}/{}", to.name, version(&written["metadata"]));

@@ -49,6 +49,7 @@ use farshore_site_recovery_api::{
 };
 use jiff::Timestamp;
 pub use pair::backing::STATE_LABEL;
+pub use pair::disk_labels;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
@@ -135,6 +136,13 @@ pub struct Observed {
     pub checks: Checks,
 }
 
+impl Observed {
+    /// Whether all that can be copied is: also what leads to the VM, and the owner's labels and annotations.
+    pub fn copies_all(&self) -> bool {
+        self.request.spec.copy_dependencies && self.copy_networking == Some(true)
+    }
+}
+
 /// One write. VMs and DRBDResources are those of the request's VM.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -173,6 +181,13 @@ pub enum Step {
         /// The labels to set.
         labels: BTreeMap<String, String>,
     },
+    /// Sets annotations of the VM's namespace.
+    AnnotateNamespace {
+        /// Where.
+        cluster: String,
+        /// The annotations to set.
+        annotations: BTreeMap<String, String>,
+    },
     /// Changes labels of a PVC.
     LabelPvc {
         /// Where.
@@ -182,8 +197,8 @@ pub enum Step {
         /// A merge patch of its labels.
         labels: Value,
     },
-    /// Changes the labels that a backing claim has from its VM.
-    LabelForBackups {
+    /// Changes the labels that a backing claim has from its VM or from the other site's claim, and their record.
+    PatchClaimMetadata {
         /// Where.
         cluster: String,
         /// Its name.

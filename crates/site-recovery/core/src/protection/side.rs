@@ -257,6 +257,9 @@ pub struct Found {
     /// A hash of its content, if it is portable. It is compared, and never written anywhere.
     #[serde(skip)]
     pub digest: Option<String>,
+    /// A hash of its portable labels and annotations. A copy that was made without them has none.
+    #[serde(skip)]
+    pub metadata: Option<String>,
 }
 
 /// A namespace.
@@ -264,6 +267,9 @@ pub struct Found {
 pub struct Namespace {
     /// Its labels.
     pub labels: BTreeMap<String, String>,
+    /// Its annotations.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
     /// Whether it is being deleted.
     pub terminating: bool,
 }

@@ -30,38 +30,6 @@ const GENERATED_HOST: &str = "openshift.io/host.generated";
 /// Routes that take an address, a DNS record or a shared load balancer as soon as they exist.
 const CLAIMING: [&str; 3] = ["Gateway", "DNSEndpoint", "TargetGroupBinding"];
 
-/// Labels and annotations that belong to one site, by a part of their key in lower case.
-const OF_ONE_SITE: [&str; 26] = [
-    "siterecovery.trilio.io/",
-    "kubectl.kubernetes.io/",
-    "velero.io/backup-name",
-    "velero.io/restore-name",
-    // Fixed addresses and shared load balancers, which two sites would both announce.
-    "loadbalancerips",
-    "load-balancer-ip",
-    "lb-ipam-ips",
-    "lbipam.cilium.io/ips",
-    "eip-allocations",
-    "private-ipv4-addresses",
-    "static-ip",
-    "pip-name",
-    "load-balancer-id",
-    "load-balancer-name",
-    "alb.ingress.kubernetes.io/group.name",
-    "virtual-server.f5.com/ip",
-    "external-dns.alpha.kubernetes.io/target",
-    // What the controllers of a site record.
-    GENERATED_HOST,
-    "ip-allocated-from-pool",
-    "kube-vip.io/",
-    "cloud.google.com/neg-status",
-    "field.cattle.io/publicendpoints",
-    "ingress.kubernetes.io/backends",
-    "forwarding-rule",
-    "target-proxy",
-    "ingress.kubernetes.io/url-map",
-];
-
 /// Whether an object around a VM can be copied.
 pub fn is_carried(item: &Item) -> bool {
     let is_kind = match item.class {
@@ -328,22 +296,11 @@ impl Pair<'_> {
     /// What its owner chose, as far as that holds on both sites.
     fn settings(&self, object: &Value) -> Value {
         let mut settings = self.content(object);
-        for map in ["labels", "annotations"] {
-            let mut all = object["metadata"][map]
-                .as_object()
-                .cloned()
-                .unwrap_or_default();
-            all.retain(|key, value| {
-                let (is_hold, lower) = (
-                    *value == HELD || *value == PUBLISHED,
-                    key.to_ascii_lowercase(),
-                );
-                let is_local = key == DNS_CONTROLLER && is_hold
-                    || ownership::is_mark(key)
-                    || OF_ONE_SITE.iter().any(|part| lower.contains(part));
-                !is_local
-            });
-            settings["metadata"][map] = all.into();
+        settings["metadata"] = ownership::portable_metadata(object);
+        if [HELD, PUBLISHED].contains(&annotation(object, DNS_CONTROLLER))
+            && let Some(all) = settings["metadata"]["annotations"].as_object_mut()
+        {
+            all.remove(DNS_CONTROLLER);
         }
         if is_service(self.kind) {
             let chosen = service::chosen_ports(object);

@@ -103,6 +103,18 @@ impl Actor<'_> {
                     .merge(&vm.namespace, &json!({"metadata": {"labels": labels}}))
                     .await
             }
+            Step::AnnotateNamespace {
+                cluster,
+                annotations,
+            } => {
+                let namespaces = named(self.clusters, cluster)?.json(NAMESPACE, "");
+                namespaces
+                    .merge(
+                        &vm.namespace,
+                        &json!({"metadata": {"annotations": annotations}}),
+                    )
+                    .await
+            }
             Step::LabelPvc {
                 cluster,
                 name,
@@ -116,7 +128,7 @@ impl Actor<'_> {
                     .merge(name, &patch)
                     .await
             }
-            Step::LabelForBackups {
+            Step::PatchClaimMetadata {
                 cluster,
                 name,
                 metadata,
@@ -269,7 +281,16 @@ impl Actor<'_> {
             named(self.clusters, self.other(to))?,
             named(self.clusters, to)?,
         );
-        needs::follow(from, need, to, seen, origin, &self.hub.zone).await
+        needs::follow(
+            from,
+            need,
+            to,
+            seen,
+            origin,
+            &self.hub.zone,
+            self.seen.copies_all(),
+        )
+        .await
     }
 
     async fn copy_revision(

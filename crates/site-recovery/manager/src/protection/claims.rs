@@ -11,7 +11,7 @@ use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
 use farshore_site_recovery_core::protection::{
-    is_changing_roles, removed_originals, replace_node, roles,
+    disk_labels, is_changing_roles, removed_originals, replace_node, roles,
 };
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -93,6 +93,9 @@ pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
         false => on_both.clone(),
     };
     read(seen, clusters, wanted).await;
+    if sizes && disk_labels::is_due(seen) {
+        read(seen, clusters, |_| disks.clone()).await;
+    }
 }
 
 /// Adds every claim that a move to another node takes along or recreates.

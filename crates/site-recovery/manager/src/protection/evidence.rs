@@ -124,7 +124,7 @@ fn of_established(seen: &Observed, step: &Step) -> Evidence {
                     .iter()
                     .all(|f| patch["spec"].get(f).is_none())
         }
-        Step::LabelForBackups { .. } => true,
+        Step::PatchClaimMetadata { .. } => true,
         _ => false,
     };
     match is_routine {
@@ -141,9 +141,10 @@ fn of_building(seen: &Observed, step: &Step) -> Evidence {
         Step::AddFinalizer
         | Step::ShareSecret
         | Step::CreateNamespace { .. }
+        | Step::AnnotateNamespace { .. }
         | Step::CreateDrbdVolume { .. }
         | Step::ReportDrbdVolume { .. }
-        | Step::LabelForBackups { .. }
+        | Step::PatchClaimMetadata { .. }
         | Step::CreateResource { .. }
         | Step::CreateVm { .. } => Evidence::NONE,
         // The end of the staging is an annotation. It gives DRBD the disks, which the VM must have let go of.

@@ -267,8 +267,7 @@ pub async fn observe(
             references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
         }
     } else if needs.settled || needs.building {
-        let has_services =
-            !seen.request.spec.copy_dependencies || seen.copy_networking != Some(true);
+        let has_services = !seen.copies_all();
         references::observe(&mut seen, &reachable, has_services).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }
@@ -475,12 +474,17 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         side.mirrored = reads::mirrored(hub, cluster, &vm).await;
     }
     let namespaces = cluster.objects::<core::Namespace>("").shared();
-    let namespaces = namespaces.wake_on(&["/metadata/labels", "/metadata/deletionTimestamp"]);
+    let namespaces = namespaces.wake_on(&[
+        "/metadata/labels",
+        "/metadata/annotations",
+        "/metadata/deletionTimestamp",
+    ]);
     side.namespace = namespaces
         .look(&vm.namespace)
         .await
         .map(|namespace| Namespace {
             labels: namespace.labels().clone(),
+            annotations: namespace.annotations().clone(),
             terminating: namespace.metadata.deletion_timestamp.is_some(),
         });
     if !needs.validating {

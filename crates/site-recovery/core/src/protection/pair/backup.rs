@@ -35,7 +35,7 @@ fn labels_of(vm: &Value) -> Labels {
 }
 
 /// The labels of a claim without those that it got from its VM. One that its owner has changed since is theirs.
-fn own_labels(claim: &PersistentVolumeClaim) -> Labels {
+pub(super) fn own_labels(claim: &PersistentVolumeClaim) -> Labels {
     let recorded = Vec::from_iter(meta::annotation(&claim.metadata, BACKUP_LABELS).split(','));
     let mut all = claim.metadata.labels.clone().unwrap_or_default();
     all.retain(|key, value| !recorded.contains(&&*format!("{key}={value}")));
@@ -64,14 +64,14 @@ fn step(ctx: &RequestContext, cluster: &str, name: &str, of_vm: &Labels) -> Opti
     let labels = crate::vm::difference(&json!(before), &json!(labels)).unwrap_or_else(|| json!({}));
     let record = (!record.is_empty()).then_some(record);
     let metadata = json!({"uid": claim.metadata.uid, "labels": labels, "annotations": {BACKUP_LABELS: record}});
-    Some(Step::LabelForBackups {
+    Some(Step::PatchClaimMetadata {
         cluster: cluster.into(),
         name: name.into(),
         metadata,
     })
 }
 
-fn disks(replicated: &[ProtectedVolume]) -> impl Iterator<Item = &str> {
+pub(super) fn disks(replicated: &[ProtectedVolume]) -> impl Iterator<Item = &str> {
     let all = replicated.iter().filter(|it| !volumes::is_state(it));
     all.map(|it| &*it.pvc)
 }

@@ -3,6 +3,7 @@
 pub(super) mod backing;
 pub mod backup;
 pub(super) mod block_tracking;
+pub mod disk_labels;
 pub(super) mod drbd_volumes;
 pub mod health;
 pub(super) mod join_checks;

@@ -22,7 +22,7 @@ use super::manifest::{disk_io, disks};
 use super::pair::drbd_volumes;
 use super::pair::health::{self, Health};
 use super::pair::report;
-use super::pair::{backing, backup, block_tracking, resource, state};
+use super::pair::{backing, backup, block_tracking, disk_labels, resource, state};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{Decision, MOVING, Side, Step, WAITING, replace_node, roles, standby};
@@ -164,8 +164,10 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         }
         if ctx.t.resource.present().is_some() {
             decision.steps.extend(namespace::follow(ctx));
+            decision.steps.extend(namespace::annotate(ctx));
         }
         backup::follow(ctx, decision);
+        disk_labels::follow(ctx, decision);
         // Last: a credential of release 0.1.0 lacks the permission, and that must hold up no other step.
         decision.steps.extend(standby::cancel_start(ctx));
     }

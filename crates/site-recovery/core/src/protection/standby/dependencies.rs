@@ -91,17 +91,23 @@ fn follow(ctx: &RequestContext, need: &Need, here: &Found, there: Option<&Found>
     };
     let Some(there) = there.filter(|there| there.copied_from.is_none()) else {
         // A copy that differs although it is current was changed there, by a user or by admission. It is named, and not fought over.
-        let current = there.is_some_and(|t| t.copied_from == origin(ctx.source, here));
+        let current = there.is_some_and(|t| {
+            let lacks_metadata = ctx.seen.copies_all() && t.metadata.is_none();
+            t.copied_from == origin(ctx.source, here) && !lacks_metadata
+        });
         return copy(ctx.target, origin(ctx.source, here)).filter(|_| !current);
     };
     here.copied_from.as_ref()?;
+    let is_relabelled =
+        ctx.seen.copies_all() && here.metadata.is_some() && here.metadata != there.metadata;
     match (
         here.digest == there.digest,
         here.copied_from == origin(ctx.target, there),
     ) {
         (false, true) if need.is_stored_as_written() => copy(ctx.target, None),
+        (true, true) if is_relabelled => copy(ctx.target, None),
         // The primary's copy notes which version of the original it equals.
-        (true, false) => copy(ctx.source, origin(ctx.target, there)),
+        (true, false) if !is_relabelled => copy(ctx.source, origin(ctx.target, there)),
         _ => None,
     }
 }

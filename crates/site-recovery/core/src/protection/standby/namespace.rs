@@ -3,11 +3,24 @@
 use farshore_site_recovery_api::meta::labels;
 
 use crate::needs::namespace_labels;
+use crate::ownership;
 use crate::protection::context::RequestContext;
 use crate::protection::{Namespace, Step};
 
 /// Selects a namespace's primary network. OVN-Kubernetes refuses to add it to a namespace that exists.
 const PRIMARY_NETWORK: &str = "k8s.ovn.org/primary-user-defined-network";
+
+/// Parts of the keys of annotations with a cluster's own users, projects, networks and nodes.
+const ASSIGNED: [&str; 8] = [
+    "openshift.io/sa.scc.",
+    "openshift.io/requester",
+    "openshift.io/internal-registry",
+    "security.openshift.io/",
+    "cattle.io/",
+    "k8s.ovn.org/",
+    "ovn.kubernetes.io/",
+    "/node-selector",
+];
 
 /// Creates the namespace. One that we created gets the labels that the primary's gains or changes; none is removed.
 pub(crate) fn follow(ctx: &RequestContext) -> Option<Step> {
@@ -26,6 +39,24 @@ pub(crate) fn follow(ctx: &RequestContext) -> Option<Step> {
     (ours && !wanted.is_empty()).then_some(Step::LabelNamespace {
         cluster,
         labels: wanted,
+    })
+}
+
+/// Gives a namespace that we created the annotations that the primary's gains or changes; none is removed.
+pub(crate) fn annotate(ctx: &RequestContext) -> Option<Step> {
+    let (here, there) = (ctx.s.namespace.present()?, ctx.t.namespace.present()?);
+    if !ctx.seen.copies_all() || there.terminating || !there.labels.contains_key(labels::ZONE) {
+        return None;
+    }
+    let mut annotations = here.annotations.clone();
+    annotations.retain(|key, value| {
+        ownership::is_portable(key)
+            && !ASSIGNED.iter().any(|part| key.contains(part))
+            && there.annotations.get(key) != Some(value)
+    });
+    (!annotations.is_empty()).then(|| Step::AnnotateNamespace {
+        cluster: ctx.target.into(),
+        annotations,
     })
 }
 

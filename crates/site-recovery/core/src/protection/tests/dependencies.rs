@@ -25,6 +25,7 @@ fn refers(volumes: serde_json::Value) -> World {
             version: "a/1".into(),
             copied_from: None,
             digest: None,
+            metadata: None,
         };
         world
             .side(EAST)
@@ -70,6 +71,7 @@ fn what_the_standby_lacks_is_told_until_it_is_there() {
         version: "b/1".into(),
         copied_from: None,
         digest: None,
+        metadata: None,
     };
     world.side(WEST).needs.insert(key, Seen::Present(made));
     world.settle();
@@ -106,6 +108,7 @@ fn copies_follow_their_original_and_what_somebody_else_made_is_left_alone() {
             version: "a/2".into(),
             copied_from,
             digest: None,
+            metadata: None,
         })
     };
     world.side(EAST).needs.insert(title.clone(), changed(None));
@@ -124,6 +127,7 @@ fn an_original_follows_its_copy_unless_it_has_changed_itself() {
             version: version.into(),
             copied_from: copied_from.map(Into::into),
             digest: Some(digest.into()),
+            metadata: None,
         })
     };
     let copy = found("c/2", Some("west/o/1"), "new");
@@ -154,4 +158,37 @@ fn every_missing_dependency_is_named() {
             "{message}"
         );
     }
+}
+
+#[test]
+fn labels_go_back_to_an_original_only_from_a_copy_that_was_made_with_them() {
+    let mut world = refers(json!([{"name": "a", "secret": {"secretName": "keys"}}]));
+    (
+        world.seen.request.spec.copy_dependencies,
+        world.seen.copy_networking,
+    ) = (true, Some(true));
+    let title = "Secret shop/keys".to_owned();
+    let mut written = |primary: (Option<&str>, Option<&str>), standby| {
+        for (cluster, (copied_from, metadata)) in [(EAST, primary), (WEST, standby)] {
+            let found = Found {
+                version: "a/1".into(),
+                copied_from: copied_from.map(Into::into),
+                digest: None,
+                metadata: metadata.map(Into::into),
+            };
+            world
+                .side(cluster)
+                .needs
+                .insert(title.clone(), Seen::Present(found));
+        }
+        Vec::from_iter(copies(&world).into_iter().map(|(_, origin)| origin))
+    };
+    let original = (None, Some("old"));
+    assert_eq!(written(original, (Some("east/a/1"), None)), ["east/a/1"]);
+    assert_eq!(written((Some("west/a/1"), Some("new")), original), [""]);
+    assert!(written((Some("west/a/1"), None), original).is_empty());
+    assert!(
+        written((Some("west/a/0"), Some("new")), original).is_empty(),
+        "both were changed"
+    );
 }

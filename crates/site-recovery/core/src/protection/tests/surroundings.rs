@@ -203,3 +203,51 @@ fn a_dry_run_says_how_much_storage_quota_both_sites_need() {
         "{short}"
     );
 }
+
+#[test]
+fn the_owners_labels_of_a_disk_and_annotations_of_a_namespace_follow_only_on_request() {
+    let mut world = settled();
+    let relabel = |world: &mut World, cluster: &str, labels: serde_json::Value| {
+        let Some(Seen::Present(claim)) = world.side(cluster).pvcs.get_mut("db01-root") else {
+            panic!("no claim")
+        };
+        claim.labels_mut().retain(|key, _| key != "tier");
+        claim
+            .labels_mut()
+            .extend(serde_json::from_value::<Vec<(String, String)>>(labels).unwrap());
+    };
+    let on_west = |world: &mut World| {
+        world.settle();
+        let side = &world.seen.sides[WEST];
+        let labels = side.claim("db01-root").unwrap().labels();
+        let some = ["tier", "local", "cdi.kubevirt.io/x"].map(|key| labels.get(key));
+        json!([some, side.namespace.present().unwrap().annotations])
+    };
+    relabel(
+        &mut world,
+        EAST,
+        json!([["tier", "gold"], ["cdi.kubevirt.io/x", "y"]]),
+    );
+    relabel(&mut world, WEST, json!([["local", "yes"]]));
+    let Seen::Present(namespace) = &mut world.side(EAST).namespace else {
+        panic!("no namespace")
+    };
+    for key in ["team", "openshift.io/sa.scc.uid-range"] {
+        namespace.annotations.insert(key.into(), "a".into());
+    }
+    assert_eq!(on_west(&mut world), json!([[null, "yes", null], {}]));
+    (
+        world.seen.request.spec.copy_dependencies,
+        world.seen.copy_networking,
+    ) = (true, Some(true));
+    assert!(crate::protection::disk_labels::is_due(&world.seen));
+    assert_eq!(
+        on_west(&mut world),
+        json!([["gold", "yes", null], {"team": "a"}])
+    );
+    relabel(&mut world, EAST, json!([]));
+    assert_eq!(
+        on_west(&mut world),
+        json!([[null, "yes", null], {"team": "a"}])
+    );
+}

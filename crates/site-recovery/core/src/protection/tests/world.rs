@@ -298,6 +298,14 @@ impl World {
                 namespace.labels.extend(labels.clone());
                 self.side(cluster).namespace = Seen::Present(namespace);
             }
+            Step::AnnotateNamespace {
+                cluster,
+                annotations,
+            } => {
+                if let Seen::Present(namespace) = &mut self.side(cluster).namespace {
+                    namespace.annotations.extend(annotations.clone());
+                }
+            }
             Step::LabelPvc {
                 cluster,
                 name,
@@ -308,7 +316,7 @@ impl World {
                 merge(&mut claim["metadata"]["labels"], labels);
                 *live = Seen::Present(from_json(claim));
             }
-            Step::LabelForBackups {
+            Step::PatchClaimMetadata {
                 cluster,
                 name,
                 metadata,
@@ -387,6 +395,7 @@ impl World {
                     version: "copy/1".into(),
                     copied_from: origin.clone(),
                     digest: None,
+                    metadata: None,
                 };
                 let needs = &mut self.seen.sides.get_mut(cluster).unwrap().needs;
                 needs.insert(need.title(), Seen::Present(copy));

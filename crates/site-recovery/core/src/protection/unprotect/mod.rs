@@ -23,7 +23,7 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
 use super::manifest::{disks, volumes};
-use super::pair::{backing, backup, health, report, resource, state};
+use super::pair::{backing, backup, disk_labels, health, report, resource, state};
 use super::protect::rollback;
 use super::replace_node::{self, MOVING_NODE};
 use super::standby::lost_site;
@@ -377,7 +377,7 @@ fn doing(ctx: &RequestContext, step: &Step) -> Option<Problem> {
         Step::DeleteResource { cluster } | Step::Release { cluster } => tearing_down(ctx, cluster),
         Step::PatchResource { cluster, .. }
         | Step::LabelPvc { cluster, .. }
-        | Step::LabelForBackups { cluster, .. } => vm(
+        | Step::PatchClaimMetadata { cluster, .. } => vm(
             format!("Releasing the replicated disks on {cluster}"),
             cluster,
         ),
@@ -813,6 +813,7 @@ fn tear_down(ctx: &RequestContext) -> Next {
             steps.extend(backing::delete(ctx, ctx.target, name).filter(|_| !named));
         }
     }
+    steps.extend(disk_labels::forget(ctx, &steps));
     steps.extend(backup::remove(ctx, &steps));
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
         if side.secret.present().is_some() {

@@ -125,11 +125,12 @@ impl Step {
         use ProtectionPhase::{Degraded, FailingOver, Protected};
         let phase = request.status.as_ref().and_then(|status| status.phase);
         match self {
-            Self::CopyNeed { .. } | Self::LabelForBackups { .. } => false,
+            Self::CopyNeed { .. } | Self::PatchClaimMetadata { .. } => false,
             // A standby that cannot be rebuilt must not hold up the running VM's edits. A new pair needs each of these.
             Self::ShareSecret
             | Self::CreateNamespace { .. }
             | Self::LabelNamespace { .. }
+            | Self::AnnotateNamespace { .. }
             | Self::CreateResource { .. }
             | Self::CreateVm { .. } => !matches!(phase, Some(Protected | Degraded | FailingOver)),
             _ => true,
