@@ -59,6 +59,8 @@ pub mod annotations {
     pub const ORIGINAL_WHEN_SCALED: &str = "testudo.softcdata.com/original-when-scaled";
     /// On an object that `holdKinds[].fields` have stopped: the values that they had, as JSON.
     pub const ORIGINAL_FIELDS: &str = "testudo.softcdata.com/original-fields";
+    /// On a standby's PVC: the keys of the labels that a sync has set after its creation, with commas between them.
+    pub const SYNCED_LABELS: &str = "testudo.softcdata.com/synced-labels";
     /// On a standby's Job: the UID of the Job that it was restored from.
     pub const SOURCE_UID: &str = "testudo.softcdata.com/source-uid";
     /// On a standby's CronJob: its `status.lastScheduleTime` in the backup.

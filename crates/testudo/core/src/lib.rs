@@ -3,6 +3,7 @@
 pub mod app_backup;
 pub mod app_restore;
 pub mod application;
+mod assigned;
 pub mod cluster;
 pub mod config;
 pub mod copies;

@@ -6,6 +6,7 @@
 
 mod batch;
 pub mod binding;
+mod claim_labels;
 pub mod clones;
 pub mod controllers;
 mod differences;
@@ -182,6 +183,15 @@ pub enum Step {
         name: String,
         /// The new request, as a quantity.
         size: String,
+    },
+    /// Changes the labels of a PVC, which Velero never updates. The restore goes on if that is refused.
+    LabelClaim {
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+        /// A merge patch.
+        patch: Value,
     },
     /// Deletes an object that the restore recreates. The restore goes on if that is refused.
     DeleteOutdated {

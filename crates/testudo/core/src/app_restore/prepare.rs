@@ -150,6 +150,7 @@ impl Pass<'_> {
         }
         self.delete_outdated(plan, target)?;
         self.compare(plan, target);
+        self.label_claims(plan, target);
         let not_held = |held: &Held| held.not_held(self.cluster(), &observed.velero_namespace);
         for (key, message) in [
             (

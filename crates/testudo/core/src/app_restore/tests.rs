@@ -430,6 +430,25 @@ fn a_pvc_that_grew_at_the_source_is_named_and_grows_where_its_class_allows() {
 }
 
 #[test]
+fn the_labels_of_a_pvc_follow_and_the_standbys_own_stay() {
+    let record = "testudo.softcdata.com/synced-labels";
+    let (mut env, mut backup) = (RestoreEnv::pending(), contents());
+    backup.objects.get_mut("persistentvolumeclaims").unwrap()[0]["metadata"]["labels"] =
+        json!({"tier": "gold", "velero.io/restore-name": "earlier"});
+    env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+    let standby = &mut env.target().claims[0].metadata;
+    standby.labels = typed(json!({"old": "a", "own": "b"}));
+    standby.annotations = typed(json!({record: "old"}));
+    let patches = Vec::from_iter(env.at(0).into_iter().filter_map(|step| match step {
+        Step::LabelClaim { patch, .. } => Some(patch),
+        _ => None,
+    }));
+    let metadata =
+        json!({"labels": {"old": null, "tier": "gold"}, "annotations": {record: "tier"}});
+    assert_eq!(patches, [json!({"metadata": metadata})]);
+}
+
+#[test]
 fn only_what_the_same_sync_restored_is_named_as_stale() {
     let mut env = RestoreEnv::pending();
     env.0.restore.spec.backup_source = "bak-shop-2".into();

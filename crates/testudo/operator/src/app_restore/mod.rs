@@ -101,6 +101,17 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
                         .await;
                 }
             }
+            Step::LabelClaim {
+                namespace,
+                name,
+                patch,
+            } => {
+                let claims = target.json(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+                if let Err(error) = claims.merge(name, patch).await {
+                    cx.warn(restore, "VolumeLabelFailed", error.to_string())
+                        .await;
+                }
+            }
             Step::DeleteOutdated {
                 kind,
                 namespace,

@@ -3,10 +3,11 @@
 use farshore_common::object::{items, name, path, text};
 use serde_json::{Value, json};
 
-use super::namespaces::{is_assigned, metadata};
+use super::namespaces::metadata;
 use super::record::{ACCOUNTS, Fields, Id, JOBS, actions, list};
 use super::{Decision, Observed, Step};
 use crate::app_restore::{digest, endpoints, is_earlier, skeleton};
+use crate::assigned::is_assigned;
 use crate::field_managers::{appliers, give_up};
 use crate::kinds::JOB;
 
