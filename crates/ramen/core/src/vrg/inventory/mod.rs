@@ -113,6 +113,16 @@ fn is_active(rule: &Rule) -> bool {
     rule.class == Class::Workload || !rule.hold.is_empty()
 }
 
+/// A hash of a ServiceAccount's labels. Velero merges one that exists, so an update changes and removes none of them.
+fn account_digest(item: &Item) -> Option<String> {
+    if item.resource.name() != "serviceaccounts" {
+        return None;
+    }
+    let mut labels = item.labels.clone();
+    labels.retain(|key, _| !key.starts_with("velero.io/"));
+    Some(farshore_common::digest::of(&serde_json::json!(labels)))
+}
+
 fn is_ramens(item: &Item) -> bool {
     (item.labels.get(CREATED_BY_RAMEN)).is_some_and(|it| it == "true")
 }

@@ -99,7 +99,8 @@ fn list_captured(o: &Observed, captured: &Inventory, list: &mut ObjectList) {
     let mut all = Vec::from_iter(inside.map(|item| {
         let digest = match captured.entries([item]).pop() {
             Some(entry) if !o.restore_updates(item) => entry.digest,
-            _ => String::new(),
+            Some(_) => super::account_digest(item).unwrap_or_default(),
+            None => String::new(),
         };
         (item.id.to_string(), digest)
     }));

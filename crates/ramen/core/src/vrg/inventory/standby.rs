@@ -4,7 +4,7 @@ use farshore_common::inventory::{Class, Difference, Inventory, Item, State};
 use farshore_ramen_api::inventory::{Comparison, ObjectList};
 
 use super::super::{Observed, POLL, Pass};
-use super::{is_active, is_ramens};
+use super::{account_digest, is_active, is_ramens};
 
 /// The most differences in a status.
 const MOST_DIFFERENCES: usize = 200;
@@ -54,7 +54,9 @@ impl Observed {
         let inside = inside.filter(|it| it.class != Class::Volume && !is_ramens(it));
         let found = inside.filter_map(|item| {
             let (state, entry) = (State::Leftover, here.entries([item]).pop()?);
-            is_leftover(item, &entry.digest).then_some(Difference { state, entry })
+            let account = account_digest(item);
+            is_leftover(item, account.as_ref().unwrap_or(&entry.digest))
+                .then_some(Difference { state, entry })
         });
         found.collect()
     }

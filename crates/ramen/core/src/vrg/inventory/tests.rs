@@ -315,6 +315,26 @@ fn a_leftover_is_named_and_not_deleted_if_the_primary_excludes_more_or_it_owns_a
 }
 
 #[test]
+fn a_leftover_service_account_is_named_if_its_labels_are_outdated() {
+    let account = |labels: Value| {
+        [object(
+            "v1",
+            "ServiceAccount",
+            "web",
+            json!({"metadata": {"labels": labels}}),
+        )]
+    };
+    let old = account(json!({"chart": "1"}));
+    for (chart, named) in [("1", 0), ("2", 1)] {
+        let west = primary_with(&account(
+            json!({"chart": chart, "velero.io/restore-name": "ops--shop--0"}),
+        ));
+        let found = compare(&mut primary_with(&old), &old, &west);
+        assert_eq!(found, ["changed ServiceAccount/web"][..named]);
+    }
+}
+
+#[test]
 fn nothing_in_another_namespace_is_deleted_or_looked_up() {
     let mut foreign = map("foreign", "x");
     foreign["metadata"]["namespace"] = json!("bank");
