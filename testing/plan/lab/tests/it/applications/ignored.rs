@@ -38,8 +38,8 @@ pub const IGNORED: &[Ignored] = &[
     Keys(&["kubernetes.io/service-account.uid", "deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation"]),
     // Site Recovery leaves these out on purpose: the tool would prune a copy that has them.
     VmKeys(&["meta.helm.sh/*", "app.kubernetes.io/managed-by", "app.kubernetes.io/instance", "argocd.argoproj.io/tracking-id"]),
-    // A standby VM states the identity that KubeVirt has derived for the original.
-    Fields("VirtualMachine", &["/spec/template/spec/domain/firmware/uuid"]),
+    // A standby VM states the identity that KubeVirt has given the running original.
+    Fields("VirtualMachine", &["/spec/template/spec/domain/firmware/uuid", "/spec/template/spec/domain/devices/interfaces/*/macAddress"]),
     // A protected VM is pinned to a node of each site.
     Fields("VirtualMachine", &["/spec/template/spec/nodeSelector/kubernetes.io~1hostname"]),
 ];

@@ -178,15 +178,20 @@ impl Standby {
     pub fn watch(lab: &Lab, site: &'static str, app: &Application) -> Self {
         let mut kinds = vec!["Pod", "CronJob"];
         kinds.extend(app.of_kind(VM).next().map(|_| "VirtualMachineInstance"));
-        let changes = kinds.iter().map(|it| lab.objects(site, it, "").changes());
+        // The items of a list do not state their kind.
+        let changes = kinds.into_iter().map(|kind| {
+            let changes = lab.objects(site, kind, "").changes();
+            changes.map(move |(object, is_gone)| (kind, object, is_gone))
+        });
         let mut changes = futures::stream::select_all(changes);
         let (namespaces, own) = (app.namespaces.clone(), app.containers.clone());
         let seen = Arc::new(Mutex::new(BTreeSet::new()));
         let noted = seen.clone();
         let task = tokio::spawn(async move {
-            while let Some((object, is_gone)) = changes.next().await {
+            while let Some((kind, mut object, is_gone)) = changes.next().await {
+                object["kind"] = kind.into();
                 let has_ended = matches!(text(&object["status"]["phase"]), "Succeeded" | "Failed");
-                let runs = match text(&object["kind"]) {
+                let runs = match kind {
                     // The engines' own pods only hold volumes.
                     "Pod" => containers(&object).iter().any(|it| own.contains(it)),
                     // The lab starts no Job on a schedule, and a cluster would.
@@ -216,7 +221,12 @@ impl Standby {
 /// Whether a message names an object with its kind. A CRD is also named by the kind that it defines.
 pub fn is_named(message: &str, object: &Value) -> bool {
     let words = message.split(|it: char| it.is_whitespace() || ",;/()'\"=".contains(it));
-    let words = BTreeSet::from_iter(words.map(|it| it.trim_end_matches(['.', ':'])));
+    let words = Vec::from_iter(words.map(|it| it.trim_end_matches(['.', ':'])));
+    if !namespace_of(object).is_empty() {
+        let title = [text(&object["kind"]), namespace_of(object), name_of(object)];
+        return words.windows(3).any(|it| it == title);
+    }
+    let words = BTreeSet::from_iter(words);
     let has_kind = |kind: &Value| {
         let forms = ["", "s", "es"].map(|end| format!("{}{end}", text(kind)));
         forms.iter().any(|it| words.contains(it.as_str()))

@@ -190,6 +190,16 @@ impl<E: Engine> Story<'_, E> {
         self.engine.sync(&self.app).await?;
         pass(E::NOTICE).await;
         let granted = self.engine.grant(&self.app).await?;
+        let names = granted.iter().map(Id::to_string);
+        self.notes.provided.extend(names);
+        self.granted.extend(granted);
+        // A sync reports what it has found, and the next one that it is gone.
+        self.engine.sync(&self.app).await?;
+        if !self.engine.verdict(&self.app).await?.findings.is_empty() {
+            self.engine.sync(&self.app).await?;
+        }
+        pass(E::NOTICE).await;
+        let granted = self.engine.grant(&self.app).await?;
         if !granted.is_empty() {
             self.notes
                 .provided
@@ -223,7 +233,7 @@ impl<E: Engine> Story<'_, E> {
                 self.notes.deleted.push(id.to_string());
             }
         }
-        Ok(())
+        self.engine.sync(&self.app).await
     }
 
     async fn fail_over(
