@@ -367,7 +367,7 @@ fn standbys_that_would_start_share_their_node_and_quota_with_what_runs_there() {
         let standbys = BTreeMap::from_iter(
             placed
                 .iter()
-                .map(|(vm, node)| (VmRef::new("shop", *vm), *node)),
+                .map(|(vm, node)| (VmRef::new("shop", vm), *node)),
         );
         let there = [running("erp", "e1"), running("sql", "e2")];
         let quota = json!({"metadata": {"name": "team"}, "spec": {"hard": {"requests.memory": quota, "pods": "9"}}});
