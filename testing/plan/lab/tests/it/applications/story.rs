@@ -18,6 +18,8 @@ use super::judge::{Judge, Standby, is_named};
 const POLL: u64 = 5;
 /// Seconds in which Kubernetes deletes the volume of a deleted PVC.
 const RECLAIM: u64 = 35;
+/// Seconds in which Velero learns of a new CRD. Until then its backups lack that kind.
+const DISCOVERY: u64 = 300;
 
 /// What a run has seen, other than a fault.
 #[derive(Default)]
@@ -137,7 +139,11 @@ impl<E: Engine> Story<'_, E> {
                 );
             }
         }
-        self.provide(&others).await
+        self.provide(&others).await?;
+        if self.app.platform.iter().any(|it| it["kind"] == CRD) {
+            pass(DISCOVERY).await;
+        }
+        Ok(())
     }
 
     async fn provide(&mut self, objects: &[Value]) -> Result<()> {
