@@ -76,6 +76,14 @@ async fn velero_is_installed_once_each_obstacle_is_removed_and_is_never_uninstal
 {
     let install = json!({"imageRegistry": "mirror.example/dr/", "registryCredentialSecretRef": {"name": "pull"}});
     let user = bare_lab(install, false).await?;
+    let message = managed(&user, "east", "InstallVeleroFailed").await?;
+    assert!(message.contains("Secret disaster-system/pull"), "{message}");
+    let secret = json!({
+        "metadata": {"name": "pull"}, "type": "kubernetes.io/dockerconfigjson",
+        "stringData": {".dockerconfigjson": r#"{"auths":{}}"#},
+    });
+    let secret = user.hub("Secret").create(secret).await?;
+
     let message = managed(&user, "east", "PermissionDenied").await?;
     let command = "Run: kubectl --context east apply -f charts/testudo-velero-installer.yaml";
     assert!(message.ends_with(command), "{message}");
@@ -86,14 +94,7 @@ async fn velero_is_installed_once_each_obstacle_is_removed_and_is_never_uninstal
     for site in SITES {
         user.apply_all(site, INSTALLER).await?;
     }
-    let message = managed(&user, "east", "InstallVeleroFailed").await?;
-    assert!(message.contains("Secret disaster-system/pull"), "{message}");
     user.testudo.allow_forbidden(false);
-    let secret = json!({
-        "metadata": {"name": "pull"}, "type": "kubernetes.io/dockerconfigjson",
-        "stringData": {".dockerconfigjson": r#"{"auths":{}}"#},
-    });
-    let secret = user.hub("Secret").create(secret).await?;
     user.until("Cluster", "west", |s| text(&s["message"]).contains(plugin))
         .await?;
     user.apps("west").refuse_image(plugin, false);
