@@ -1,5 +1,6 @@
 //! Invariant 12: the owner's choices survive protection, failover and unprotection.
 
+use farshore_lab::objects::annotation;
 use farshore_simulation::model::{key, text};
 use serde_json::Value;
 
@@ -16,6 +17,12 @@ const OWNED: [(&str, &str); 4] = [
     ("/spec/template/spec/nodeSelector", "kubernetes.io/os"),
 ];
 
+/// Whether protection has given a backing claim this label of its VM, for backups. Unprotecting takes it off again.
+fn is_from_its_vm(object: &Value, label: &str) -> bool {
+    let mut added = annotation(object, "siterecovery.trilio.io/backup-labels").split(',');
+    added.any(|it| it.split_once('=').is_some_and(|(key, _)| key == label))
+}
+
 impl Inner {
     /// No label, annotation or node selector of the owner changes or goes.
     pub(super) fn owners_keys_stay(&mut self, cluster: &str, before: &Value, after: &Value) {
@@ -27,6 +34,7 @@ impl Inner {
                 .flatten();
             let lost = keys.find(|(name, value)| {
                 name.starts_with(prefix)
+                    && !is_from_its_vm(before, name)
                     && after.pointer(map).and_then(|all| all.get(name)) != Some(value)
             });
             if let Some((name, _)) = lost.filter(|_| !of_a_test(after)) {
