@@ -64,8 +64,6 @@ pub struct Row {
     pub message: String,
     /// What the administrator has installed on the standby.
     pub provided: Vec<String>,
-    /// What the owner has deleted there before the failback, because the product named it.
-    deleted: Vec<String>,
 }
 
 impl fmt::Display for Row {
@@ -77,10 +75,9 @@ impl fmt::Display for Row {
             self.input,
             self.outcome.as_str()
         )?;
-        for (done, objects) in [("installed", &self.provided), ("deleted", &self.deleted)] {
-            if !objects.is_empty() {
-                write!(f, "\n    {done} on the standby: {}", objects.join(", "))?;
-            }
+        if !self.provided.is_empty() {
+            let objects = self.provided.join(", ");
+            write!(f, "\n    installed on the standby: {objects}")?;
         }
         (self.message.lines()).try_for_each(|line| write!(f, "\n    {line}"))
     }
@@ -120,7 +117,6 @@ pub fn one(input: &Input, engine: EngineName, lost: Option<&Value>) -> Row {
         outcome,
         message: lines.join("\n"),
         provided: notes.provided,
-        deleted: notes.deleted,
     }
 }
 
@@ -153,7 +149,6 @@ pub fn all(folder: &Path, only: &str) -> Result<Vec<Row>> {
                 outcome: Outcome::Failed,
                 message: format!("{error:#}"),
                 provided: Vec::new(),
-                deleted: Vec::new(),
             }),
         }
     }

@@ -26,8 +26,6 @@ const DISCOVERY: u64 = 300;
 pub struct Notes {
     /// What the administrator has installed on the standby.
     pub provided: Vec<String>,
-    /// What the owner has deleted there before the failback, because the product named it.
-    pub deleted: Vec<String>,
     /// What the product still reported then.
     pub findings: Vec<String>,
     /// Whether it refused to protect the application, or to fail it over.
@@ -213,33 +211,8 @@ impl<E: Engine> Story<'_, E> {
             self.granted.extend(granted);
             self.engine.sync(&self.app).await?;
         }
-        if round > 1 {
-            self.delete_leftovers(peer_of(site)).await?;
-        }
         self.engine.write(&self.app, site);
         Ok(self.verdict().await?.findings.join(" "))
-    }
-
-    /// Deletes those objects on the former primary that the hub names, where the manual asks for that.
-    async fn delete_leftovers(&mut self, standby: &'static str) -> Result<()> {
-        let said = self.engine.verdict(&self.app).await?.findings.join("; ");
-        let is_about_leftovers = |clause: &&str| {
-            let mut phrases = E::LEFTOVERS.iter().map(|it| it.replace("SITE", standby));
-            phrases.any(|it| clause.to_lowercase().contains(&it))
-        };
-        let clauses = said.split("; ").flat_map(|it| it.split(". "));
-        let named = Vec::from_iter(clauses.filter(is_about_leftovers)).join("; ");
-        if named.is_empty() {
-            return Ok(());
-        }
-        let cluster = Cluster::connect(self.lab, standby).await?;
-        for (id, object) in self.judge.objects(standby, &self.app).await? {
-            if is_named(&named, &object) {
-                cluster.delete(&object).await?;
-                self.notes.deleted.push(id.to_string());
-            }
-        }
-        self.engine.sync(&self.app).await
     }
 
     async fn fail_over(

@@ -31,8 +31,6 @@ pub type Data = BTreeMap<String, String>;
 pub trait Engine: Sized {
     /// Seconds in which it notices any change after a sync.
     const NOTICE: u64;
-    /// How its messages introduce objects that the manual tells you to delete on the former primary.
-    const LEFTOVERS: &[&str];
 
     /// Starts a lab, and pairs its sites.
     async fn start() -> Result<Self>;

@@ -26,7 +26,6 @@ fn placed(app: &Application) -> App {
 
 impl Engine for Ramen {
     const NOTICE: u64 = 640;
-    const LEFTOVERS: &[&str] = &["only cluster SITE has", "cluster SITE has another"];
 
     async fn start() -> Result<Self> {
         let lab = super::start(crate::RAMEN).await?;

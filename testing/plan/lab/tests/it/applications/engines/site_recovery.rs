@@ -30,7 +30,6 @@ fn machines(app: &Application) -> Vec<Vm> {
 
 impl Engine for SiteRecovery {
     const NOTICE: u64 = 370;
-    const LEFTOVERS: &[&str] = &["only cluster SITE has"];
 
     async fn start() -> Result<Self> {
         let lab = super::start(crate::VMS).await?;

@@ -29,7 +29,6 @@ impl Testudo {
 
 impl Engine for Testudo {
     const NOTICE: u64 = 100;
-    const LEFTOVERS: &[&str] = &["cluster SITE has objects that are no longer in the backup"];
 
     async fn start() -> Result<Self> {
         let lab = super::start(crate::TESTUDO).await?;
