@@ -30,6 +30,11 @@ pub async fn take() -> anyhow::Result<()> {
     }
     client::resume()?;
     ledger::writes(East).await?;
+    // Velero freezes no guest here, and snapshots the disk with PostgreSQL's log before that with its data. Under load, the
+    // data would be newer than the log, which no database survives.
+    client::pause().await?;
+    let database = Database::answering(East, SHOP).await?;
+    database.query("CHECKPOINT").await?;
     let options = format!("--include-namespaces {SHOP} --selector {LABEL}");
     let backup = complete("backup", &options).await?;
     let snapshots = &backup["status"]["csiVolumeSnapshotsCompleted"];
@@ -38,6 +43,7 @@ pub async fn take() -> anyhow::Result<()> {
         "the backup lacks a disk: its number of snapshots is {snapshots}"
     );
     progress("  ok  the backup has a CSI snapshot of each disk");
+    client::resume()?;
     ledger::writes(East).await
 }
 

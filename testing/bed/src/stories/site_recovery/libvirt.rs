@@ -68,7 +68,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::Restore => return deleted_namespace::restore().await,
         Step::Restored => return deleted_namespace::check().await,
         Step::StartVelero => return velero::start(East).await,
-        Step::BackUp => backup::take().await?,
+        Step::BackUp => return backup::take().await,
         Step::RestoreBackup => return without_restart(&[East], backup::restore()).await,
         Step::Protect => {
             let options = "--group shop --online --copy-dependencies";
