@@ -21,7 +21,7 @@ pub struct InstanceSettings {
 #[serde(rename_all = "camelCase")]
 pub struct InstanceSettingsSpec {
     /// Deletes an object on the standby when it is deleted on the primary. Only objects that a sync has created are
-    /// deleted, and never a PVC or a namespace.
+    /// deleted and, after a failover, their originals. A PVC or a namespace never is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub propagate_deletions: bool,
     /// Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a

@@ -68,7 +68,7 @@ impl Contents {
         let appliers = crate::field_managers::appliers(&object);
         if matches!(resource, "secrets" | "configmaps") {
             // An annotation can repeat the data.
-            let metadata = ["name", "namespace", "labels", "ownerReferences"]
+            let metadata = ["name", "namespace", "uid", "labels", "ownerReferences"]
                 .map(|field| (field, object["metadata"][field].clone()));
             object = json!({"apiVersion": object["apiVersion"], "kind": object["kind"], "metadata": BTreeMap::from(metadata)});
         }

@@ -7,12 +7,12 @@ use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, OWNERS_PENDING, Part, RestorePhase};
-use farshore_testudo_api::sync::condition::OBJECTS_OUTDATED;
+use farshore_testudo_api::sync::condition::{OBJECTS_OUTDATED, STALE_OBJECTS};
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::ROUTES;
 use farshore_testudo_core::app_restore::endpoints::ENDPOINTS;
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
-use farshore_testudo_core::kinds::{self, group_resource};
+use farshore_testudo_core::kinds::{self, Kind, group_resource};
 use farshore_testudo_core::sync::follow::{CONDITIONS, Id, Observed, Record, Step, decide, scope};
 use farshore_testudo_core::sync::{self, AnySync};
 use kube::ResourceExt;
@@ -41,14 +41,16 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
             ))
         })
         .collect();
-    let mut notes = Vec::new();
+    let (mut notes, mut is_compared) = (Vec::new(), false);
     let target = observed.direction().map(|(_, target)| target);
     let is_point =
         (observed.sync.status.run.as_ref()).is_some_and(|run| observed.points.wants(run));
     if (is_point || !observed.is_locked()) && target == Some(&restore.spec.cluster) {
         cx.confirm().await;
-        match follow(&cx.unwatched(), observed, restore).await {
-            Ok(Followed::Done(found, events)) => (differences, notes) = (found, events),
+        match follow(&cx.unwatched(), observed, restore, is_point).await {
+            Ok(Followed::Done(found, events)) => {
+                (differences, notes, is_compared) = (found, events, true)
+            }
             Ok(Followed::RestoreAgain) => {
                 observed.restores_again = true;
                 return Vec::new();
@@ -64,6 +66,10 @@ pub(super) async fn after_restore(cx: &Context, observed: &mut sync::Observed) -
         }
     }
     if let Some(status) = observed.restore.as_mut().and_then(|r| r.status.as_mut()) {
+        if is_compared {
+            // The AppRestore has listed them before any was deleted, and without asking the source.
+            status.differences.remove(STALE_OBJECTS);
+        }
         status.differences.extend(differences);
     }
     notes
@@ -82,6 +88,7 @@ async fn follow(
     cx: &Context,
     observed: &sync::Observed,
     restore: &AppRestore,
+    is_point: bool,
 ) -> Result<Followed, Cause> {
     let (sync, spec) = (&observed.sync, &restore.spec);
     let started = restore
@@ -131,7 +138,8 @@ async fn follow(
         contents,
         results,
         record,
-        selective: sync::templates::own_selector(&backup.spec.template).is_some(),
+        selector: sync::templates::own_selector(&backup.spec.template).cloned(),
+        is_point,
         deletes: settings.is_some_and(|settings| settings.extension.spec.propagate_deletions),
         ..Observed::default()
     };
@@ -142,10 +150,14 @@ async fn follow(
     }
     read_standby(&standby, spec, &mut seen).await?;
     for id in seen.to_confirm() {
-        let objects = primary.of_resource(id.plural(), &seen.record.manifest(&id));
+        let objects = match listed().find(|kind| group_resource(*kind) == id.resource) {
+            // The record may not know these.
+            Some(kind) => primary.json(kind, &id.namespace),
+            None => primary.of_resource(id.plural(), &seen.record.manifest(&id)),
+        };
         let found = objects.look_metadata(&id.name).await;
         let is_down = found.unknown().is_some_and(is_unreachable);
-        seen.source.insert(id, found.map_into(drop));
+        seen.source.insert(id, found);
         if is_down {
             break;
         }
@@ -180,13 +192,16 @@ fn is_unreachable(cause: &Cause) -> bool {
     cause.kind == CauseKind::Unreachable
 }
 
+/// Every credential may list these.
+fn listed() -> impl Iterator<Item = Kind> {
+    WORKLOADS.into_iter().chain(ROUTES)
+}
+
 async fn read_standby(
     standby: &ClusterClient,
     restore: &AppRestoreSpec,
     seen: &mut Observed,
 ) -> Result<(), Cause> {
-    // Every credential may list these.
-    let listed = || WORKLOADS.into_iter().chain(ROUTES);
     for namespace in &restore.template.included_namespaces {
         for kind in listed() {
             for mut object in standby.json(kind, namespace).list("").await? {

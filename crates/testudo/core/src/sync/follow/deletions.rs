@@ -1,17 +1,23 @@
 //! Objects that have left the backup. A deletion at the source may be the disaster, so they are only named, unless the user
 //! has opted in or it is routine, and every doubt is excluded.
+//!
+//! Only the source can tell whether one was deleted: a backup also lacks the kinds that Velero has not discovered yet.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{Owner, is_deleted, items, namespace, owners, text, uid};
+use farshore_common::object::{
+    Owner, is_deleted, items, label, matches, namespace, owners, text, uid,
+};
 use farshore_common::{CauseKind, Note, Seen};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
 use super::churn::is_routine;
 use super::record::{self, Id, JOBS, list, saved};
 use super::{Decision, Observed, Step};
-use crate::app_restore::{is_restored_by, skeleton};
+use crate::app_restore::{digest, is_restored_by, skeleton};
 use crate::kinds;
+use crate::sync::source_pod::EXCLUDED;
 
 const STATEFUL_SETS: &str = "statefulsets.apps";
 /// The workloads whose absence makes a backup an empty one.
@@ -20,7 +26,8 @@ const LASTING: [&str; 3] = ["deployments.apps", STATEFUL_SETS, "daemonsets.apps"
 /// Whether a controller on the standby looks after an object, or it is on its way out. An owner from a restore does not
 /// count: its controller may be held.
 fn is_settled(seen: &Observed, id: &Id, live: &Value) -> bool {
-    let is_linked = is_created(seen, id) && seen.record.objects.get(id).is_some_and(|it| it.linked);
+    let is_linked = (is_created(seen, id) || is_original(seen, id, live))
+        && seen.record.objects.get(id).is_some_and(|it| it.linked);
     is_deleted(live) || !(owners(live).is_empty() || is_linked)
 }
 
@@ -46,7 +53,7 @@ fn stale(seen: &Observed) -> Vec<Id> {
     all
 }
 
-/// The namespaces that have lost all their workloads or, if they had none, all that the restores created.
+/// The namespaces that have lost all their workloads or, if they had none, all that the restores have copied.
 fn emptied(seen: &Observed) -> BTreeSet<&str> {
     let saved = saved(&seen.contents);
     let namespaces = |in_backup: bool, counts: &dyn Fn(&Id) -> bool| -> BTreeSet<&str> {
@@ -56,13 +63,20 @@ fn emptied(seen: &Observed) -> BTreeSet<&str> {
             .collect()
     };
     let lasting = |id: &Id| LASTING.contains(&&*id.resource);
-    let created = |id: &Id| is_created(seen, id);
-    let without_objects = &namespaces(false, &created) - &namespaces(true, &created);
+    let cluster = &seen.restore.cluster;
+    let copied = |id: &Id| is_created(seen, id) || seen.record.original(id, cluster).is_some();
+    let without_objects = &namespaces(false, &copied) - &namespaces(true, &copied);
     &(&namespaces(false, &lasting) | &without_objects) - &namespaces(true, &lasting)
 }
 
 fn is_created(seen: &Observed, id: &Id) -> bool {
     seen.record.is_created(id, &seen.restore.cluster)
+}
+
+/// Whether it is the very object that a sync has copied from this cluster before a failover. It is the user's, so no routine
+/// deletion takes it.
+fn is_original(seen: &Observed, id: &Id, live: &Value) -> bool {
+    seen.deletes && seen.record.original(id, &seen.restore.cluster) == Some(&digest(uid(live)))
 }
 
 /// Whether a PVC could go with an object. An operator can delete one through a finalizer, or through a chain of owners.
@@ -72,17 +86,28 @@ fn takes_a_claim(seen: &Observed, id: &Id, live: &Value) -> bool {
             .iter()
             .filter(|claim| namespace(claim) == id.namespace)
     };
+    let owns_a_claim = |it: &Value| {
+        claims()
+            .flat_map(|it| owners(it))
+            .any(|by| by.uid == uid(it))
+    };
     let sets = (seen.standby.keys())
-        .filter(|set| set.resource == STATEFUL_SETS && set.namespace == id.namespace)
-        .filter_map(|set| seen.live(set));
+        .filter(|set| set.namespace == id.namespace)
+        .filter_map(|set| {
+            seen.live(set)
+                .filter(|it| set.resource == STATEFUL_SETS || owns_a_claim(it))
+        });
     let is_custom = |owner: Owner| !matches!(owner.api_version, "v1" | "apps/v1");
     let mut all_owners = (claims().flat_map(|it| owners(it))).chain(sets.flat_map(|it| owners(it)));
-    let has_finalizer = items(&live["metadata"]["finalizers"]).next().is_some();
     claims().next().is_some()
         && (live["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"] == "Delete"
-            || (id.is_custom() && has_finalizer)
+            || has_operators_finalizer(id, live)
             || all_owners
                 .any(|owner| owner.uid == uid(live) || (id.is_custom() && is_custom(owner))))
+}
+
+fn has_operators_finalizer(id: &Id, live: &Value) -> bool {
+    id.is_custom() && items(&live["metadata"]["finalizers"]).next().is_some()
 }
 
 /// Why an object stays, whatever the source has.
@@ -90,12 +115,15 @@ fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'sta
     let Some(live) = seen.live(id) else {
         return Some("could not be read");
     };
-    if !is_created(seen, id) || !is_restored_by(&seen.restore, live) {
+    let is_copy = is_created(seen, id) && is_restored_by(&seen.restore, live);
+    if !is_copy && !is_original(seen, id, live) {
         Some("not created by this sync, or no longer selected")
     } else if emptied.contains(&*id.namespace) {
         Some("the whole application has left the backup")
     } else if takes_a_claim(seen, id, live) {
         Some("a PVC could be deleted with it")
+    } else if !is_copy && has_operators_finalizer(id, live) {
+        Some("its finalizer could delete data")
     } else if live["spec"]["replicas"].as_i64() > Some(0)
         || (id.resource == JOBS && skeleton::replicas(kinds::JOB, live) > 0)
     {
@@ -105,12 +133,57 @@ fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'sta
     }
 }
 
-pub(super) fn deletable(seen: &Observed) -> Vec<Id> {
+pub(super) fn to_confirm(seen: &Observed) -> Vec<Id> {
     let (mut all, emptied) = (stale(seen), emptied(seen));
     all.retain(|id| {
-        (seen.deletes || is_routine(seen, id)) && objection(seen, &emptied, id).is_none()
+        let routine = is_routine(seen, id);
+        let is_deletable = (seen.deletes || routine) && objection(seen, &emptied, id).is_none();
+        is_deletable || !(routine || seen.is_point)
     });
     all
+}
+
+/// Whether its labels keep an object of the source out of the backup. Its copy is the user's from then on.
+fn is_left_out(seen: &Observed, there: &ObjectMeta) -> bool {
+    label(there, EXCLUDED) == "true" || seen.selector.iter().any(|it| !matches(it, there))
+}
+
+/// What stays on the standby, as the messages name it.
+#[derive(Default)]
+struct Left {
+    /// The source no longer has these.
+    deleted: Vec<String>,
+    /// It still has these.
+    not_carried: Vec<String>,
+    unconfirmed: Vec<String>,
+    /// For each cluster, the first permission that is missing.
+    grants: BTreeMap<String, String>,
+}
+
+impl Left {
+    fn sentences(self, cluster: &str, source: &str) -> Vec<String> {
+        let mut all = Vec::new();
+        if !self.deleted.is_empty() {
+            all.push(format!(
+                "Cluster {cluster} has objects that are no longer in the backup: {}. Delete them there, unless they were deleted from the source by accident.",
+                list(&self.deleted)
+            ));
+        }
+        if !self.not_carried.is_empty() {
+            all.push(format!(
+                "Objects of cluster {source} are not carried yet, because the backup lacks them: {}. Velero takes up to five minutes to discover a new CRD, so sync again. If you have excluded them, delete their copies on cluster {cluster}.",
+                list(&self.not_carried)
+            ));
+        }
+        if !self.unconfirmed.is_empty() {
+            all.push(format!(
+                "The backup lacks objects that cluster {cluster} may have, and cluster {source} has not confirmed their deletion: {}. The next sync checks again.",
+                list(&self.unconfirmed)
+            ));
+        }
+        all.extend(self.grants.into_values());
+        all
+    }
 }
 
 /// Returns the sentences about what stays.
@@ -122,15 +195,16 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
             out.record.objects.remove(&id);
         }
     }
-    let (mut left, mut deleted, mut grant) = (Vec::new(), Vec::new(), None);
+    let (mut left, mut deleted) = (Left::default(), Vec::new());
     for id in stale {
         let live = seen.live(&id).unwrap_or(&Value::Null);
         let entry = seen.record.objects.get(&id);
         let kind = entry.map_or(text(&live["kind"]), |entry| &entry.kind);
         let object = format!("{kind} {}/{}", id.namespace, id.name);
+        let on_source = seen.source.get(&id);
         let failures = [
             (cluster, seen.standby.get(&id).and_then(Seen::unknown)),
-            (source, seen.source.get(&id).and_then(Seen::unknown)),
+            (source, on_source.and_then(Seen::unknown)),
             (cluster, seen.refused.get(&id)),
         ];
         let routine = is_routine(seen, &id);
@@ -140,34 +214,39 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
                 // They would fill the record, and each costs a request in every sync.
                 out.record.objects.remove(&id);
             } else if is_forbidden {
-                grant.get_or_insert(format!(
+                left.grants.entry(cluster.into()).or_insert(format!(
                     "Testudo lacks the permission to follow {} on cluster {cluster}, and lists them until it has it. Run: {}",
                     id.resource,
                     record::grant(&id, cluster, &seen.velero_namespaces)
                 ));
             }
         }
-        if !seen.deletes && !routine {
-            left.push(object);
-            continue;
-        }
-        let why = match (objection(seen, &emptied, &id), seen.source.get(&id)) {
-            (Some(why), _) => why,
-            (None, Some(Seen::Present(()))) => {
-                out.record.release(&id);
-                "the source still has it"
-            }
-            (None, Some(Seen::Unknown(_)) | None) => "the source could not confirm the deletion",
-            (None, Some(Seen::Absent)) if seen.refused.contains_key(&id) => "its deletion failed",
-            (None, Some(Seen::Absent)) => {
+        let refusal = seen.refused.get(&id).map(|_| "its deletion failed");
+        let why = objection(seen, &emptied, &id).or(refusal);
+        let named = match on_source {
+            Some(Seen::Absent) if (seen.deletes || routine) && why.is_none() => {
                 out.record.objects.remove(&id);
-                let uid = text(&live["metadata"]["uid"]);
-                out.steps.push((id, Step::Delete(uid.into())));
+                out.steps.push((id, Step::Delete(uid(live).into())));
                 deleted.push(object);
                 continue;
             }
+            Some(Seen::Absent) => &mut left.deleted,
+            _ if seen.is_point => &mut left.deleted,
+            Some(Seen::Present(there)) if !is_deleted(there) => {
+                out.record.keep(&id);
+                if is_left_out(seen, there) {
+                    out.record.release(&id);
+                }
+                &mut left.not_carried
+            }
+            Some(Seen::Present(_) | Seen::Unknown(_)) | None => &mut left.unconfirmed,
         };
-        left.extend((!routine).then(|| format!("{object} ({why})")));
+        let is_wanted = seen.deletes && (seen.is_point || matches!(on_source, Some(Seen::Absent)));
+        match why {
+            _ if routine => {}
+            Some(why) if is_wanted => named.push(format!("{object} ({why})")),
+            _ => named.push(object),
+        }
     }
     if !deleted.is_empty() {
         let news = format!(
@@ -176,9 +255,5 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
         );
         out.notes.push(Note::normal("DeletionsPropagated", news));
     }
-    let named = (!left.is_empty()).then(|| format!(
-        "Cluster {cluster} has objects that are no longer in the backup: {}. Delete them there, unless they were deleted from the source by accident.",
-        list(&left)
-    ));
-    named.into_iter().chain(grant).collect()
+    left.sentences(cluster, source)
 }

@@ -17,6 +17,7 @@ use farshore_common::projection::Claim;
 use farshore_common::{Cause, Note, Seen};
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::sync::condition::{NAMESPACE_DIFFERS, OBJECTS_OUTDATED, STALE_OBJECTS};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 pub use namespaces::for_drill;
 pub use record::{Id, Record, scope};
 use serde_json::Value;
@@ -37,8 +38,10 @@ pub struct Observed {
     pub results: Value,
     /// The record, which has [`Record::take`]n this restore.
     pub record: Record,
-    /// Whether the backup has a label selector.
-    pub selective: bool,
+    /// The instance's label selector in the backup.
+    pub selector: Option<LabelSelector>,
+    /// Whether the backup is a recovery point. What it lacks is unwanted, whatever the source has.
+    pub is_point: bool,
     /// The instance's `spec.propagateDeletions`.
     pub deletes: bool,
     /// The standby's workloads, Services and Ingresses, and the objects of [`Self::to_read`].
@@ -46,7 +49,7 @@ pub struct Observed {
     /// The standby's PVCs. Read only if it [`Self::may_delete`].
     pub claims: Vec<Claim>,
     /// What the source has of [`Self::to_confirm`].
-    pub source: BTreeMap<Id, Seen<()>>,
+    pub source: BTreeMap<Id, Seen<ObjectMeta>>,
     /// Velero's namespace on both clusters, for the command that grants permissions.
     pub velero_namespaces: BTreeMap<String, String>,
     /// The objects whose step has failed.
@@ -117,9 +120,9 @@ impl Observed {
             || (self.record.gone(&self.contents).iter()).any(|id| churn::is_routine(self, id))
     }
 
-    /// The objects that are deleted on the standby if the source has none of their names.
+    /// The objects that count as deleted if the source has none of their names.
     pub fn to_confirm(&self) -> Vec<Id> {
-        deletions::deletable(self)
+        deletions::to_confirm(self)
     }
 
     fn live(&self, id: &Id) -> Option<&Value> {

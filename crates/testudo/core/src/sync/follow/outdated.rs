@@ -82,7 +82,7 @@ pub(super) fn follow(seen: &Observed, out: &mut Decision) -> Vec<String> {
 
 /// The Endpoints that the backup's selector may have missed, although it took their Service.
 pub(super) fn unselected_endpoints(seen: &Observed) -> impl Iterator<Item = Id> {
-    let services = endpoints::lacking(&seen.contents).filter(|_| seen.selective);
+    let services = endpoints::lacking(&seen.contents).filter(|_| seen.selector.is_some());
     services.map(|service| Id::of(endpoints::ENDPOINTS.plural, service))
 }
 

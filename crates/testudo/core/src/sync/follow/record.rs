@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{controller, items, name, namespace, owners, text};
+use farshore_common::object::{controller, items, name, namespace, owners, text, uid};
 use farshore_common::text::shell;
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::velero::{self, BackupSpec};
@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::app_restore::left_out::{could_run_twice, is_derived};
-use crate::app_restore::{Contents, digest, endpoints, takes_namespace, takes_resource};
+use crate::app_restore::{
+    Contents, digest, endpoints, is_restored_by, takes_namespace, takes_resource,
+};
 use crate::field_managers::appliers;
 use crate::kinds::is_custom;
 use crate::served::Table;
@@ -22,6 +24,8 @@ pub(super) const JOBS: &str = "jobs.batch";
 pub(super) const ACCOUNTS: &str = "serviceaccounts";
 /// How many objects that left the backup are remembered. Each is looked up after every restore.
 const MOST_GONE: usize = 500;
+/// A record of more objects has no room for [`Entry::originals`] in its ConfigMap.
+const MOST_WITH_ORIGINALS: usize = 4500;
 
 /// An object, as a backup's archive names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -105,6 +109,9 @@ pub(super) struct Entry {
     /// The clusters on which a restore created it. Velero's labels do not tell: it also puts them on what it updates.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub created_on: BTreeSet<String>,
+    /// For each cluster on which a backup has found it, and not as a restore's copy: a digest of its UID there.
+    #[serde(rename = "uids", skip_serializing_if = "BTreeMap::is_empty")]
+    pub originals: BTreeMap<String, String>,
     /// The UID of its controller on the source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub controller: Option<String>,
@@ -117,7 +124,7 @@ pub(super) struct Entry {
     /// Changes whenever a server-side apply changes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub applied: Option<String>,
-    /// Whether the last backup lacks it.
+    /// Whether the last backup lacks it, unless the source was seen to have it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub gone: bool,
 }
@@ -222,6 +229,11 @@ impl Record {
             entry.api_version = text(&object["apiVersion"]).into();
             entry.kind = text(&object["kind"]).into();
             entry.applied = applied(object);
+            if let Some(source) = &restore.source_cluster
+                && !(entry.created_on.contains(source) && is_restored_by(restore, object))
+            {
+                entry.originals.insert(source.clone(), digest(uid(object)));
+            }
             entry.controller = controller(object).map(|owner| owner.uid.into());
             let action = actions.get(&(&*kind, &*path)).copied();
             let has_link = owners(object).into_iter().any(|owner| {
@@ -241,8 +253,12 @@ impl Record {
             _ => takes_namespace(template, &id.namespace),
         });
         let gone = self.gone(contents);
+        let is_crowded = self.objects.len() > MOST_WITH_ORIGINALS;
         for (id, entry) in &mut self.objects {
             entry.gone = gone.contains(id);
+            if is_crowded {
+                entry.originals.clear();
+            }
         }
         // What leaves the backup together with a change of its filters is the user's from then on.
         if std::mem::replace(&mut self.scope, scope) != self.scope {
@@ -260,9 +276,19 @@ impl Record {
         gone.cloned().collect()
     }
 
-    /// Whether a restore created an object on a cluster. No other object may be deleted there for good.
+    /// Whether a restore created an object on a cluster.
     pub(super) fn is_created(&self, id: &Id, cluster: &str) -> bool {
         (self.objects.get(id)).is_some_and(|entry| entry.created_on.contains(cluster))
+    }
+
+    /// The digest of an object's UID on a former primary, if a restore has also created a copy of it. An object that never
+    /// arrived is absent on the new primary although it was not deleted.
+    pub(super) fn original(&self, id: &Id, cluster: &str) -> Option<&String> {
+        let entry = self.objects.get(id)?;
+        if entry.created_on.is_empty() {
+            return None;
+        }
+        entry.originals.get(cluster)
     }
 
     /// The objects that a restore created on either cluster. The other then has their originals.
@@ -278,6 +304,13 @@ impl Record {
     pub fn linked(self) -> BTreeSet<String> {
         let linked = self.objects.into_iter().filter(|(_, it)| it.linked);
         linked.map(|(id, _)| id.into()).collect()
+    }
+
+    /// Notes that the source still has an object, although the backup lacks it.
+    pub(super) fn keep(&mut self, id: &Id) {
+        if let Some(entry) = self.objects.get_mut(id) {
+            entry.gone = false;
+        }
     }
 
     /// Has an object never deleted.

@@ -94,7 +94,7 @@ impl Pair {
         let has = |id: &Id| {
             self.source
                 .get(id)
-                .map_or(Seen::Absent, |_| Seen::Present(()))
+                .map_or(Seen::Absent, |it| Seen::Present(typed(&it["metadata"])))
         };
         seen.source = (seen.to_confirm().iter())
             .map(|id| (id.clone(), has(id)))
@@ -116,6 +116,15 @@ impl Pair {
     fn sync(&mut self) -> Decision {
         self.restore();
         self.finish()
+    }
+
+    fn fail_over(&mut self) {
+        std::mem::swap(&mut self.source, &mut self.standby);
+        let restore = &mut self.seen.restore;
+        std::mem::swap(
+            &mut restore.cluster,
+            restore.source_cluster.as_mut().unwrap(),
+        );
     }
 }
 
@@ -215,9 +224,17 @@ fn nothing_is_deleted_in_doubt() {
             },
         ),
         (
-            "the source still has it",
+            "not carried yet",
             |_| {},
-            |p| p.hidden.push(id(SETTINGS)),
+            |p| {
+                let labels = json!({"velero.io/exclude-from-backup": "true"});
+                p.add(
+                    SETTINGS,
+                    "ConfigMap",
+                    json!({"metadata": {"labels": labels}}),
+                );
+                p.hidden.push(id(SETTINGS));
+            },
         ),
         ("the whole application", |_| {}, |p| p.source.clear()),
         (
@@ -267,6 +284,71 @@ fn nothing_is_deleted_in_doubt() {
 }
 
 #[test]
+fn an_object_that_only_the_backup_lacks_is_not_carried_yet_and_not_deleted() {
+    for deletes in [false, true] {
+        let mut pair = Pair::new();
+        pair.seen.deletes = deletes;
+        pair.sync();
+        pair.hidden.push(id(SETTINGS));
+        let decision = pair.sync();
+        assert_eq!(decision.steps, []);
+        names(
+            &decision,
+            STALE_OBJECTS,
+            "lacks them: ConfigMap shop/settings.",
+        );
+        assert!(!decision.differences[STALE_OBJECTS].contains("Delete them"));
+        assert!(decision.record.deleted().is_empty());
+
+        pair.hidden.clear();
+        assert!(pair.sync().differences.is_empty());
+        pair.source.remove(&id(SETTINGS));
+        assert_eq!(pair.sync().steps.len(), usize::from(deletes));
+    }
+}
+
+#[test]
+fn an_original_is_deleted_after_a_failover_only_if_it_is_the_one_that_was_copied() {
+    type Change = fn(&mut Pair);
+    const WIDGET: &str = "widgets.example.com/shop/a";
+    fn original(pair: &mut Pair) -> &mut Value {
+        &mut pair.standby.get_mut(&id(WIDGET)).unwrap()["metadata"]
+    }
+    fn entry(pair: &mut Pair) -> &mut record::Entry {
+        pair.seen.record.objects.get_mut(&id(WIDGET)).unwrap()
+    }
+    let cases: [(&str, Change); 8] = [
+        ("", |_| {}),
+        ("", |p| _ = p.sync()),
+        ("Widget shop/a. ", |p| p.seen.deletes = false),
+        ("not created by", |p| original(p)["uid"] = "another".into()),
+        // The failover was before an upgrade from release 0.2.0.
+        ("not created by", |p| entry(p).originals.clear()),
+        // It never arrived.
+        ("not created by", |p| entry(p).created_on.clear()),
+        ("its finalizer", |p| {
+            original(p)["finalizers"] = json!(["x"])
+        }),
+        ("the whole application", |p| p.source.clear()),
+    ];
+    for (why, change) in cases {
+        let mut pair = Pair::new();
+        pair.add(WIDGET, "Widget", json!({}));
+        pair.sync();
+        pair.fail_over();
+        change(&mut pair);
+        pair.source.remove(&id(WIDGET));
+        let decision = pair.sync();
+        assert_eq!(decision.steps.len(), usize::from(why.is_empty()), "{why}");
+        if why.is_empty() {
+            assert!(decision.differences.is_empty());
+        } else {
+            names(&decision, STALE_OBJECTS, why);
+        }
+    }
+}
+
+#[test]
 fn an_unknown_source_or_a_missing_permission_deletes_nothing_and_is_named() {
     let widget = id("widgets.example.com/shop/a");
     let mut pair = Pair::new();
@@ -284,7 +366,7 @@ fn an_unknown_source_or_a_missing_permission_deletes_nothing_and_is_named() {
     names(
         &decision,
         STALE_OBJECTS,
-        "ConfigMap shop/settings (the source could not confirm",
+        "east has not confirmed their deletion: ConfigMap shop/settings.",
     );
     names(
         &decision,
@@ -410,7 +492,7 @@ fn a_namespace_follows_in_the_keys_that_are_ours() {
 #[test]
 fn endpoints_that_the_selector_misses_are_named() {
     let mut pair = Pair::new();
-    pair.seen.selective = true;
+    pair.seen.selector = Some(Default::default());
     pair.add("services/shop/legacy", "Service", json!({}));
     names(&pair.sync(), OBJECTS_OUTDATED, "selector: shop/legacy.");
     pair.add("endpoints/shop/legacy", "Endpoints", json!({}));

@@ -187,8 +187,9 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
         .patch("app", json!({"metadata": {"annotations": {"role": "new"}}}))
         .await?;
     let synced = sync(&user).await?;
-    let all = "StatefulSet shop/db, ConfigMap shop/hidden, ConfigMap shop/ours, ConfigMap shop/theirs, Secret shop/key.";
-    names(&synced, "StaleObjects", &[all]);
+    let all = "StatefulSet shop/db, ConfigMap shop/ours, ConfigMap shop/theirs, Secret shop/key.";
+    let hidden = "the backup lacks them: ConfigMap shop/hidden.";
+    names(&synced, "StaleObjects", &[all, hidden]);
     has(
         &west("ServiceAccount").get("app").await?,
         json!({"metadata": {"annotations": {"role": "new"}}}),
@@ -208,7 +209,7 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
     let synced = sync(&user).await?;
     let kept = [
         "shop/db (a PVC could",
-        "shop/hidden (the source still has it)",
+        hidden,
         "shop/theirs (not created by",
     ];
     names(&synced, "StaleObjects", &kept);
@@ -236,6 +237,30 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
         &["shop/web (the whole application", "shop/edited (the whole"],
     );
     assert!(west("ConfigMap").get("edited").await?.is_object());
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_is_deleted_after_a_failover_leaves_the_former_primary_in_one_sync() -> Result<()> {
+    let user = lab().await?;
+    let spec = json!({"spec": {"selector": {"app": "db"}, "ports": [{"port": 80}]}});
+    let app = (App::new("shop").stateful_set("db", 1))
+        .with(object("v1", "Service", "old", spec))
+        .with(object("v1", "Secret", "key", json!({})))
+        .with(settings("early"));
+    user.protect(&app, json!({"propagateDeletions": true}))
+        .await?;
+    user.operate("shop", "failover", json!({})).await?;
+    let objects = |site, kind| user.objects(site, kind, "shop");
+    objects("west", "ConfigMap").delete("early").await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    assert!(objects("east", "ConfigMap").get("early").await?.is_null());
+
+    objects("west", "Service").delete("old").await?;
+    objects("west", "Secret").delete("key").await?;
+    names(&sync(&user).await?, "StaleObjects", &[]);
+    assert!(objects("east", "Service").get("old").await?.is_null());
+    assert!(objects("east", "Secret").get("key").await?.is_null());
     Ok(())
 }
 
