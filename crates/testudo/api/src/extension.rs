@@ -44,7 +44,7 @@ impl Extensible for crate::DisasterInstance {
 #[non_exhaustive]
 pub struct InstanceSpecExtension {
     /// Deletes an object on the standby when it is deleted on the primary. Only objects that a sync has created are
-    /// deleted, and never a PVC or a namespace.
+    /// deleted and, after a failover, their originals. A PVC or a namespace never is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub propagate_deletions: bool,
     /// Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a
@@ -64,8 +64,8 @@ pub struct InstanceSpecExtension {
     /// ends. Without this field, `all` is `0s`. A change also applies to the points that exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point_thinning: Option<Thinning>,
-    /// Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is true, except for an instance that
-    /// release 0.2.0 or an earlier one has created.
+    /// Whether a sync mounts the PVCs that no pod mounts, to copy them, and updates the labels of the standby's PVCs. The
+    /// default is true, except for an instance that release 0.2.0 or an earlier one has created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_unmounted_volumes: Option<bool>,
     /// Runs the command in a pod's annotation `post.hook.restore.velero.io/command` once, when a failover or drill has

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{annotation, find, labels, name, namespace};
-use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::meta::annotations::SYNCED_LABELS;
 use serde_json::json;
 
@@ -16,7 +15,7 @@ impl Pass<'_> {
     /// Removes only a label that a sync has set, in either direction: the standby's storage may have its own.
     pub(super) fn label_claims(&mut self, plan: &Plan, target: &Target) {
         let spec = &self.observed.restore.spec;
-        if spec.standby != Some(Part::Data) {
+        if !target.labels_follow {
             return;
         }
         for saved in plan.contents.of(CLAIM) {

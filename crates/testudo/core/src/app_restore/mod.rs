@@ -128,6 +128,8 @@ pub struct Target {
     pub volume_list_forbidden: bool,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
     pub routes: Vec<(Kind, Value)>,
+    /// Whether the labels of PVCs follow the backup's. Read only before a DataSync's restore.
+    pub labels_follow: bool,
     /// The StorageClasses. Read only before a restore of data.
     pub storage_classes: Vec<Value>,
     /// The nodes. Read only if there are [`placement::volumes_to_read`].

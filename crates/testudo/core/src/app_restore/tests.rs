@@ -439,6 +439,13 @@ fn the_labels_of_a_pvc_follow_and_the_standbys_own_stay() {
     let standby = &mut env.target().claims[0].metadata;
     standby.labels = typed(json!({"old": "a", "own": "b"}));
     standby.annotations = typed(json!({record: "old"}));
+    let unasked = decide(&env.0, Timestamp::UNIX_EPOCH).steps;
+    assert!(
+        !unasked
+            .iter()
+            .any(|it| matches!(it, Step::LabelClaim { .. }))
+    );
+    env.target().labels_follow = true;
     let patches = Vec::from_iter(env.at(0).into_iter().filter_map(|step| match step {
         Step::LabelClaim { patch, .. } => Some(patch),
         _ => None,

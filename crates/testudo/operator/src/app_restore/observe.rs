@@ -8,10 +8,10 @@ use farshore_common::projection::{Claim, Pod};
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
-use farshore_testudo_api::extension::RestoreStatusExtension;
+use farshore_testudo_api::extension::{RestoreStatusExtension, copies_unmounted_volumes};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
-use farshore_testudo_api::{AppRestore, Cluster, DataSync, names, velero};
+use farshore_testudo_api::{AppRestore, Cluster, DataSync, DisasterInstance, names, velero};
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
     Observed, Plan, ROUTES, Target, binding, clones, controllers, has_errors, has_warnings,
@@ -144,6 +144,9 @@ async fn target(
                 application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)
                     .await?;
             }
+            if spec.standby == Some(Part::Data) {
+                target.labels_follow = labels_follow(&cx.unwatched(), restore).await?;
+            }
             if spec.standby == Some(Part::Resources) {
                 Box::pin(read_controllers(cx, cluster, spec, plan, &mut target)).await;
                 if let Some(sync) = restore.labels().get(labels::OWNER_NAME) {
@@ -270,6 +273,20 @@ async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) ->
         target.copied = record.copied();
     }
     Ok(())
+}
+
+/// Labels go with `copyUnmountedVolumes`, so that an upgrade alone changes no PVC: other tools select PVCs by them.
+async fn labels_follow(cx: &Context, restore: &AppRestore) -> Result<bool> {
+    let mut owners = restore.owner_references().iter();
+    let Some(owner) = owners.find(|it| it.kind == kinds::sync(Part::Data).kind) else {
+        return Ok(false);
+    };
+    let Some(sync) = cx.hub::<DataSync>().get(&owner.name).await? else {
+        return Ok(false);
+    };
+    let instances = cx.hub::<Extended<DisasterInstance>>();
+    let instance = instances.get(&sync.spec.instance).await?;
+    Ok(instance.as_ref().is_some_and(copies_unmounted_volumes))
 }
 
 /// Whether this is the restore of a DataSync whose instance has priority.
