@@ -112,6 +112,7 @@ impl<'a> Step<'a> {
             instance: self.instance()?,
             syncs: &self.seen.syncs,
             operation: meta::uid(&self.seen.operation.metadata),
+            is_restored: self.seen.lossless.wanted,
         })
     }
 

@@ -47,6 +47,8 @@ pub struct Planner<'a> {
     pub syncs: &'a Syncs,
     /// The UID of the operation.
     pub operation: &'a str,
+    /// Whether the backup is restored on the standby. That of an undo point is not.
+    pub is_restored: bool,
 }
 
 /// The PVCs whose data a source pod offers to Velero, as `namespace/name`.
@@ -112,6 +114,12 @@ impl<'a> Planner<'a> {
             if own.is_subset(&open) {
                 open = &open - &own;
                 plan.pods.push(pod.clone());
+            }
+        }
+        let left_behind = &self.syncs.data.extension.claims_left_behind;
+        for claim in &claims {
+            if self.is_restored && source_pod::is_spared(claim, left_behind) {
+                open.remove(&path(claim));
             }
         }
         for claim in &claims {

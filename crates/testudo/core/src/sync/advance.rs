@@ -146,7 +146,7 @@ impl Pass<'_> {
                 if observed.takes_snapshots(run) || observed.is_last_sync(&run.manual) {
                     last::adapt_backup(&mut template, &sync.instance);
                 }
-                let Some(template) = self.prepare_live(run, template) else {
+                let Some(template) = self.prepare_live(run, template)? else {
                     return Ok(false);
                 };
                 self.out.step = Some(Step::RequestBackup(Box::new(AppBackupSpec {

@@ -18,7 +18,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
-use farshore_testudo_api::sync::{Cause, Run};
+use farshore_testudo_api::sync::{Cause, Run, reason};
 use farshore_testudo_api::velero::BackupSpec;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
@@ -30,6 +30,7 @@ use super::start::selects;
 use super::{Observed, Pass, last, volume_policy};
 use crate::application::{TrafficlessPod, excludes, mounts, names_claim};
 use crate::kinds::POD;
+use crate::readiness::Fault;
 use crate::selectors::require;
 use crate::volumes::entry;
 
@@ -180,22 +181,30 @@ impl Pass<'_> {
         &mut self,
         run: &Run,
         mut template: BackupSpec,
-    ) -> Option<BackupSpec> {
+    ) -> Result<Option<BackupSpec>, Fault> {
         let observed = self.observed;
         let Some(instance) = observed.instance.as_ref().filter(|_| observed.is_live(run)) else {
-            return Some(template);
+            return Ok(Some(template));
         };
         if let Some(requested) = observed.requested(run) {
             self.watch_idle_claims();
-            return Some(requested.clone());
+            return Ok(Some(requested.clone()));
         }
         let source = match &observed.live {
-            None => return Some(template),
+            None => return Ok(Some(template)),
             Some(Ok(source)) => source,
             Some(Err(_)) => {
                 self.out.requeue = Some(POLL.1);
-                return None;
+                return Ok(None);
             }
+        };
+        let unskipped = volume_policy::apply(&mut template, instance, &source.pods, &source.claims);
+        // An instance of an earlier release has always uploaded them, and an upgrade must not end its syncs.
+        let warning = match unskipped {
+            Err(why) if observed.copies_unmounted => {
+                return Err(Fault::new(reason::DEPENDENCY_FAILED, why));
+            }
+            other => other.err(),
         };
         let idle = observed.idle_claims(source);
         self.out.extension.idle_claims = idle.iter().map(|it| path(*it)).collect();
@@ -207,24 +216,16 @@ impl Pass<'_> {
         let is_ready = self.mount(source, &pods) && !idle.iter().any(is_starting);
         if !is_ready && self.now < run.backup_time.0 + START_LIMIT {
             self.out.requeue = Some(POLL.0);
-            return None;
+            return Ok(None);
         }
         if !pods.is_empty() {
             last::select_source_pods(&mut template, &observed.sync.instance);
             spare_source_pods(&mut template);
         }
-        let selected = (source.pods.iter())
-            .filter(|it| selects(instance, *it) && label(*it, source_pod::EXCLUDED) != "true");
-        match volume_policy::reference(&Vec::from_iter(selected), &source.claims) {
-            Ok(policy) => template.resource_policy = policy,
-            Err(why) => self
-                .out
-                .notes
-                .push(Note::warning("SecretVolumesUploaded", why)),
-        }
+        (self.out.notes).extend(warning.map(|why| Note::warning("SecretVolumesUploaded", why)));
         self.out.needs_volume_policy = template.resource_policy.is_some();
         self.watch_idle_claims();
-        Some(template)
+        Ok(Some(template))
     }
 
     /// Pods wake nobody.
@@ -281,7 +282,7 @@ impl Pass<'_> {
         let known = entry(&sync.status.volumes, namespace(claim), name(claim));
         if !self.observed.copies_unmounted
             || self.retries() >= MOST_RETRIES
-            || self.out.extension.claims_left_behind.contains(&path(claim))
+            || source_pod::is_spared(claim, &self.out.extension.claims_left_behind)
             || source.users(claim).any(|pod| !has_finished(pod))
             || !source_pod::can_copy(claim, known, &source.volumes)
         {

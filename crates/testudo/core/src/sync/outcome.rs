@@ -92,25 +92,34 @@ impl Pass<'_> {
         let whole = self.take_volumes(run, volumes);
         let skipped: Vec<&Volume> = volumes.iter().filter(|v| is_skipped(v)).collect();
         let from_snapshots = self.observed.takes_snapshots(run);
-        (self.out.extension.claims_left_behind)
-            .retain(|claim| skipped.iter().any(|it| claim_path(it) == *claim));
-        let left = self.out.extension.claims_left_behind.clone();
-        let spared = match self.observed.copies_unmounted && !left.is_empty() {
-            true => format!(
+        // Also one that the source lacks or has not bound: it may be created or bound later, and is empty then.
+        let is_copied = |claim: &String| {
+            (volumes.iter()).any(|it| it.state.is_carried() && claim_path(it) == *claim)
+        };
+        (self.out.extension.claims_left_behind).retain(|claim| !is_copied(claim));
+        let mut left = self.out.extension.claims_left_behind.clone();
+        left.retain(|claim| skipped.iter().any(|it| claim_path(it) == *claim));
+        let is_spared =
+            |v: &Volume| v.state == VolumeState::NotMounted && left.contains(&claim_path(v));
+        let spared = match left.is_empty() {
+            true => String::new(),
+            false => format!(
                 "The failover did not bring the data of PVC {}. Save it from cluster {} first: a sync overwrites it once a pod mounts the PVC. ",
                 words::list(&left),
                 run.target_cluster
             ),
-            false => String::new(),
         };
         let advice = match self.observed.copies_unmounted {
             true => "",
             false => "set spec.copyUnmountedVolumes in the instance, ",
         };
         let lacks = |volumes: &[&Volume]| {
+            if from_snapshots && volumes.iter().all(|it| is_spared(it)) {
+                return spared.trim_end().to_owned();
+            }
             if from_snapshots {
                 return format!(
-                    "The backup has no data for {}: the PVC was not Bound when the snapshots were taken, or the pod of its clone was deleted. Run: {}",
+                    "{spared}The backup has no data for {}: the PVC was not Bound when the snapshots were taken, or the pod of its clone was deleted. Run: {}",
                     words::list_by(volumes, |volume| claim_name(volume)),
                     words::kubectl(&run.source_cluster, &volumes[0].namespace, "get pvc,events")
                 );
@@ -152,6 +161,9 @@ impl Pass<'_> {
         // A planned failover pauses the schedules before its final sync. No later run would replace an old copy.
         let is_final = self.observed.sync.paused;
         let is_missed = |v: &&Volume| {
+            if is_spared(v) && !nothing_copied {
+                return false;
+            }
             // Its Job started or ended at the wrong moment, or its source pod did not run.
             let idle = &self.observed.extension.idle_claims;
             let has_copy =

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::hub;
 use farshore_common::object::{
-    WithJson, find, is_deleted, is_owned_by, items, label, name, namespace, phase, text,
+    WithJson, find, is_deleted, is_owned_by, items, label, name, namespace, path, phase, text,
 };
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
@@ -28,6 +28,12 @@ pub(crate) fn holds_data(claim: &Claim) -> bool {
         && !is_deleted(claim)
         && !is_owned_by(claim, "Pod")
         && label(claim, EXCLUDED) != "true"
+}
+
+/// Whether a PVC is copied only while a pod of the application mounts it, in every kind of sync. `left_behind` is the
+/// DataSync's `status.claimsLeftBehind`: the standby has the only data of those, which a copy would overwrite.
+pub(crate) fn is_spared(claim: &Claim, left_behind: &[String]) -> bool {
+    left_behind.contains(&path(claim))
 }
 
 /// Whether a source pod can have a PVC copied. `known` is its entry from the last sync; `volumes` has its PV, unless that

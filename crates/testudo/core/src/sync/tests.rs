@@ -709,6 +709,15 @@ fn a_reprotect_does_not_overwrite_a_pvc_that_the_failover_left_behind() {
             "{said}"
         );
     }
+    // One that is absent or not bound is still empty when it appears.
+    for states in [
+        &["Verified"][..],
+        &["Verified", "Excluded"],
+        &["Verified", "NotMounted"],
+    ] {
+        env.again(succeeded(states));
+        assert_eq!(env.0.extension.claims_left_behind, ["shop/v1"]);
+    }
     // After a failback, the source has the data again.
     turn(&mut env, "east", "west");
     env.ask();
@@ -733,19 +742,37 @@ fn a_missed_pvc_of_a_job_fails_a_final_sync_and_one_that_mounts_nothing() {
 }
 
 #[test]
-fn the_pod_that_keeps_the_volume_policy_out_of_a_backup_is_named() {
+fn a_pod_that_would_fail_a_backup_with_the_volume_policy_is_left_out_or_named() {
     let mut env = SyncEnv::new();
     leave_idle(&mut env);
     let volumes = json!([{"name": "shm", "emptyDir": {"medium": "Memory"}}]);
     add_pod(
         &mut env,
-        &json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"volumes": volumes}}),
+        &json!({"metadata": {"namespace": "shop", "name": "web", "labels": {"app": "shop"}}, "spec": {"volumes": volumes}}),
     );
     env.look();
     assert!(decide(&env.0).needs_volume_policy);
-    add_pod(&mut env, &pod_of_job("a", json!({"phase": "Succeeded"})));
-    let said = format!("{:?}", decide(&env.0).notes);
-    assert!(said.contains("while pod shop/export-1 has a PVC"), "{said}");
+    let mut pod = pod_of_job("a", json!({"phase": "Succeeded"}));
+    pod["metadata"]["labels"] = json!({"app": "shop", "job": "export"});
+    add_pod(&mut env, &pod);
+    let Some(Step::RequestBackup(spec)) = decide(&env.0).step else {
+        panic!("{:?}", env.status())
+    };
+    assert!(spec.template.resource_policy.is_some());
+    assert_eq!(
+        json!(spec.template.label_selector),
+        json!({"matchExpressions": [{"key": "job", "operator": "NotIn", "values": ["export"]}]})
+    );
+
+    pod["metadata"]["labels"] = json!({"app": "shop"});
+    add_pod(&mut env, &pod);
+    for copies_unmounted in [false, true] {
+        env.0.copies_unmounted = copies_unmounted;
+        let decision = decide(&env.0);
+        let said = format!("{:?}", decision.notes);
+        assert!(said.contains("while pod shop/export-1 has a PVC"), "{said}");
+        assert_eq!(decision.step.is_none(), copies_unmounted);
+    }
 }
 
 #[test]

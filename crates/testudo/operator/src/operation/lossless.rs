@@ -64,6 +64,7 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
         instance,
         syncs: &seen.syncs,
         operation: operation.metadata.uid.as_deref().unwrap_or_default(),
+        is_restored: out.wanted,
     };
     let read = read_source(cx, cluster, planner, stage, &mut out).await;
     out.source = Some(read.map_or_else(Seen::Unknown, Seen::Present));

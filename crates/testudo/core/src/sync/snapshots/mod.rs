@@ -137,7 +137,11 @@ impl Pass<'_> {
         for clone in source.claims.iter().filter(|it| name(it).starts_with(&own)) {
             check_binding(clone)?;
         }
-        let selection = source.select(instance, &run.source_cluster)?;
+        let selection = source.select(
+            instance,
+            &run.source_cluster,
+            &self.out.extension.claims_left_behind,
+        )?;
         let manifests = Manifests {
             sync: &self.observed.sync,
             run,

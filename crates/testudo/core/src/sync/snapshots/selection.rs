@@ -68,7 +68,7 @@ impl Source {
 
     /// Why a sync from snapshots would be refused, if it would.
     pub fn refusal(&self, instance: &DisasterInstance, cluster: &str) -> Option<String> {
-        Some(self.select(instance, cluster).err()?.cause.to_string())
+        Some(self.select(instance, cluster, &[]).err()?.cause.to_string())
     }
 
     /// Refuses before any snapshot is taken.
@@ -76,6 +76,7 @@ impl Source {
         &self,
         instance: &DisasterInstance,
         cluster: &str,
+        left_behind: &[String],
     ) -> Result<Selection<'_>, Fault> {
         let is_own = |it: &dyn Object| selects(instance, it) && label(it, EXCLUDED) != "true";
         let running: Vec<Value> = (self.pods.iter())
@@ -97,6 +98,9 @@ impl Source {
             };
             let mut excluded = uses(&running);
             if excluded.is_empty() {
+                if source_pod::is_spared(claim, left_behind) {
+                    continue;
+                }
                 let own = self.workloads.iter().filter(|it| is_own(it));
                 let mut pods = Vec::from_iter(own.filter_map(|it| source_pod::template(it, claim)));
                 if uses(&pods).is_empty() {

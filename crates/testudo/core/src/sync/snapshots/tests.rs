@@ -56,7 +56,7 @@ fn source(annotations: Value) -> Source {
 #[test]
 fn one_pod_mounts_only_clones_on_the_source_and_only_the_applications_pvcs_on_the_standby() {
     let source = source(json!({EXCLUDED_VOLUMES: "cache"}));
-    let selection = source.select(&instance(), "east").unwrap();
+    let selection = source.select(&instance(), "east", &[]).unwrap();
     let assigned = selection.assign(&[]);
     assert_eq!((selection.copied.len(), assigned.len()), (1, 1));
     let at = Timestamp::UNIX_EPOCH;
@@ -100,7 +100,7 @@ fn what_cannot_be_copied_or_cleaned_up_is_refused() {
     for change in changes {
         let mut source = source(json!({}));
         change(&mut source);
-        let fault = source.select(&instance(), "east").err();
+        let fault = source.select(&instance(), "east", &[]).err();
         assert_eq!(fault.map(|it| it.reason), Some(SNAPSHOTS_NOT_SUPPORTED));
     }
 }
@@ -165,4 +165,19 @@ fn the_refusal_can_be_known_before_a_sync() {
         why.contains("Cluster east cannot sync these PVCs from snapshots"),
         "{why}"
     );
+}
+
+#[test]
+fn a_pvc_that_a_failover_left_behind_gets_a_snapshot_only_while_a_pod_mounts_it() {
+    let (mut source, left) = (source(json!({})), ["shop/data".to_owned()]);
+    let copied = |source: &Source| {
+        source
+            .select(&instance(), "west", &left)
+            .unwrap()
+            .copied
+            .len()
+    };
+    assert_eq!(copied(&source), 2);
+    source.pods.clear();
+    assert_eq!(copied(&source), 1);
 }

@@ -288,6 +288,29 @@ async fn a_pvc_without_a_pod_is_copied_if_a_workload_mounts_it_and_named_otherwi
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_lossless_failback_spares_the_pvc_that_the_failover_left_behind() -> Result<()> {
+    let user = lab().await?;
+    user.deploy("east", &App::new("shop").stateful_set("db", 2))
+        .await?;
+    let sets = user.objects("east", "StatefulSet", "shop");
+    sets.patch("db", json!({"spec": {"replicas": 1}})).await?;
+    user.until_object(user.objects("east", "Pod", "shop"), "db-1", &Value::is_null)
+        .await?;
+    user.create_instance("shop", json!({"copyUnmountedVolumes": false}))
+        .await?;
+    user.in_state(INSTANCE, "shop", "Protected").await?;
+    let only_data = || user.files("east", "shop")["data-db-1"].clone();
+    let before = only_data();
+
+    user.operate("shop", "failover", json!({})).await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    let status = user.operate("shop", "failover", lossless()).await?;
+    assert!(before.files > 0 && before == only_data());
+    assert_eq!(verdict(&status), "False");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_would_fail_the_last_sync_is_refused_before_anything_stops() -> Result<()> {
     let user = protected_db().await?;
     let pods = user.objects("east", "Pod", "shop");
