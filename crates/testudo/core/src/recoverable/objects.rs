@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use farshore_common::inventory::{self, Class, Difference, Entry, Inventory, Item, State};
 use farshore_common::pod::Reference;
-use farshore_common::words;
+use farshore_common::{conditions, words};
+use farshore_testudo_api::app_restore::AUTOMATION_NOT_HELD;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use farshore_testudo_api::sync::{Run, SyncStatus};
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Observed, Report, Severity, Standby};
 use crate::app_restore::left_out::could_run_twice;
+use crate::served::Table;
 use crate::sync::follow::{Id, Record};
 use crate::sync::source_pod::EXCLUDED;
 use crate::volumes::entry;
@@ -33,6 +35,8 @@ pub struct Comparison {
     leftover: Vec<Entry>,
     /// Such as `Deployment shop/web is scaled by ScaledObject shop/queue`.
     managed: Vec<String>,
+    /// The same, where Testudo holds that controller.
+    held: Vec<String>,
     /// Why the user's table of kinds is not in effect.
     pub fault: Option<String>,
 }
@@ -49,6 +53,9 @@ pub struct Sites<'a> {
     pub unheld_owners: &'a [String],
     /// What the syncs have restored.
     pub restored: &'a Record,
+    pub table: &'a Table,
+    /// The kinds of automation that the source's credential may not hold.
+    pub unholdable: Option<&'a BTreeSet<String>>,
     pub source: &'a Inventory,
     pub standby: &'a Inventory,
 }
@@ -103,11 +110,7 @@ impl<'a> Sites<'a> {
     /// Whether an object that only the standby has would act there. The sync names what it has restored itself, and the dry
     /// runs judge quotas and limits.
     fn would_act(self, item: &Item) -> bool {
-        let id = Id {
-            resource: item.resource.name(),
-            namespace: item.id.namespace.clone(),
-            name: item.id.name.clone(),
-        };
+        let id = id_of(item);
         let is_restored = item.resource.is_namespaced && item.labels.contains_key(BACKUP_NAME);
         // A message has told you to create it.
         let is_testudos = item.links.iter().any(|it| it.namespace == "testudo-access");
@@ -116,6 +119,18 @@ impl<'a> Sites<'a> {
             || matches!(&*id.resource, "resourcequotas" | "limitranges")
             || is_restored
             || self.restored.has(&id))
+    }
+
+    /// Whether it is automation that the syncs copy held, and that a failover holds on the source.
+    fn is_held(self, item: &Item) -> bool {
+        let id = id_of(item);
+        !self.table.get(&id.resource).hold.is_empty()
+            && self.selects(item)
+            && self.restored.has(&id)
+            && self
+                .unholdable
+                .is_none_or(|all| !all.contains(&id.resource))
+            && conditions::get(&self.resources.conditions, AUTOMATION_NOT_HELD).is_none()
     }
 
     /// All differences.
@@ -149,16 +164,32 @@ impl<'a> Sites<'a> {
         };
         let workloads =
             (self.source.items()).filter(|it| it.class == Class::Workload && self.selects(it));
+        let held = self.source.items().filter(|it| self.is_held(it));
+        let held = Vec::from_iter(held.map(|it| format!(" by {}", it.id)));
         for workload in workloads.filter(|it| !is_named(it)) {
             let clauses = self.source.managers(workload).into_iter();
             // It rests while its workload has no replicas.
             let clauses =
                 clauses.filter(|it| !it.starts_with("is scaled by HorizontalPodAutoscaler "));
-            out.managed
-                .extend(clauses.map(|it| format!("{} {it}", workload.id)));
+            for clause in clauses {
+                let named = match held.iter().any(|it| clause.ends_with(it)) {
+                    true => &mut out.held,
+                    false => &mut out.managed,
+                };
+                named.push(format!("{} {clause}", workload.id));
+            }
         }
+        out.held.truncate(MOST);
         out.managed.truncate(MOST);
         out
+    }
+}
+
+fn id_of(item: &Item) -> Id {
+    Id {
+        resource: item.resource.name(),
+        namespace: item.id.namespace.clone(),
+        name: item.id.name.clone(),
     }
 }
 
@@ -169,7 +200,16 @@ impl Comparison {
             "Other controllers manage workloads: {}. Testudo holds only objects that the instance selects. Keep any other from starting a workload on the standby, and suspend it before a planned failover.",
             words::list(&self.managed)
         ));
-        managed.into_iter().chain(self.fault.clone()).collect()
+        let held = (!self.held.is_empty()).then(|| {
+            format!(
+                "{}. Testudo holds that automation on the standby, and a failover releases it.",
+                words::list(&self.held)
+            )
+        });
+        [managed, held, self.fault.clone()]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 }
 
@@ -238,7 +278,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::served::Table;
     use crate::typed;
 
     /// NetworkPolicies, each with its name, the hour of its creation and its content, read at 12:00.
@@ -285,6 +324,8 @@ mod tests {
             taken: None,
             unheld_owners: &[],
             restored: &Record::default(),
+            table: &Table::default(),
+            unholdable: None,
             source: &inventory(&[
                 ("lost", 9, "a"),
                 ("new", 11, "a"),

@@ -9,8 +9,8 @@ use farshore_testudo_core::recoverable::objects::{Comparison, Sites};
 use futures::try_join;
 
 use super::reader::namespaces;
-use crate::Context;
 use crate::restored_objects::read_record;
+use crate::{Context, served};
 
 /// None while the standby is not expected to be complete.
 pub(super) async fn compare(
@@ -35,6 +35,8 @@ pub(super) async fn compare(
         taken: needs.backup.as_ref().map(|it| &it.resources),
         unheld_owners: needs.source.as_ref().map_or(&[], |it| &it.unheld_owners),
         restored: &read_record(cx, &syncs.resources.name).await?,
+        table: &served::table(cx).await,
+        unholdable: needs.source.as_ref().map(|it| &it.unholdable),
         source: &on_source,
         standby: &on_target,
     };

@@ -54,9 +54,12 @@ async fn a_helm_release_is_active_only_on_the_primary_and_one_that_its_owner_sus
     let user = lab().await?;
     define(&user, API, "HelmRelease").await?;
     let release = |name: &str, spec: Value| object(API, "HelmRelease", name, spec);
-    let app = small_shop()
+    let mut app = small_shop()
         .with(release("web", json!({"targetNamespace": "shop"})))
         .with(release("off", json!({"suspend": true})));
+    let labels = &mut app.manifest("Deployment", "web")["metadata"]["labels"];
+    labels["helm.toolkit.fluxcd.io/name"] = json!("web");
+    labels["helm.toolkit.fluxcd.io/namespace"] = json!("shop");
     user.protect(&app, json!({})).await?;
     let active = async || -> Result<Vec<String>> {
         let mut all = Vec::new();
@@ -72,7 +75,13 @@ async fn a_helm_release_is_active_only_on_the_primary_and_one_that_its_owner_sus
         Ok(all)
     };
     assert_eq!(active().await?, ["east web"]);
-    recoverable(&user, "ChecksPassed").await?;
+    let is_named =
+        |it: &Value| text(&condition(it, "Recoverable")["message"]).contains("deployed by");
+    user.until_object(user.hub("DisasterInstance"), "shop", &is_named)
+        .await?;
+    let message = recoverable(&user, "ChecksPassed").await?;
+    let note = "\nDeployment shop/web is deployed by HelmRelease shop/web. Testudo holds that";
+    assert!(message.contains(note), "{message}");
 
     user.apps("west").refuse_image(WRITER, true);
     let failing = user.begin("shop", "failover", json!({"timeoutMinutes": 1}));
@@ -175,6 +184,12 @@ async fn a_sync_copies_an_unmounted_pvc_and_no_volume_of_secrets_or_memory() -> 
     user.objects("east", "Deployment", "shop")
         .delete("export")
         .await?;
+    let lost = json!([{"name": "data", "persistentVolumeClaim": {"claimName": "lost"}}]);
+    let waiting = json!({
+        "metadata": {"name": "waiting", "labels": {"app": "waiting"}},
+        "spec": {"containers": [{"name": "main", "image": "busybox"}], "volumes": lost},
+    });
+    user.objects("east", "Pod", "shop").create(waiting).await?;
     farshore_lab::scenario::pass(60).await;
     user.writing(false);
     user.create_instance("shop", json!({})).await?;
@@ -203,13 +218,22 @@ async fn a_sync_copies_an_unmounted_pvc_and_no_volume_of_secrets_or_memory() -> 
         "{live}"
     );
 
+    let tier_on_west = async |tier: &str| -> Result<Value> {
+        let claims = |site| user.objects(site, "PersistentVolumeClaim", "shop");
+        let patch = json!({"metadata": {"labels": {"tier": tier}}});
+        claims("east").patch("web", patch).await?;
+        user.operate("shop", "syncdata", json!({})).await?;
+        Ok(claims("west").get("web").await?["metadata"]["labels"]["tier"].take())
+    };
+    assert_eq!(tier_on_west("gold").await?, "gold");
+
     // As an instance of an earlier release.
     let instances = user.hub("DisasterInstance");
     let earlier = json!({"copiesUnmountedVolumesByDefault": null});
     instances
         .patch_status(&instances.get("shop").await?, earlier)
         .await?;
-    user.operate("shop", "syncdata", json!({})).await?;
+    assert_eq!(tier_on_west("silver").await?, "gold");
     let is_named = |it: &Value| {
         text(&condition(it, "UnmountedVolumesSkipped")["message"]).contains("PVC shop/export")
     };
