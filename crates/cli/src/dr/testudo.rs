@@ -199,7 +199,9 @@ pub fn protect(
     let (source, target) = (&config.source_cluster, &config.target_cluster);
     let title = format!("Protect namespace {namespace} of {source} with Testudo");
     let mut proposal = Proposal::new(&format!("namespace/{namespace}"), title);
-    let mut spec = json!({ "config": chosen, "namespaces": [namespace] });
+    // Without it, a failback would bring back what was deleted after the failover.
+    let mut spec =
+        json!({ "config": chosen, "namespaces": [namespace], "propagateDeletions": true });
     if new.from_snapshots {
         spec["syncFromSnapshots"] = json!(true);
     }
@@ -236,6 +238,9 @@ pub fn protect(
             own[policy]
         ));
     }
+    proposal.steps.push(format!(
+        "Delete an object on {target} when it is deleted on {source}, except PVCs (spec.propagateDeletions)."
+    ));
     proposal.warnings.push(format!(
         "The syncs write into namespace {namespace} on {target}, and overwrite its volumes there. Its Ingresses and load balancers become live there."
     ));
@@ -408,9 +413,8 @@ mod tests {
             ["DataSync", "ResourceSync"].map(policy),
         );
         assert!(protect(&inventory, &both[..1], &new).is_err());
-        assert_eq!(
-            spec(&protect(&inventory, &both, &new).unwrap())["resourceSyncPolicy"],
-            "ResourceSync"
-        );
+        let proposal = protect(&inventory, &both, &new).unwrap();
+        assert_eq!(spec(&proposal)["resourceSyncPolicy"], "ResourceSync");
+        assert_eq!(spec(&proposal)["propagateDeletions"], true);
     }
 }
