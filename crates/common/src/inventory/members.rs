@@ -40,10 +40,13 @@ pub struct Inventory {
     pub(super) namespaces: BTreeSet<String>,
     /// The objects in those namespaces, and the cluster-scoped ones that name one of them.
     pub(super) objects: ById,
+    /// The objects other than workloads, by what they refer to.
     referrers: ById,
-    /// The objects with a selector, by one label that it requires. The key of the others is empty.
+    /// Those of a Secret or ServiceAccount that are not `attached`. A thousand routes may share one Secret.
+    providers: ById,
+    /// The objects with a selector, by the rarest label that it requires. The key of the others is empty.
     selecting: BTreeMap<(String, String), Vec<Arc<Item>>>,
-    /// The workloads, and what leads to any of them.
+    /// What leads to any workload.
     attached: BTreeSet<Id>,
     /// What belongs to no single workload, and may matter to each.
     general: Vec<Id>,
@@ -59,6 +62,24 @@ fn by_id(items: impl IntoIterator<Item = Arc<Item>>) -> ById {
 
 fn named<'a>(all: &'a ById, id: &Id) -> impl Iterator<Item = &'a Item> + use<'a> {
     all.get(id).into_iter().flatten().map(Arc::as_ref)
+}
+
+/// The objects with a selector. Under a label that all selectors have, each workload would be matched with all of them.
+fn by_rarest_label(objects: &ById) -> BTreeMap<(String, String), Vec<Arc<Item>>> {
+    let selecting = (objects.values().flatten())
+        .filter_map(|item| Some((item, &item.selector.as_ref()?.match_labels)));
+    let mut counts = BTreeMap::<_, usize>::new();
+    for label in selecting.clone().flat_map(|(_, all)| all.iter().flatten()) {
+        *counts.entry(label).or_default() += 1;
+    }
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for (item, required) in selecting {
+        let rarest = required.iter().flatten().min_by_key(|it| counts[it]);
+        let key = rarest.map(|(key, value)| (key.clone(), value.clone()));
+        let same = all.entry(key.unwrap_or_default()).or_default();
+        same.push(item.clone());
+    }
+    all
 }
 
 /// `start`, and all that `next` leads to from there.
@@ -86,19 +107,13 @@ impl Inventory {
         let of_cluster = site.objects.values().flatten();
         let referring = of_cluster.filter(|it| !it.namespaces.is_disjoint(&namespaces));
         let objects = by_id(items.into_iter().chain(referring.cloned()));
-        let (mut referrers, mut selecting) = (ById::new(), BTreeMap::<_, Vec<_>>::new());
-        for item in objects.values().flatten() {
+        let (mut referrers, selecting) = (ById::new(), by_rarest_label(&objects));
+        for item in (objects.values().flatten()).filter(|it| it.class != Class::Workload) {
             for link in &item.links {
                 referrers
                     .entry(link.clone())
                     .or_default()
                     .push(item.clone());
-            }
-            if let Some(selector) = &item.selector {
-                let required = selector.match_labels.iter().flatten().last();
-                let key = required.map(|(key, value)| (key.clone(), value.clone()));
-                let same = selecting.entry(key.unwrap_or_default()).or_default();
-                same.push(item.clone());
             }
         }
         let mut all = Self {
@@ -107,12 +122,23 @@ impl Inventory {
             namespaces,
             objects,
             referrers,
+            providers: ById::new(),
             selecting,
             attached: BTreeSet::new(),
             general: Vec::new(),
         };
         let attached = all.leading_to(all.workloads());
-        all.attached = attached.keys().map(|(id, _)| (*id).clone()).collect();
+        let attached = attached.values().filter(|it| it.class != Class::Workload);
+        all.attached = attached.map(|it| it.id.clone()).collect();
+        // A Secret may not be readable, so its referrers are found by its name alone.
+        for (id, referrers) in &all.referrers {
+            if ["Secret", "ServiceAccount"].contains(&id.kind.as_str()) {
+                for item in referrers.iter().filter(|it| !all.attached.contains(&it.id)) {
+                    let same = all.providers.entry(id.clone()).or_default();
+                    same.push(item.clone());
+                }
+            }
+        }
         let claimed = all.with_dependencies(all.leading_to(all.workloads()));
         let general = all.items().filter(|it| {
             matches!(it.class, Class::Unknown | Class::Namespace | Class::Policy)
@@ -169,8 +195,17 @@ impl Inventory {
 
     /// Whether an object, such as a Service, selects the pods of a workload of this kind. For objects that no inventory has.
     pub fn selects(object: &Value, kind: &str, workload: &Value) -> bool {
-        let selector = links::selector(object).and_then(|it| Selector::try_from(it).ok());
-        selector.is_some_and(|it| it.matches(&links::pod_labels(kind, workload)))
+        Self::selector(object).is_some_and(|it| it.matches(&Self::pod_labels(kind, workload)))
+    }
+
+    /// The object's part of [`Self::selects`], for matching many objects with many workloads.
+    pub fn selector(object: &Value) -> Option<Selector> {
+        Selector::try_from(links::selector(object)?).ok()
+    }
+
+    /// The workload's part of [`Self::selects`].
+    pub fn pod_labels(kind: &str, workload: &Value) -> BTreeMap<String, String> {
+        links::pod_labels(kind, workload)
     }
 
     /// The objects that select one or refer to it, other than workloads: those share it, and do not belong to it.
@@ -181,8 +216,7 @@ impl Inventory {
         let selecting = candidates.flat_map(|key| self.selecting.get(&key));
         let selecting = (selecting.flatten().map(Arc::as_ref))
             .filter(|it| it.id.namespace == item.id.namespace && it.selects(item));
-        let all = selecting.chain(named(&self.referrers, &item.id));
-        all.filter(|it| it.class != Class::Workload).collect()
+        selecting.chain(named(&self.referrers, &item.id)).collect()
     }
 
     /// The roots with their Services, policies and scalers, the routes to those Services, and so on.
@@ -197,15 +231,31 @@ impl Inventory {
             let mut next = Vec::new();
             for link in &item.links {
                 next.extend(self.resolve(link));
-                // A Secret may not be readable, so its referrers are found by its name alone.
-                if ["Secret", "ServiceAccount"].contains(&link.kind.as_str())
-                    && item.grants.is_empty()
-                {
-                    next.extend(named(&self.referrers, link));
+                if item.grants.is_empty() {
+                    next.extend(named(&self.providers, link));
                 }
             }
-            next.retain(|it| !self.attached.contains(&it.id));
+            next.retain(|it| it.class != Class::Workload && !self.attached.contains(&it.id));
             next
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::{Resource, Rule};
+    use super::*;
+
+    #[test]
+    fn a_label_that_all_selectors_require_does_not_index_them() {
+        let services = ["a", "b"].map(|name| {
+            let selector = json!({"app": "shop", "name": name, "tier": "db"});
+            let object = json!({"metadata": {"name": name}, "spec": {"selector": selector}});
+            let item = Item::read(&Arc::new(Resource::default()), &Rule::default(), &object);
+            Arc::new(item.unwrap())
+        });
+        assert_eq!(by_rarest_label(&by_id(services)).len(), 2);
     }
 }
