@@ -449,6 +449,31 @@ spec:
                 - null
                 nullable: true
                 type: string
+              primaryCopies:
+                description: >-
+                  The copies of Services, policies and routes that were seen where the VM
+                  runs. If you delete one, its original is deleted too.
+                items:
+                  description: A copy in the VM's namespace.
+                  properties:
+                    cluster:
+                      default: ""
+                      description: The cluster that has it.
+                      type: string
+                    name:
+                      default: ""
+                      description: Its name.
+                      type: string
+                    origin:
+                      default: ""
+                      description: The UID of its original, and a hash of that object's settings.
+                      type: string
+                    resource:
+                      default: ""
+                      description: Its resource, such as `services`.
+                      type: string
+                  type: object
+                type: array
               progress:
                 description: The sync of the disks, while one runs.
                 nullable: true

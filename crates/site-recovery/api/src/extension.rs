@@ -71,9 +71,27 @@ pub struct ProtectionStatusExtension {
     /// The default of spec.copyNetworking. It is absent if an earlier release protected the VM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_networking_default: Option<bool>,
+    /// The copies of Services, policies and routes that were seen where the VM runs. If you delete one, its original is deleted too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub primary_copies: Vec<PrimaryCopy>,
     /// The sync of the disks, while one runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
+}
+
+/// A copy in the VM's namespace.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PrimaryCopy {
+    /// The cluster that has it.
+    pub cluster: String,
+    /// Its resource, such as `services`.
+    pub resource: String,
+    /// Its name.
+    pub name: String,
+    /// The UID of its original, and a hash of that object's settings.
+    pub origin: String,
 }
 
 impl Extensible for crate::FailoverRequest {

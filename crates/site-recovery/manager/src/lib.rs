@@ -20,6 +20,7 @@ mod policy;
 mod protection;
 mod reads;
 mod restore_request;
+mod services;
 mod site_groups;
 mod status;
 mod surroundings;

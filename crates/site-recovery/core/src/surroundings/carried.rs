@@ -8,14 +8,14 @@
 //! | none, since its copy was deleted there | an unchanged original | the original is deleted |
 //! | none, or your own | your own | it is left alone, and a difference is named |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::inventory::{self, Class, Id, Inventory, Item, Resource, Rule, State};
 use farshore_common::kind::{SECRET, SERVICE};
 use farshore_common::object::{annotation, is_deleted, label, name, resource_version, uid};
 use farshore_common::{digest, service};
 use farshore_site_recovery_api::meta::{annotations, labels};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::{ownership, vm};
 
@@ -87,14 +87,20 @@ pub fn lacking_policies([primary, standby]: [&Inventory; 2], vm: &Item) -> Vec<I
     all.iter().map(|it| it.id()).collect()
 }
 
-/// Whether a workload other than a standby needs an object of this site. It need not be protected.
-pub fn is_in_use(site: &Inventory, object: &Id, is_standby: impl Fn(&Id) -> bool) -> bool {
-    let mut others = (site.items()).filter(|it| it.class == Class::Workload && !is_standby(&it.id));
-    others.any(|workload| {
-        let members = super::members(site, workload);
-        workload.links.contains(object)
-            || (members.iter()).any(|it| it.id == *object || it.links.contains(object))
-    })
+/// The objects of this site that a workload other than a standby needs. It need not be protected.
+pub fn in_use(site: &Inventory, is_standby: impl Fn(&Id) -> bool) -> BTreeSet<Id> {
+    let others = (site.items()).filter(|it| it.class == Class::Workload && !is_standby(&it.id));
+    let others = Vec::from_iter(others);
+    // What applies to the whole namespace is a member even of no workload.
+    if others.is_empty() {
+        return BTreeSet::new();
+    }
+    let mut members = site.members(others);
+    members.retain(|it| it.class != Class::Volume);
+    let needed = members
+        .iter()
+        .flat_map(|it| it.links.iter().chain([&it.id]));
+    needed.cloned().collect()
 }
 
 /// One object, as both sites have it now.
@@ -130,6 +136,8 @@ pub enum Next {
     PatchPrimary(Value),
     /// Deletes the object on the standby site.
     Delete,
+    /// The same, unless its namespace has pods there: it guards also those of no inventory's workload. It is then a leftover.
+    DeleteUnlessPods,
     /// Nothing is to be written. This difference remains.
     Done(Option<State>),
 }
@@ -187,7 +195,11 @@ impl Pair<'_> {
             (None, Some(standby))
                 if (is_copy(standby) || self.is_revoked(standby)) && !is_in_use() =>
             {
-                Next::Delete
+                if is_copy(standby) || !self.guards_all_pods(standby) {
+                    Next::Delete
+                } else {
+                    Next::DeleteUnlessPods
+                }
             }
             (None, Some(_)) => Next::Done((!self.kind.is_secret()).then_some(State::Leftover)),
             (Some(primary), None) if self.is_unguarded && self.exposes(primary) => {
@@ -212,20 +224,17 @@ impl Pair<'_> {
             || is_service(self.kind) && (*type_ == "LoadBalancer" || *type_ == "NodePort")
     }
 
+    /// Whether it is a policy for its whole namespace.
+    fn guards_all_pods(&self, object: &Value) -> bool {
+        let selectors = ["podSelector", "endpointSelector", "selector"];
+        let is_empty = |at: &&str| object["spec"][*at].as_object().is_none_or(Map::is_empty);
+        self.rule.class == Class::Policy && selectors.iter().all(is_empty)
+    }
+
     /// Whether the user has deleted this original's copy where the VM runs, and nothing else has a say in it.
     fn is_revoked(&self, original: &Value) -> bool {
-        let has_selector = ["podSelector", "endpointSelector", "selector"]
-            .iter()
-            .any(|at| {
-                original["spec"][*at]
-                    .as_object()
-                    .is_some_and(|it| !it.is_empty())
-            });
-        // A policy for the whole namespace also guards pods that no inventory has.
-        let is_narrow = self.rule.class != Class::Policy || has_selector;
         let identity = format!("{}/{}", uid(original), self.stamp(original));
         self.origin == Some(identity.as_str())
-            && is_narrow
             && !self.is_accepted
             && !self.kind.is_secret()
             && !is_deployed(original)

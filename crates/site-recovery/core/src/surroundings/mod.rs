@@ -49,8 +49,8 @@ pub struct Checks {
 /// How the standby site differs for one VM.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Comparison {
-    /// What is not carried.
-    pub differences: Vec<Difference>,
+    /// What is not carried. The VMs of a namespace share most of them.
+    pub differences: Vec<Arc<Difference>>,
     /// How many further differences were found, and not kept.
     pub omitted: usize,
     /// Whether a route or Service was not copied because a policy is missing.

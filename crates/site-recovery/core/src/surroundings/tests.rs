@@ -35,6 +35,7 @@ struct Sites {
     kind: Kind,
     both: [Option<Value>; 2],
     is_in_use: bool,
+    has_pods: bool,
     is_accepted: bool,
     is_unguarded: bool,
     origin: Option<String>,
@@ -50,6 +51,7 @@ impl Sites {
             kind,
             both: [Some(original), None],
             is_in_use: false,
+            has_pods: false,
             is_accepted: false,
             is_unguarded: false,
             origin: None,
@@ -100,7 +102,8 @@ impl Sites {
                 Next::Create(copy) => self.both[1] = Some(copy),
                 Next::PatchPrimary(patch) => self.edit(0, &patch),
                 Next::PatchStandby(patch) => self.edit(1, &patch),
-                Next::Delete => self.both[1] = None,
+                Next::DeleteUnlessPods if self.has_pods => return Some(State::Leftover),
+                Next::Delete | Next::DeleteUnlessPods => self.both[1] = None,
             }
         }
         panic!("the writes do not end: {:?}", self.both);
@@ -289,9 +292,10 @@ fn an_original_goes_with_its_copy_only_if_nothing_else_has_a_say_in_it() {
     let policy = |selector: Value| Sites::new(POLICY, json!({"spec": {"podSelector": selector}}));
     assert!(is_deleted(
         policy(json!({"matchLabels": {"app": "web"}})),
-        &|_| {}
+        &|it| it.has_pods = true
     ));
-    assert!(!is_deleted(policy(json!({})), &|_| {}));
+    assert!(is_deleted(policy(json!({})), &|_| {}));
+    assert!(!is_deleted(policy(json!({})), &|it| it.has_pods = true));
 }
 
 #[test]
@@ -321,12 +325,12 @@ fn a_vm_that_is_no_standby_keeps_its_service_and_its_secret_in_use() {
     ] {
         let object = Id::new(kind, "shop", name);
         assert_eq!(
-            carried::is_in_use(&site, &object, |_| false),
+            carried::in_use(&site, |_| false).contains(&object),
             is_used,
             "{object}"
         );
-        assert!(!carried::is_in_use(&site, &object, |it| it.name == "web"));
     }
+    assert!(carried::in_use(&site, |it| it.name == "web").is_empty());
 }
 
 #[test]

@@ -1,10 +1,14 @@
 //! Reads what a VM needs beside its disks: the objects that it refers to, its Services and its revisions.
 
+use std::sync::Arc;
+
 use farshore_common::digest;
+use farshore_common::inventory::Inventory;
 use farshore_common::kind::{Kind, SERVICE, kind};
 use farshore_common::{Cause, CauseKind, Seen, conditions, object};
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
+use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::{self, Need};
 use farshore_site_recovery_core::protection::manifest::{revisions, site_values};
 use farshore_site_recovery_core::protection::{Observed, Revision, Side};
@@ -13,6 +17,7 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use crate::hub::Clusters;
+use crate::services::Selecting;
 
 pub const REVISION: Kind = kind("apps/v1", "ControllerRevision", "controllerrevisions");
 
@@ -83,17 +88,12 @@ pub async fn read_revisions(side: &mut Side, client: &ClusterClient, namespace: 
 }
 
 async fn services(cluster: &ClusterClient, vm: &Value) -> Seen<Vec<(String, bool)>> {
+    let labels = Inventory::pod_labels(VM.kind, vm);
     // Whether a load balancer is public is in annotations that belong to its site.
-    let selecting = |service: Value| {
-        needs::selects(&service, vm).then(|| {
-            (
-                object::name(&service).into(),
-                service["spec"]["type"] != "LoadBalancer",
-            )
-        })
+    let selecting = |service: Arc<Selecting>| {
+        (service.selects(&labels)).then(|| (service.name.clone(), !service.is_load_balancer))
     };
-    let all = cluster
-        .json(SERVICE, object::namespace(vm))
-        .wake_on(&["/spec"]);
+    let all = cluster.view::<Selecting>(SERVICE, object::namespace(vm));
+    let all = all.wake_on(&["/spec"]).shared();
     all.look_some("", selecting).await
 }

@@ -1,25 +1,27 @@
 //! Reads one object on both sites, and makes the writes that [`carried`] decides. Its content goes nowhere else.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use farshore_common::Cause;
 use farshore_common::inventory::{
     self, Difference, Entry, Id, Inventory, Item, Resource, Rules, State,
 };
 use farshore_common::isolation::POLICY;
-use farshore_common::kind::NAMESPACE;
+use farshore_common::kind::{NAMESPACE, POD};
 use farshore_common::object::{resource_version, uid};
 use farshore_common::text::is_name;
-use farshore_runtime::frame::{ClusterClient, lock};
+use farshore_runtime::frame::{ClusterClient, INVENTORY_PERIOD};
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_core::kinds::VM;
+use farshore_site_recovery_api::meta::{components, labels};
+use farshore_site_recovery_core::surroundings;
 use farshore_site_recovery_core::surroundings::carried::{self, Next, Pair};
-use farshore_site_recovery_core::{needs, surroundings};
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::once::Once;
+use super::origins::{self, Origins};
+use crate::services::Selecting;
 
 /// Enough to release a copy, update its original and mark it, with one conflict.
 const MOST_WRITES: usize = 4;
@@ -47,43 +49,19 @@ async fn read(cluster: &ClusterClient, id: &Id, kind: &Resource) -> Result<Optio
     cluster.at(&path).await
 }
 
-/// The [`carried::origin`] of each copy that was seen on a primary site, with the name of that site. A restart forgets them,
-/// and an original whose copy is deleted meanwhile is then named instead of deleted.
-#[derive(Default)]
-pub(super) struct Origins(Mutex<BTreeMap<(Id, String), (String, String)>>);
-
-impl Origins {
-    /// Notes what the primary site has of an object. None forgets it.
-    fn note(&self, primary: &ClusterClient, id: &Id, kind: &Resource, object: Option<&Value>) {
-        let (key, mut all) = ((id.clone(), kind.name()), lock(&self.0));
-        match object.and_then(carried::origin) {
-            Some(origin) => all.insert(key, (primary.name.clone(), origin)),
-            None => all.remove(&key),
-        };
-    }
-
-    fn get(&self, primary: &ClusterClient, id: &Id, kind: &Resource) -> Option<String> {
-        let (cluster, origin) = lock(&self.0).get(&(id.clone(), kind.name()))?.clone();
-        (cluster == primary.name).then_some(origin)
-    }
-
-    pub fn retain(&self, is_wanted: impl Fn(&Id) -> bool) {
-        lock(&self.0).retain(|(id, _), _| is_wanted(id));
-    }
-}
-
 /// The primary site, an object and its resource.
 type Key = (String, Id, String);
 /// The difference that remains, if any. None if the object is not to be copied.
 type Followed = Result<Option<Vec<Difference>>, Cause>;
-/// An object on the primary site and on the standby site.
-type Both = Result<Arc<[Option<Value>; 2]>, Cause>;
 
 /// What was done in this round, for the other VMs behind the same objects.
 #[derive(Default)]
 pub(super) struct Shared {
     released: Once<Key, Result<(), Cause>>,
-    read: Once<Key, Both>,
+    /// A Service on each site that has it.
+    services: Once<Key, Result<Vec<Selecting>, Cause>>,
+    /// The changed policies, by the primary site and the namespace.
+    policies: Once<(String, String), Result<Arc<Inventory>, Cause>>,
     hurried: Once<Key, Followed>,
     /// Also by whether the VM is unguarded.
     followed: Once<(Key, bool), Followed>,
@@ -109,8 +87,9 @@ pub(super) struct Carrier<'a> {
     pub rules: &'a Rules,
     pub source: &'a ClusterClient,
     pub target: &'a ClusterClient,
-    pub vm: &'a Value,
-    pub requests: &'a [Arc<ProtectionRequest>],
+    pub pod_labels: BTreeMap<String, String>,
+    /// A request for each namespace and set of accepted differences.
+    pub accepting: &'a [&'a ProtectionRequest],
     pub origins: &'a Origins,
     pub shared: &'a Shared,
 }
@@ -121,12 +100,19 @@ impl Carrier<'_> {
     }
 
     /// Lets external-dns publish the copies among a VM's objects on its primary site. It does not ask the other site.
-    pub async fn release(&self, site: &Inventory, vm: &Item) -> Result<(), Cause> {
+    /// They are added to `objects`.
+    pub async fn release(
+        &self,
+        site: &Inventory,
+        vm: &Item,
+        objects: &mut BTreeSet<origins::Key>,
+    ) -> Result<(), Cause> {
         let mut members = surroundings::members(site, vm);
         members.retain(|it| carried::is_carried(it));
         for item in members {
             let (id, kind) = (&item.id, &*item.resource);
             if item.labels.contains_key(labels::ZONE) {
+                objects.insert(origins::key(id, kind));
                 let released = self.release_one(id, kind);
                 self.shared
                     .released
@@ -140,47 +126,52 @@ impl Carrier<'_> {
     }
 
     async fn release_one(&self, id: &Id, kind: &Resource) -> Result<(), Cause> {
-        let Some(object) = read(self.source, id, kind).await? else {
+        // From a cache, if the kind has one: this runs for every VM during a failover.
+        let objects = self.source.of_kind(kind, &id.namespace);
+        let Some(object) = objects.look(&id.name).await.known()? else {
             return Ok(());
         };
         self.origins.note(self.source, id, kind, Some(&object));
         let Some(patch) = carried::release(&object) else {
             return Ok(());
         };
-        let objects = self.source.of_kind(kind, &id.namespace);
         objects.merge(&id.name, &patch).await.map_err(|it| it.0)
     }
 
-    /// The object on both sites, as this round first saw it. It only tells whose the object is.
-    async fn both(&self, id: &Id, kind: &Resource) -> Both {
-        let both = async {
-            let found =
-                futures::try_join!(read(self.source, id, kind), read(self.target, id, kind));
-            found.map(|(primary, standby)| Arc::new([primary, standby]))
-        };
-        self.shared.read.get(self.key(id, kind), both).await
+    /// Copies those of these NetworkPolicies that select the VM. It needs no inventory, and deletes nothing.
+    pub async fn hurry(&self, names: &[String], vm: &Item) -> Result<(), Cause> {
+        let (namespace, mut outcome) = (&vm.id.namespace, Ok(()));
+        let key = (self.source.name.clone(), namespace.clone());
+        let changed = Box::pin(self.policies(namespace, names));
+        let changed = self.shared.policies.get(key, changed).await?;
+        let mut own = surroundings::members(&changed, vm);
+        own.retain(|it| carried::is_carried(it));
+        for item in own {
+            let (id, kind) = (&item.id, &*item.resource);
+            let written = Box::pin(self.write(id, kind, false, &|| true));
+            let written = self.shared.hurried.get(self.key(id, kind), written).await;
+            outcome = outcome.and(written.map(drop));
+        }
+        outcome
     }
 
-    /// Copies a NetworkPolicy if it selects the VM. It needs no inventory, and deletes nothing.
-    pub async fn hurry(&self, namespace: &str, name: &str) -> Result<(), Cause> {
-        let (id, kind) = (
-            Id::new(POLICY.kind, namespace, name),
-            Arc::new(surroundings::resource(POLICY)),
-        );
-        let both = self.both(&id, &kind).await?;
-        let is_own = both[0].as_ref().is_some_and(|policy| {
-            Inventory::selects(policy, VM.kind, self.vm)
-                && Item::read(&kind, self.rules.get(&kind.name()), policy)
-                    .is_some_and(|it| carried::is_carried(&it))
-        });
-        if is_own {
-            let written = Box::pin(self.write(&id, &kind, false, &|| true));
-            self.shared
-                .hurried
-                .get(self.key(&id, &kind), written)
-                .await?;
+    /// These NetworkPolicies of the primary site as an inventory, which finds a VM's own without trying all.
+    async fn policies(&self, namespace: &str, names: &[String]) -> Result<Arc<Inventory>, Cause> {
+        let kind = Arc::new(surroundings::resource(POLICY));
+        let (cached, mut items) = (self.source.json(POLICY, namespace), Vec::new());
+        for name in names {
+            if let Some(policy) = cached.look(name).await.known()? {
+                let item = Item::read(&kind, self.rules.get(&kind.name()), &policy);
+                items.extend(item.map(Arc::new));
+            }
         }
-        Ok(())
+        let all = Inventory::new(
+            Arc::default(),
+            BTreeSet::new(),
+            items,
+            Timestamp::UNIX_EPOCH,
+        );
+        Ok(Arc::new(all))
     }
 
     /// Makes the copy follow, once in a round.
@@ -192,7 +183,7 @@ impl Carrier<'_> {
         is_in_use: &(dyn Fn() -> bool + Sync),
     ) -> Followed {
         // Another backend of the VM's route would arrive without what is behind it.
-        if carried::is_service(kind) && !self.is_selected(&*self.both(id, kind).await?) {
+        if carried::is_service(kind) && !self.is_selected(id, kind).await? {
             return Ok(None);
         }
         let written = Box::pin(self.write(id, kind, is_unguarded, is_in_use));
@@ -207,7 +198,7 @@ impl Carrier<'_> {
         is_unguarded: bool,
         is_in_use: &(dyn Fn() -> bool + Sync),
     ) -> Followed {
-        let is_accepted = self.requests.iter().any(|it| {
+        let is_accepted = self.accepting.iter().any(|it| {
             it.spec.vm_namespace == id.namespace && inventory::is_accepted(&it.metadata, id)
         });
         let [here, there] = [self.source, self.target].map(|it| it.of_kind(kind, &id.namespace));
@@ -217,7 +208,7 @@ impl Carrier<'_> {
             if primary.is_some() || standby.is_none() {
                 self.origins.note(self.source, id, kind, primary.as_ref());
             }
-            let origin = self.origins.get(self.source, id, kind);
+            let copy = self.origins.get(&self.source.name, &origins::key(id, kind));
             let pair = Pair {
                 kind,
                 rule: self.rules.get(&kind.name()),
@@ -227,7 +218,7 @@ impl Carrier<'_> {
                 standby: standby.as_ref(),
                 is_accepted,
                 is_unguarded,
-                origin: origin.as_deref(),
+                origin: copy.as_ref().map(|it| it.origin.as_str()),
             };
             let written = match pair.next(is_in_use) {
                 Next::Done(state) => {
@@ -239,9 +230,16 @@ impl Carrier<'_> {
                 Next::Create(copy) => there.create(&copy).await.map(drop),
                 Next::PatchStandby(patch) => there.merge(&id.name, &patch).await,
                 Next::PatchPrimary(patch) => here.merge(&id.name, &patch).await,
+                Next::DeleteUnlessPods if self.has_pods(&id.namespace).await? => {
+                    return Ok(Some(vec![difference(State::Leftover, id, kind)]));
+                }
                 // With its namespace, the original goes although nobody wants the standby to lose it.
-                Next::Delete if !self.has_namespace(&id.namespace).await? => return Ok(None),
-                Next::Delete => {
+                Next::Delete | Next::DeleteUnlessPods
+                    if !self.has_namespace(&id.namespace).await? =>
+                {
+                    return Ok(None);
+                }
+                Next::Delete | Next::DeleteUnlessPods => {
                     let copy = standby.unwrap_or_default();
                     let (uid, version) = (uid(&copy).into(), resource_version(&copy).into());
                     there
@@ -259,10 +257,25 @@ impl Carrier<'_> {
         Ok(Some(vec![difference(State::Changed, id, kind)]))
     }
 
-    /// Whether a Service selects the VM on one site, or is gone from both.
-    fn is_selected(&self, services: &[Option<Value>; 2]) -> bool {
-        let mut present = services.iter().flatten().peekable();
-        present.peek().is_none() || present.any(|it| needs::selects(it, self.vm))
+    /// Whether a Service selects the VM on one site, or is gone from both, as this round first saw it.
+    async fn is_selected(&self, id: &Id, kind: &Resource) -> Result<bool, Cause> {
+        let both = async {
+            let found =
+                futures::try_join!(read(self.source, id, kind), read(self.target, id, kind));
+            found.map(|(primary, standby)| {
+                Vec::from_iter(primary.into_iter().chain(standby).map(Selecting::from))
+            })
+        };
+        let present = self.shared.services.get(self.key(id, kind), both).await?;
+        Ok(present.is_empty() || present.iter().any(|it| it.selects(&self.pod_labels)))
+    }
+
+    /// Whether the standby site has other pods than anchors in this namespace. Only the answer yes is remembered.
+    async fn has_pods(&self, namespace: &str) -> Result<bool, Cause> {
+        let others = format!("{}!={}", labels::COMPONENT, components::DRBD_ANCHOR);
+        let pods = self.target.json(POD, namespace).max_age(INVENTORY_PERIOD);
+        let found = pods.filter_map(&others, |_| Some(())).await;
+        Ok(!found.map_err(|it| it.0)?.is_empty())
     }
 
     /// Whether the primary site keeps this namespace.

@@ -5,6 +5,7 @@ mod capacity;
 mod carry;
 mod changes;
 mod once;
+mod origins;
 mod visit;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +25,8 @@ use jiff::Timestamp;
 use tokio::time::sleep;
 
 use crate::hub::{Clusters, Hub};
-use carry::Origins;
 use changes::{Changes, Watched};
+use origins::Origins;
 use visit::{Progress, Visit};
 
 /// The shortest time between two rounds.
@@ -90,6 +91,9 @@ struct Memory {
 struct Followed {
     /// What its last visit depended on.
     asked: Asked,
+    /// The request's resourceVersion when `copies` was read. Decoding each request in each round would cost more than the rest.
+    version: Option<String>,
+    copies: bool,
     /// The state of its namespace's watched objects at that time.
     watched: Option<Watched>,
     due: Timestamp,
@@ -163,8 +167,8 @@ async fn round(
     let uids = BTreeSet::from_iter(requests.iter().map(|it| meta::uid(&it.metadata)));
     followed.retain(|uid, _| uids.contains(&**uid));
     hub.findings.retain(|uid| uids.contains(uid));
-    let namespaces = BTreeSet::from_iter(requests.iter().map(|it| &it.spec.vm_namespace));
-    origins.retain(|id| namespaces.contains(&id.namespace));
+    let namespaces = BTreeSet::from_iter(requests.iter().map(|it| &*it.spec.vm_namespace));
+    origins.retain(|namespace| namespaces.contains(namespace));
     if requests.is_empty() {
         *changes = Changes::default();
         return Ok(None);
@@ -184,6 +188,8 @@ async fn round(
         let (uid, asked) = (meta::uid(&request.metadata), Asked::of(request));
         let own = followed.entry(uid.into()).or_insert_with(|| Followed {
             asked: Asked::of(request),
+            version: None,
+            copies: false,
             watched: None,
             due: now + BATCH,
             progress: Progress::new(request, now),
@@ -191,7 +197,17 @@ async fn round(
         if own.asked != asked && own.progress.has_begun {
             own.due = now;
         }
-        let copies = copies_networking(hub, request).await?;
+        if own.version != request.metadata.resource_version {
+            if own.version.is_none()
+                && let Some(stored) = stored(hub, request).await?
+            {
+                own.progress.recorded = stored.extension.status.primary_copies;
+                origins.restore(request, &own.progress.recorded);
+            }
+            own.copies = copies_networking(hub, request).await?;
+            own.version.clone_from(&request.metadata.resource_version);
+        }
+        let copies = own.copies;
         own.progress.follow(request, copies, now);
         own.asked = asked;
         let watched = changes
@@ -216,14 +232,21 @@ async fn round(
     }
     // A visit may find kinds to watch, or end the wait during which a change was put off.
     let again = (!due.is_empty()).then_some(now);
+    let accepting = BTreeMap::from_iter(requests.iter().map(|it| {
+        let accepted = meta::annotation(&it.metadata, ACCEPT);
+        ((&it.spec.vm_namespace, accepted), &**it)
+    }));
     let visit = Visit {
         hub,
         clusters: &clusters,
         requests: &requests,
+        accepting: accepting.into_values().collect(),
         changes,
         origins,
         shared: Default::default(),
         fixed: Default::default(),
+        kept: Default::default(),
+        in_use: Default::default(),
     };
     let visits = Vec::from_iter(
         due.into_iter()

@@ -1,21 +1,23 @@
 //! Compares the sites for one VM, after copying what its request wants copied.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::inventory::{self, Class, Difference, Id, Inventory};
 use farshore_common::kind::Kind;
-use farshore_common::{Cause, CauseKind};
-use farshore_runtime::frame::{ClusterClient, INVENTORY_PAUSE, INVENTORY_PERIOD};
+use farshore_common::{Cause, CauseKind, meta};
+use farshore_runtime::frame::{ClusterClient, INVENTORY_PAUSE, INVENTORY_PERIOD, lock};
 use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::extension::PrimaryCopy;
 use farshore_site_recovery_core::kinds::{QUOTA, VM};
 use farshore_site_recovery_core::surroundings::{self, Comparison, carried};
 use jiff::Timestamp;
 
-use super::carry::{self, Carrier, Origins, Shared};
+use super::carry::{self, Carrier, Shared};
 use super::changes::{self, Changes};
 use super::once::Once;
+use super::origins::{self, Origins};
 use crate::hub::{Clusters, Hub, named};
 
 /// How soon a difference is read again, or a site that could not be read.
@@ -43,8 +45,14 @@ pub(super) struct Progress {
     pub since: Option<Timestamp>,
     /// The copies on the source may be unpublished until an inventory from after this time was gone through.
     unreleased: Option<Timestamp>,
-    /// The watched objects that needed nothing, with their [`Changes::version`] at that time.
+    /// Whether the copies were gone through in this direction.
+    has_followed: bool,
+    /// The objects that needed nothing, with their [`Changes::version`] at that time. Without a watch, that is `reread`.
     settled: BTreeMap<Id, u64>,
+    /// When the objects without a watch are read again.
+    reread: Timestamp,
+    /// The request's `status.primaryCopies`.
+    pub recorded: Vec<PrimaryCopy>,
     /// The kinds to watch for it.
     pub watchable: Vec<Kind>,
     /// The ResourceQuotas of its namespace on the standby site.
@@ -68,6 +76,7 @@ impl Progress {
             *self = Self {
                 copies,
                 has_begun: self.has_begun,
+                recorded: std::mem::take(&mut self.recorded),
                 since: if copies { Some(now) } else { self.since },
                 ..Self::new(request, now)
             };
@@ -75,16 +84,24 @@ impl Progress {
     }
 }
 
+/// By cluster and namespace: an inventory, and what is [`carried::in_use`] there.
+type InUse = BTreeMap<(String, String), (Arc<Inventory>, BTreeSet<Id>)>;
+
 /// What all visits of a round share.
 pub(super) struct Visit<'a> {
     pub hub: &'a Hub,
     pub clusters: &'a Clusters,
     pub requests: &'a [Arc<ProtectionRequest>],
+    /// See [`Carrier::accepting`].
+    pub accepting: Vec<&'a ProtectionRequest>,
     pub changes: &'a Changes,
     pub origins: &'a Origins,
     pub shared: Shared,
     /// Whether a difference on a cluster is gone.
     pub fixed: Once<(String, Difference), bool>,
+    /// The differences that findings keep, each once.
+    pub kept: Mutex<BTreeSet<Arc<Difference>>>,
+    pub in_use: Mutex<InUse>,
 }
 
 impl Visit<'_> {
@@ -97,21 +114,54 @@ impl Visit<'_> {
         // Cached reads never wait, and the Lease's renewal runs in the same task.
         tokio::task::yield_now().await;
         progress.has_begun = true;
-        let due = Box::pin(self.compare(&request, &mut progress)).await;
-        let due = due.unwrap_or_else(|why| {
+        let recorded = progress.recorded.iter();
+        let mut objects =
+            BTreeSet::from_iter(recorded.map(|it| origins::recorded_key(&request, it)));
+        let due = Box::pin(self.compare(&request, &mut progress, &mut objects)).await;
+        let mut due = due.unwrap_or_else(|why| {
             let is_first = !matches!(self.hub.findings.get(&request).objects, Some(Ok(_)));
             if is_first {
                 super::record(self.hub, &request, |checks| checks.objects = Some(Err(why)));
             }
             self.hub.now() + if is_first { INVENTORY_PAUSE } else { AGAIN }
         });
+        if !Box::pin(self.record_copies(&request, &mut progress, &objects)).await {
+            due = due.min(self.hub.now() + INVENTORY_PAUSE);
+        }
         (request, progress, due)
     }
 
+    /// Records which of these objects are copies on the primary site. False if that remains to be done.
+    async fn record_copies(
+        &self,
+        request: &ProtectionRequest,
+        progress: &mut Progress,
+        objects: &BTreeSet<origins::Key>,
+    ) -> bool {
+        let mut copies = Vec::new();
+        if progress.copies {
+            copies = self.origins.among(request, objects);
+        }
+        if copies == progress.recorded {
+            return true;
+        }
+        if self.hub.is_in_failover(meta::name(&request.metadata)) {
+            return false;
+        }
+        if let Err(why) = origins::record(self.hub, request, &copies).await {
+            tracing::debug!(%why, "cannot record the copies on the primary site");
+            return false;
+        }
+        progress.recorded = copies;
+        true
+    }
+
+    /// Adds the objects that may be copies to `objects`.
     async fn compare(
         &self,
         request: &ProtectionRequest,
         progress: &mut Progress,
+        objects: &mut BTreeSet<origins::Key>,
     ) -> Result<Timestamp, Cause> {
         let (hub, spec) = (self.hub, &request.spec);
         let source = named(self.clusters, &spec.source_cluster).map_err(|it| it.0)?;
@@ -136,22 +186,26 @@ impl Visit<'_> {
             rules: &rules,
             source,
             target,
-            vm: machine,
-            requests: self.requests,
+            pod_labels: Inventory::pod_labels(VM.kind, machine),
+            accepting: &self.accepting,
             origins: self.origins,
             shared: &self.shared,
         };
         // Before the other site is read, which may be lost. Copies may be there although none is made any more.
         if let Some(since) = progress.unreleased {
-            carrier.release(&primary, &vm).await?;
+            carrier.release(&primary, &vm, objects).await?;
             progress.unreleased = (primary.read_at < since).then_some(since);
         }
         // A failover may begin before the next inventory.
-        if progress.copies {
-            for name in self.changes.policies(&spec.vm_namespace) {
-                let copied = carrier.hurry(&spec.vm_namespace, name).await;
-                copied.unwrap_or_else(|why| tracing::debug!(%why, "cannot copy a changed policy"));
-            }
+        let policies = self.changes.policies(&spec.vm_namespace);
+        if progress.copies && !policies.is_empty() {
+            let copied = carrier.hurry(policies, &vm).await;
+            copied.unwrap_or_else(|why| tracing::debug!(%why, "cannot copy a changed policy"));
+        }
+        // A new direction has each copy read on both sites. The failover needs the servers first.
+        let is_new_direction = progress.copies && !progress.has_followed;
+        if is_new_direction && hub.is_in_failover(meta::name(&request.metadata)) {
+            return Ok(hub.now() + INVENTORY_PAUSE);
         }
         let since = progress.since;
         let is_fresh = |it: &Inventory| Some(it.read_at) >= since;
@@ -164,8 +218,8 @@ impl Visit<'_> {
         if waits && !is_fresh(&standby) {
             return Ok(standby.read_at + INVENTORY_PAUSE);
         }
+        let mut differences = surroundings::differences(&primary, &standby, &vm);
         let mut found = Comparison {
-            differences: surroundings::differences(&primary, &standby, &vm),
             fault: rules.fault.clone(),
             managers: primary.managers(&vm),
             ..Comparison::default()
@@ -175,8 +229,16 @@ impl Visit<'_> {
             let mut lacking = carried::lacking_policies([&primary, &standby], &vm);
             lacking.retain(|id| !inventory::is_accepted(&request.metadata, id));
             let mut settled = BTreeMap::new();
+            if hub.now() >= progress.reread {
+                progress.reread = hub.now() + INVENTORY_PERIOD;
+            }
             for (id, kind) in carried::objects([&primary, &standby], &vm) {
-                let version = self.changes.version(&id, &kind);
+                objects.insert(origins::key(&id, &kind));
+                // Any change in the namespace brings all its VMs here, and must not have all their routes read.
+                let version = self.changes.version(&id, &kind).or_else(|| {
+                    let is_equal = differences.iter().all(|it| it.entry.id() != id);
+                    is_equal.then(|| progress.reread.as_second().unsigned_abs())
+                });
                 let is_in_use = || self.is_in_use(target, &standby, &id);
                 let class = rules.get(&kind.name()).class;
                 // The policies come first, so only those that could not be copied are left.
@@ -192,7 +254,7 @@ impl Visit<'_> {
                     Ok(None) => continue,
                     // The inventories' verdict stands.
                     Err(why) if matches!(why.kind, CauseKind::Forbidden | CauseKind::Other) => {
-                        found.differences.extend(carry::unlisted(&id, &kind));
+                        differences.extend(carry::unlisted(&id, &kind));
                         found.refusal.get_or_insert(why);
                         continue;
                     }
@@ -205,37 +267,50 @@ impl Visit<'_> {
                             .iter()
                             .any(|it| it.state == inventory::State::Missing)
                 });
-                found.differences.retain(|it| it.entry.id() != id);
+                differences.retain(|it| it.entry.id() != id);
                 settled.extend(version.filter(|_| remains.is_empty()).map(|it| (id, it)));
                 of_copies.extend(remains);
             }
+            progress.has_followed = true;
             (progress.settled, progress.watchable) =
                 (settled, changes::watchable([&primary, &standby]));
         }
         let is_open = |it: &Difference| !inventory::is_accepted(&request.metadata, &it.entry.id());
-        found.differences.retain(is_open);
-        found.differences = self.recheck(target, found.differences).await;
-        found
-            .differences
-            .extend(of_copies.into_iter().filter(is_open));
+        differences.retain(is_open);
+        differences = self.recheck(target, differences).await;
+        differences.extend(of_copies.into_iter().filter(is_open));
         found.could_copy = !progress.copies
-            && (found.differences.iter())
+            && (differences.iter())
                 .any(|it| primary.find(&it.entry).is_some_and(carried::is_carried));
         let members = surroundings::members(&standby, &vm).into_iter();
         let quotas = members.filter(|it| it.id.kind == QUOTA.kind);
         progress.quotas = quotas.map(|it| it.id.name.clone()).collect();
-        found.omitted = found.differences.len().saturating_sub(MOST_KEPT);
-        found.differences.truncate(MOST_KEPT);
-        found.differences.shrink_to_fit();
+        found.omitted = differences.len().saturating_sub(MOST_KEPT);
+        let kept = differences.iter().take(MOST_KEPT);
+        found.differences = kept.map(|it| self.keep(it)).collect();
         let read_at = primary.read_at.min(standby.read_at);
         progress.since = since.filter(|it| read_at < *it);
-        let due = match (progress.since, found.differences.is_empty()) {
+        let mut due = match (progress.since, found.differences.is_empty()) {
             (Some(_), _) => read_at + INVENTORY_PAUSE,
             (None, true) => read_at + INVENTORY_PERIOD,
             (None, false) => again(hub.now()),
         };
+        if progress.copies {
+            due = due.min(progress.reread);
+        }
         super::record(hub, request, |checks| checks.objects = Some(Ok(found)));
         Ok(due)
+    }
+
+    /// A difference as this round's other VMs have it.
+    fn keep(&self, difference: &Difference) -> Arc<Difference> {
+        let mut all = lock(&self.kept);
+        if let Some(known) = all.get(difference) {
+            return known.clone();
+        }
+        let new = Arc::new(difference.clone());
+        all.insert(new.clone());
+        new
     }
 
     /// Drops the differences that are gone. Each is read once in a round.
@@ -255,11 +330,22 @@ impl Visit<'_> {
     }
 
     /// Whether something else than this zone's standbys runs behind an object on this cluster.
-    fn is_in_use(&self, cluster: &ClusterClient, site: &Inventory, object: &Id) -> bool {
+    fn is_in_use(&self, cluster: &ClusterClient, site: &Arc<Inventory>, object: &Id) -> bool {
+        let key = (cluster.name.clone(), object.namespace.clone());
+        let mut all = lock(&self.in_use);
+        if let Some((read, used)) = all.get(&key)
+            && Arc::ptr_eq(read, site)
+        {
+            return used.contains(object);
+        }
         let specs = self.requests.iter().map(|it| &it.spec);
-        let standbys = specs.filter(|it| it.source_cluster != cluster.name);
+        let standbys = specs
+            .filter(|it| it.source_cluster != cluster.name && it.vm_namespace == object.namespace);
         let standbys =
             BTreeSet::from_iter(standbys.map(|it| Id::new(VM.kind, &it.vm_namespace, &it.vm_name)));
-        carried::is_in_use(site, object, |id| standbys.contains(id))
+        let used = carried::in_use(site, |id| standbys.contains(id));
+        let is_used = used.contains(object);
+        all.insert(key, (site.clone(), used));
+        is_used
     }
 }

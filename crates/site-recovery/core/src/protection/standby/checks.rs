@@ -77,7 +77,7 @@ fn not_carried(ctx: &RequestContext, found: &Comparison) -> Option<String> {
         .differences
         .iter()
         .filter(|it| !is_dependency(ctx, it));
-    let open = Vec::from_iter(open.cloned());
+    let open = Vec::from_iter(open.map(|it| Difference::clone(it)));
     let metadata = &ctx.seen.request.metadata;
     let mut problem = inventory::problem(&open, ctx.target, "protectionrequest", metadata)?;
     if let Some(why) = &found.refusal {

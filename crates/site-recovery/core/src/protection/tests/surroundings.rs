@@ -26,10 +26,10 @@ fn recoverable(world: &mut World, checks: Checks) -> (String, String) {
 fn lacking(kind: &str) -> Checks {
     let mut entry = Entry::default();
     (entry.kind, entry.namespace, entry.name) = (kind.into(), "shop".into(), "team".into());
-    let differences = vec![Difference {
+    let differences = vec![std::sync::Arc::new(Difference {
         state: State::Missing,
         entry,
-    }];
+    })];
     Checks {
         objects: Some(Ok(Comparison {
             differences,

@@ -1,10 +1,12 @@
 //! What a VM has around it arrives or is named, and its neighbours keep working.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_lab::lab::namespace;
 use farshore_lab::objects::{annotation, label, or_null, text};
 use farshore_lab::wait::{TIMEOUT, eventually};
+use farshore_site_recovery_api::meta::images::TSR_MANAGER;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
@@ -138,6 +140,70 @@ async fn a_route_that_is_deleted_after_a_failover_does_not_wait_for_the_failback
     let copies = lab.objects("west", "Ingress", "shop");
     copies.delete("db").await.unwrap();
     until(&lab, "east", "Ingress", Value::is_null).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_only_publishes_the_copies_and_a_restart_does_not_forget_them() {
+    let lab = lab_with_copies().await;
+    pass(90).await;
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let heard = requests.clone();
+    lab.faults().listen(move |traffic| {
+        let path = traffic.target.split('?').next().unwrap();
+        if traffic.route.process == TSR_MANAGER && path.ends_with("/db") {
+            let resource = path.rsplit('/').nth(1).unwrap();
+            let request = format!("{} {resource}", traffic.method);
+            heard.lock().unwrap().push(request);
+        }
+    });
+    fail_over(&lab, "west").await;
+    pass(5).await;
+    assert_eq!(
+        *requests.lock().unwrap(),
+        ["PATCH ingresses", "PATCH services"]
+    );
+
+    pass(60).await;
+    assert!(!lab.processes.restart(TSR_MANAGER).is_empty());
+    let kinds = ["Ingress", "Service", "NetworkPolicy"];
+    for kind in kinds {
+        let copies = lab.objects("west", kind, "shop");
+        copies.delete("db").await.unwrap();
+    }
+    for kind in kinds {
+        until(&lab, "east", kind, Value::is_null).await;
+    }
+    pass(60).await;
+    let request = user(&lab).hub("ProtectionRequest").get("db01").await;
+    assert!(request.unwrap()["status"]["primaryCopies"].is_null());
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_for_the_whole_namespace_goes_with_its_copy_once_it_guards_no_pod() {
+    let lab = lab_with_copies().await;
+    let on = |cluster| lab.objects(cluster, "NetworkPolicy", "shop");
+    let all = json!({"spec": {"podSelector": {"matchLabels": null}}});
+    on("east").patch("db", all).await.unwrap();
+    let containers = json!([{"name": "main", "image": "busybox"}]);
+    create(
+        &lab,
+        "east",
+        "Pod",
+        json!({"spec": {"containers": containers}}),
+    )
+    .await;
+    pass(30).await;
+    fail_over(&lab, "west").await;
+    pass(5).await;
+    on("west").delete("db").await.unwrap();
+    let named = "only cluster east has NetworkPolicy shop/db";
+    request_says(&lab, "db01", ("Recoverable", "False"), named).await;
+
+    let pods = lab.objects("east", "Pod", "shop");
+    pods.delete("db").await.unwrap();
+    pass(300).await;
+    until(&lab, "east", "NetworkPolicy", Value::is_null).await;
 }
 
 #[tokio::test(start_paused = true)]
