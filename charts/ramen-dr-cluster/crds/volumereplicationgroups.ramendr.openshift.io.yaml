@@ -580,8 +580,47 @@ spec:
                           type: string
                       type: object
                     type: array
+                  operatorNamespace:
+                    description: The namespace of the operator that lacks it.
+                    type: string
                   running:
                     description: Its workloads, and what would start them.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
+                  undeletable:
+                    description: The leftovers that a restore would delete if the operator had the permission.
                     items:
                       description: >-
                         An object that the other site should have. It can be stored and passed between
@@ -710,6 +749,42 @@ spec:
                 description: The application's objects when this cluster last ran it.
                 nullable: true
                 properties:
+                  awaited:
+                    description: The workloads of an application without PVCs. A relocation waits until they are gone.
+                    items:
+                      description: >-
+                        An object that the other site should have. It can be stored and passed between
+                        clusters, and has no content.
+                      properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was read.
+                          type: string
+                        digest:
+                          description: A hash of its content. Empty if only its existence is compared.
+                          type: string
+                        grants:
+                          description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                          items:
+                            type: string
+                          type: array
+                        kind:
+                          default: ""
+                          description: Its kind.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          description: Empty for a cluster-scoped object.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
+                          type: string
+                      type: object
+                    type: array
                   captureTime:
                     description: When the capture began that it describes.
                     format: date-time
@@ -777,6 +852,11 @@ spec:
                               type: string
                           type: object
                         type: array
+                      secrets:
+                        additionalProperties:
+                          type: boolean
+                        description: The Secrets that a restore has brought, each with whether you have recreated it since.
+                        type: object
                       truncated:
                         description: Whether there are more than fit here.
                         type: boolean
@@ -791,6 +871,10 @@ spec:
                     items:
                       description: A captured object on this cluster.
                       properties:
+                        apiVersion:
+                          default: ""
+                          description: The API version in which it was captured.
+                          type: string
                         kind:
                           default: ""
                           description: Its kind.
@@ -802,6 +886,10 @@ spec:
                         namespace:
                           default: ""
                           description: Its namespace.
+                          type: string
+                        plural:
+                          default: ""
+                          description: The resource of its kind.
                           type: string
                         uid:
                           default: ""

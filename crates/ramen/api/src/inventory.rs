@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::inventory::Entry;
+use farshore_common::inventory::{Entry, Id, Resource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,9 @@ pub struct InventoryStatus {
     /// The captured workloads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
+    /// The workloads of an application without PVCs. A relocation waits until they are gone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<Entry>,
     /// What would start them again after their deletion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub starters: Vec<String>,
@@ -53,6 +56,9 @@ pub struct ObjectList {
     /// The objects that neither a restore nor GitOps creates.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub required: Vec<Entry>,
+    /// The Secrets that a restore has brought, each with whether you have recreated it since.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, bool>,
     /// Whether there are more than fit here.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub truncated: bool,
@@ -83,6 +89,27 @@ pub struct RemovableObject {
     pub name: String,
     /// Its UID. Another object of this name is never deleted.
     pub uid: String,
+    /// The API version in which it was captured.
+    pub api_version: String,
+    /// The resource of its kind.
+    pub plural: String,
+}
+
+impl RemovableObject {
+    /// Its kind, namespace and name.
+    pub fn id(&self) -> Id {
+        Id::new(&self.kind, &self.namespace, &self.name)
+    }
+
+    /// How requests name its kind.
+    pub fn resource(&self) -> Resource {
+        Resource {
+            api_version: self.api_version.clone(),
+            kind: self.kind.clone(),
+            plural: self.plural.clone(),
+            is_namespaced: true,
+        }
+    }
 }
 
 /// How a standby differs from its primary, beyond what is accepted.
@@ -107,4 +134,10 @@ pub struct Comparison {
     /// Its workloads, and what would start them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub running: Vec<Entry>,
+    /// The leftovers that a restore would delete if the operator had the permission.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub undeletable: Vec<Entry>,
+    /// The namespace of the operator that lacks it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub operator_namespace: String,
 }

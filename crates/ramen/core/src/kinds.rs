@@ -11,9 +11,6 @@ kinds! {
     DR_CLUSTER_CONFIG = "ramendr.openshift.io/v1alpha1" "DRClusterConfig" "drclusterconfigs";
     RECIPE = "ramendr.openshift.io/v1alpha1" "Recipe" "recipes";
     REPLICA_SET = "apps/v1" "ReplicaSet" "replicasets";
-    NETWORK_POLICY = "networking.k8s.io/v1" "NetworkPolicy" "networkpolicies";
-    AUTOSCALER = "autoscaling/v2" "HorizontalPodAutoscaler" "horizontalpodautoscalers";
-    DISRUPTION_BUDGET = "policy/v1" "PodDisruptionBudget" "poddisruptionbudgets";
     MAINTENANCE_MODE = "ramendr.openshift.io/v1alpha1" "MaintenanceMode" "maintenancemodes";
     VR = "replication.storage.openshift.io/v1alpha1" "VolumeReplication" "volumereplications";
     VR_CLASS = "replication.storage.openshift.io/v1alpha1" "VolumeReplicationClass" "volumereplicationclasses";
@@ -32,24 +29,4 @@ kinds! {
     PLACEMENT_DECISION = "cluster.open-cluster-management.io/v1beta1" "PlacementDecision" "placementdecisions";
     PLACEMENT_RULE = "apps.open-cluster-management.io/v1" "PlacementRule" "placementrules";
     APPLICATION_SET = "argoproj.io/v1alpha1" "ApplicationSet" "applicationsets";
-}
-
-/// The kind of this name, if a failback may delete its leftovers. Deleting one of these loses no data and nothing outside the
-/// cluster. A StatefulSet can take its PVCs along, and a custom resource whatever its controller manages.
-pub fn removable(name: &str) -> Option<Kind> {
-    let all = [
-        CONFIG_MAP,
-        SERVICE,
-        SERVICE_ACCOUNT,
-        DEPLOYMENT,
-        DAEMON_SET,
-        CRON_JOB,
-        INGRESS,
-        NETWORK_POLICY,
-        AUTOSCALER,
-        DISRUPTION_BUDGET,
-        ROLE,
-        ROLE_BINDING,
-    ];
-    all.into_iter().find(|it| it.kind == name)
 }

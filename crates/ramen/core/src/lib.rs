@@ -17,6 +17,7 @@ pub mod hub_copy;
 pub mod kinds;
 pub mod lateness;
 pub mod peer_classes;
+pub mod permission;
 pub mod policy;
 pub mod rebuild;
 pub mod recipe;

@@ -1,11 +1,13 @@
 //! What the hub makes of the primary's inventory and the standby's comparison. None of it holds an action.
 
 use farshore_common::inventory::{self, ACCEPT, Difference, Entry, State, is_accepted};
+use farshore_common::text::shell;
 use farshore_common::{Problem, meta};
 use farshore_ramen_api::inventory::{InventoryStatus, ObjectList};
 
 use super::{Observed, Site};
 use crate::epoch;
+use crate::permission::{Permission, grant_command};
 
 impl Site {
     /// Its inventory, unless that is from an earlier time as the primary.
@@ -65,6 +67,21 @@ pub(super) fn problems(o: &Observed, home: &Site, standby: &Site) -> Vec<Problem
             let fact = format!("The application can still run on cluster {}", standby.name);
             let problem = Problem::new(fact, format!("that standby has {running}"));
             all.push(problem.advise("Delete them there").advise(&keep));
+        }
+        let undeletable = open(&found.undeletable);
+        if !undeletable.is_empty() {
+            let fact = format!(
+                "Cluster {} would keep objects that were deleted on {}",
+                standby.name, home.name
+            );
+            let needed = (found.undeletable.iter())
+                .filter(|it| !is_accepted(drpc, &it.id()))
+                .map(|it| Permission::new("delete", &it.resource(), &it.namespace));
+            let kubectl = format!("kubectl --context {}", shell(&standby.name));
+            let command = grant_command(&kubectl, &found.operator_namespace, &needed.collect());
+            let problem = Problem::new(fact, format!("its operator may not delete {undeletable}"));
+            let advice = "With the permission, the failback deletes them";
+            all.push(problem.advise(&keep).advise(advice).run(command));
         }
     }
     let managers = open(&own.uncaptured_managers);

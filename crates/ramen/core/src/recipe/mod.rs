@@ -152,6 +152,11 @@ impl Group {
             && (self.included.is_empty() || self.included.iter().any(|it| names.contains(it)))
             && (self.selector.as_ref()).is_none_or(|it| item.is_selected_by(it))
     }
+
+    /// Whether no Recipe has made it. A Recipe's group has its own field for leftovers, and its own order.
+    pub fn is_default(&self) -> bool {
+        self.backup.is_empty() && self.included.is_empty() && self.excluded.is_empty()
+    }
 }
 
 impl Plan {

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rule, Rules};
-use farshore_common::object::{controller, has_finished, name, namespace, text, uid};
+use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rule, Rules, content};
+use farshore_common::object::{
+    controller, finalizers, has_finished, items, name, namespace, text, uid,
+};
 use farshore_common::text::fits;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::kinds::SECRET;
+use crate::kinds::{SECRET, SERVICE_ACCOUNT};
 
 /// Derived kinds that only report on their cluster, and OpenShift's second names for other kinds. Any other may have an
 /// object that nothing would recreate.
@@ -44,9 +46,17 @@ pub struct Contents {
     derived: BTreeMap<String, BTreeSet<String>>,
     /// The resources of which [`keeps_content`] holds.
     kept: BTreeSet<String>,
+    /// The [`content_digest`] of each of their objects, other than volumes.
+    digests: BTreeMap<Id, String>,
+    /// The objects with a finalizer.
+    finalized: BTreeSet<Id>,
     /// The SealedSecrets, by their UID.
     writers: BTreeMap<String, Arc<Resource>>,
     secrets: Vec<Value>,
+    /// The ServiceAccounts, by their UID.
+    accounts: BTreeMap<String, Value>,
+    /// The owner references of objects, by their UID.
+    references: BTreeMap<String, Vec<Value>>,
 }
 
 /// A Secret to create with a reference to its owner, which Velero would drop. Its controller would then refuse to update it.
@@ -68,8 +78,8 @@ impl Contents {
     /// Takes an object of a resource such as `deployments.apps`.
     pub fn add(&mut self, rules: &Rules, resource: &str, object: &Value) {
         let (rule, kind) = (rules.get(resource), text(&object["kind"]));
-        self.ids
-            .insert(Id::new(kind, namespace(object), name(object)));
+        let id = Id::new(kind, namespace(object), name(object));
+        self.ids.insert(id.clone());
         self.uids.insert(uid(object).into());
         if rule.class == Class::Derived {
             let needed = self.derived.entry(resource.into()).or_default();
@@ -84,6 +94,13 @@ impl Contents {
         }
         if keeps_content(resource, rule) {
             self.kept.insert(resource.into());
+            if rule.class != Class::Volume {
+                self.digests
+                    .insert(id.clone(), content_digest(rule, object));
+            }
+        }
+        if !finalizers(object).is_empty() {
+            self.finalized.insert(id);
         }
         let is_sealed = resource == SEALED_SECRETS;
         let resource = Arc::new(Resource {
@@ -99,11 +116,37 @@ impl Contents {
         }
     }
 
-    /// Keeps a Secret that has a controller, with its data. Only a restore needs that.
-    pub fn keep_if_owned_secret(&mut self, resource: &str, object: Value) {
-        if resource == SECRET.plural && controller(&object).is_some() {
+    /// Keeps what only a restore needs of an object. That includes the data of a Secret that has a controller.
+    pub fn keep_for_restore(&mut self, resource: &str, object: Value) {
+        let references = Vec::from_iter(items(&object["metadata"]["ownerReferences"]).cloned());
+        if !references.is_empty() {
+            self.references.insert(uid(&object).into(), references);
+        }
+        if resource == SERVICE_ACCOUNT.plural {
+            self.accounts.insert(uid(&object).into(), object);
+        } else if resource == SECRET.plural && controller(&object).is_some() {
             self.secrets.push(object);
         }
+    }
+
+    /// The [`content_digest`] of an object of a per-site kind.
+    pub(super) fn kept_digest(&self, id: &Id) -> Option<&String> {
+        self.digests.get(id)
+    }
+
+    pub(super) fn has_finalizer(&self, id: &Id) -> bool {
+        self.finalized.contains(id)
+    }
+
+    /// The whole object, if it is a ServiceAccount.
+    pub(super) fn account(&self, item: &Item) -> Option<&Value> {
+        self.accounts.get(&item.uid)
+    }
+
+    /// An object's owner references. A Secret of [`Self::owned_secrets`] is created with its own, and has none here.
+    pub(super) fn references(&self, item: &Item) -> impl Iterator<Item = &Value> {
+        let all = self.references.get(&item.uid).into_iter().flatten();
+        all.filter(|it| !self.writers.contains_key(text(&it["uid"])))
     }
 
     pub(super) fn has(&self, id: &Id) -> bool {
@@ -159,6 +202,11 @@ pub(super) fn keeps_content(resource: &str, rule: &Rule) -> bool {
     rule.per_site
         && rule.class != Class::Workload
         && !["secrets", "serviceaccounts"].contains(&resource)
+}
+
+/// A hash by which two objects of a per-site kind are compared. An inventory has none for these.
+pub(super) fn content_digest(rule: &Rule, object: &Value) -> String {
+    farshore_common::digest::of(&content(rule, object))
 }
 
 /// The UID of the controller that would create an equal object.

@@ -7,6 +7,7 @@
 //! The status says what was observed, and is written before the steps. What these bring about is seen by the next decision.
 
 mod classify;
+mod cleanup;
 pub mod contents;
 mod delete;
 mod destination;
@@ -54,6 +55,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use serde_json::Value;
 
 use super::peer_classes::Classes;
+use super::permission::{self, Permission};
 use super::report::{Report, holds, with_last_error};
 use super::stored::{Pvc, Stored, Stores};
 use super::{Write, epoch};
@@ -88,7 +90,7 @@ pub struct Observed {
     pub replications: Vec<Value>,
     /// The VolumeGroupReplicationContents of those.
     pub contents: Vec<Value>,
-    /// The pods in the namespaces of its PVCs, for a secondary that has PVCs.
+    /// The pods in the namespaces of its PVCs, for a secondary that has PVCs, and in those of [`Self::awaited_workloads`].
     pub pods: Vec<Pod>,
     /// The VolumeAttachments of its PVs, likewise.
     pub attachments: Vec<Value>,
@@ -367,6 +369,11 @@ impl Observed {
     /// Whether the application belongs here, and no move is under way.
     fn is_home(&self) -> bool {
         self.is_primary() && !self.is_vacated() && !self.awaits_application()
+    }
+
+    /// The command that grants permissions to this cluster's operator.
+    pub fn grant_command(&self, all: &BTreeSet<Permission>) -> String {
+        permission::grant_command(self.kubectl("").trim_end(), &self.operator_namespace, all)
     }
 
     /// A kubectl command for this cluster.

@@ -19,7 +19,7 @@ use super::pvc::{self, Volume};
 use super::replication::{ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
-use super::{Observed, POLL, Pass, Step, foreign, global, relocation};
+use super::{Observed, POLL, Pass, Step, cleanup, foreign, global, relocation};
 use crate::stored::Pvc;
 use crate::{Write, stored};
 
@@ -98,7 +98,12 @@ pub(super) fn run(pass: &mut Pass) {
         .iter()
         .filter(|claim| !foreign.contains(claim))
         .filter_map(|claim| Some(format!("PVC {}: {}", path(claim), busy(o, claim)?)));
-    let ready = summary::report(pass, lines, used.chain(orphans).collect());
+    let workloads = cleanup::remaining(o);
+    if !workloads.is_empty() {
+        // No watch reports their deletion.
+        pass.requeue = pass.requeue.min(POLL);
+    }
+    let ready = summary::report(pass, lines, used.chain(orphans).chain(workloads).collect());
     if let Some(unit) = ReplicationRef::shared(o)
         .filter(|unit| idle && ready && unit.find(o).is_some_and(is_resyncing))
     {

@@ -9,7 +9,8 @@ use farshore_common::inventory::{Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::added::Capture;
-use farshore_ramen_core::kinds::{POD, VRG};
+use farshore_ramen_core::kinds::{POD, SELF_ACCESS_REVIEW, VRG};
+use farshore_ramen_core::permission::Permission;
 use farshore_ramen_core::vrg::Observed;
 use farshore_ramen_core::vrg::needs::{Captured, reference};
 use farshore_runtime::frame::{Frame, lock};
@@ -95,18 +96,50 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> Result<(), Cause>
 /// Fills in [`Observed::inventory`], once the needs are read.
 pub(super) async fn compare(cx: &Context, o: &mut Observed) {
     let (frame, cluster) = (&cx.frame, cx.frame.home());
-    if !o.reads_inventory(frame.now()) {
-        return;
+    let reads_inventory = o.reads_inventory(frame.now());
+    if reads_inventory || o.needs.restoring.is_some() {
+        o.inventory.rules = frame.kind_rules().await;
     }
-    o.inventory.rules = frame.kind_rules().await;
-    match timeout(INVENTORY_WAIT, cx.state.readings.start(o)).await {
-        Ok(Ok(Ok(objects))) => o.inventory.objects = Some(objects),
-        Ok(Ok(Err(why))) => o.inventory.error = Some(why),
-        _ => o.inventory.is_pending = true,
+    if reads_inventory {
+        match timeout(INVENTORY_WAIT, cx.state.readings.start(o)).await {
+            Ok(Ok(Ok(objects))) => o.inventory.objects = Some(objects),
+            Ok(Ok(Err(why))) => o.inventory.error = Some(why),
+            _ => o.inventory.is_pending = true,
+        }
+    }
+    // A standby's last verdict then stays.
+    if let Err(why) = read_details(&frame.unwatched().live(), o).await
+        && reads_inventory
+    {
+        (o.inventory.objects, o.inventory.error) = (None, Some(why));
     }
     let found = o.differences();
-    let rechecked = timeout(INVENTORY_WAIT, frame.recheck(&cluster, found.clone())).await;
-    o.inventory.differences = rechecked.unwrap_or(found);
+    if !found.is_empty() {
+        let rechecked = timeout(INVENTORY_WAIT, frame.recheck(&cluster, found.clone())).await;
+        o.inventory.differences = rechecked.unwrap_or(found);
+    }
+}
+
+/// Reads what an inventory does not show.
+async fn read_details(frame: &Frame, o: &mut Observed) -> Result<(), Cause> {
+    for entry in o.copies_to_read() {
+        let objects = frame.home().of_kind(&entry.resource(), &entry.namespace);
+        let copy = objects.get_if_served(&entry.name).await?;
+        o.inventory.copies.insert(entry.id(), copy);
+    }
+    for permission in o.permissions_to_review() {
+        if may(frame, &permission).await? {
+            o.inventory.permissions.insert(permission);
+        }
+    }
+    Ok(())
+}
+
+/// Whether the operator has a permission.
+pub(super) async fn may(frame: &Frame, permission: &Permission) -> Result<bool, Cause> {
+    let reviews = frame.local::<Value>(SELF_ACCESS_REVIEW, "");
+    let answer = reviews.dry_run_admitted(&permission.review()).await?;
+    Ok(answer.is_some_and(|it| it["status"]["allowed"] == true))
 }
 
 async fn captured(
@@ -185,7 +218,7 @@ fn unpack(
             captured.add(resource, &object);
             captured.contents.add(rules, resource, &object);
             if restores {
-                captured.contents.keep_if_owned_secret(resource, object);
+                captured.contents.keep_for_restore(resource, object);
             }
         }
         Ok(())

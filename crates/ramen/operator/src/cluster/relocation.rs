@@ -19,6 +19,10 @@ pub(super) async fn observe(frame: &Frame, o: &mut Observed) -> Result<()> {
     if let Some(group) = o.global().filter(|_| o.is_preparing()).map(str::to_owned) {
         o.bystanders = bystanders(&frame.cached(), &group).await?;
     }
+    for namespace in BTreeSet::from_iter(o.awaited_workloads().map(|it| it.namespace.clone())) {
+        let pods = frame.local::<Pod>(kinds::POD, &namespace);
+        o.pods.extend(pods.list("").await?);
+    }
     let mut all = Vec::new();
     for namespace in o.stateful_set_namespaces() {
         let sets = frame.local::<StatefulSet>(kinds::STATEFUL_SET, &namespace);

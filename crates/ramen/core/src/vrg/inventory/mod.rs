@@ -9,10 +9,11 @@ mod standby;
 #[cfg(test)]
 pub(super) mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use farshore_common::inventory::{
-    Class, Difference, Id, Inventory, Item, Rule, Rules, is_accepted,
+    Class, Difference, Entry, Id, Inventory, Item, Resource, Rule, Rules, is_accepted,
 };
 use farshore_common::meta::annotation;
 use farshore_common::{Cause, Problem};
@@ -22,9 +23,11 @@ use farshore_ramen_api::meta::annotations::{IGNORE_NEEDS, INVENTORY};
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
 use farshore_ramen_api::vrg::State;
 use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
 
 use super::{Observed, POLL, Pass};
 use crate::epoch;
+use crate::permission::{Permission, is_grant};
 
 /// How long GitOps is given to deploy after a promotion. An earlier inventory would lack the application.
 const DEPLOYMENT_TIME: SignedDuration = SignedDuration::from_mins(1);
@@ -36,6 +39,10 @@ pub struct Check {
     pub rules: Arc<Rules>,
     /// This cluster's objects, if [`Observed::reads_inventory`].
     pub objects: Option<Arc<Inventory>>,
+    /// The objects of [`Observed::copies_to_read`], or None for one that is absent. One that could not be read is left out.
+    pub copies: BTreeMap<Id, Option<Value>>,
+    /// Those of [`Observed::permissions_to_review`] that the operator has.
+    pub permissions: BTreeSet<Permission>,
     /// What is left of [`Observed::differences`] after each was read again.
     pub differences: Vec<Difference>,
     /// Whether they are still being read. The last verdict stays.
@@ -58,6 +65,15 @@ impl Observed {
             && self.stores_inventory()
             && !self.is_deleted()
             && self.vrg.state() == Some(State::Primary)
+    }
+
+    /// The objects on this cluster that must be read one by one, once the inventory is.
+    pub fn copies_to_read(&self) -> Vec<Entry> {
+        let per_site = self.per_site_leftovers().into_iter();
+        let per_site = per_site.chain(self.per_site_objects_to_restore());
+        let mut all = Vec::from_iter(per_site.map(|it| entry(&it.resource, &it.id)));
+        all.extend(self.awaited_workloads().cloned());
+        all
     }
 
     /// An inventory from before this time shows the cluster in another role.
@@ -113,18 +129,19 @@ fn is_active(rule: &Rule) -> bool {
     rule.class == Class::Workload || !rule.hold.is_empty()
 }
 
-/// A hash of a ServiceAccount's labels. Velero merges one that exists, so an update changes and removes none of them.
-fn account_digest(item: &Item) -> Option<String> {
-    if item.resource.name() != "serviceaccounts" {
-        return None;
-    }
-    let mut labels = item.labels.clone();
-    labels.retain(|key, _| !key.starts_with("velero.io/"));
-    Some(farshore_common::digest::of(&serde_json::json!(labels)))
+/// The entry that only names an object.
+fn entry(resource: &Resource, id: &Id) -> Entry {
+    let mut entry = Entry::default();
+    entry.kind.clone_from(&id.kind);
+    entry.namespace.clone_from(&id.namespace);
+    entry.name.clone_from(&id.name);
+    entry.api_version.clone_from(&resource.api_version);
+    entry.plural.clone_from(&resource.plural);
+    entry
 }
 
 fn is_ramens(item: &Item) -> bool {
-    (item.labels.get(CREATED_BY_RAMEN)).is_some_and(|it| it == "true")
+    (item.labels.get(CREATED_BY_RAMEN)).is_some_and(|it| it == "true") || is_grant(&item.id)
 }
 
 /// Updates the status. `named` are the objects that other findings name. Returns a reason and a problem for each thing that

@@ -1,20 +1,23 @@
 //! What a running application has, and which of that a failover brings along.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::inventory::{Class, Entry, Id, Inventory, Item};
-use farshore_common::object::find;
+use farshore_common::inventory::{Class, Entry, Id, Inventory, Item, Resource};
+use farshore_common::object::{find, namespace, owners};
 use farshore_ramen_api::inventory::{InventoryStatus, ObjectList, RemovableObject};
 use serde_json::json;
 
 use super::super::contents::Contents;
+use super::super::kube_objects::has_lost_labels;
 use super::super::{Observed, Pass};
-use super::{is_active, is_ramens};
+use super::{entry, is_active, is_ramens};
 use crate::epoch;
-use crate::kinds::{self, PERSISTENT_VOLUME_CLAIM};
+use crate::kinds::{CRON_JOB, DAEMON_SET, DEPLOYMENT, PERSISTENT_VOLUME_CLAIM};
 
 /// The most bytes of each list. The hub passes both in one annotation, and Kubernetes refuses more than 256 KiB.
 const MOST_BYTES: usize = 64 << 10;
+/// The most Secrets whose origin is remembered. They share that annotation, and a name has up to 253 characters.
+const MOST_SECRETS: usize = 150;
 /// The most names in a list that only messages show.
 const MOST_NAMES: usize = 50;
 /// It rests without its workload, and a restore updates it.
@@ -42,12 +45,15 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
         let captured = contents.inventory();
         status.capture_time = o.capture_to_check().and_then(|it| it.start_time.clone());
         status.plan = o.current_plan();
-        list_captured(o, &captured, &mut status.objects);
+        list_captured(o, contents, &captured, &mut status.objects);
+        status.objects.secrets = restored_secrets(o, contents);
         status.objects.excluded = o.excluded_types();
-        status.removable = captured.items().filter_map(removable).collect();
+        status.removable = removable(o, &captured);
         truncate(&mut status.removable, |it| json!(it).to_string().len());
         if !o.vrg.spec.protected_namespaces.is_empty() {
             list_workloads(o, contents, &captured, &mut status);
+            status.awaited = awaited(o, here, &captured);
+            truncate(&mut status.awaited, size);
         }
     }
     pass.added.inventory = Some(status);
@@ -94,32 +100,88 @@ fn required(o: &Observed, here: &Inventory, contents: Option<&Contents>) -> Vec<
     here.entries(members.into_iter().filter(|it| !is_carried(it)))
 }
 
-fn list_captured(o: &Observed, captured: &Inventory, list: &mut ObjectList) {
+fn list_captured(o: &Observed, contents: &Contents, captured: &Inventory, list: &mut ObjectList) {
     let inside = captured.items().filter(|it| it.resource.is_namespaced);
     let mut all = Vec::from_iter(inside.map(|item| {
         let digest = match captured.entries([item]).pop() {
-            Some(entry) if !o.restore_updates(item) => entry.digest,
-            Some(_) => super::account_digest(item).unwrap_or_default(),
-            None => String::new(),
+            Some(entry) if !o.restore_updates(item) => Some(entry.digest),
+            // It began as a copy. Only its owner knows whether an edit was meant for one site, so that is named.
+            Some(_) if !o.restore_overwrites(item) => contents.kept_digest(&item.id).cloned(),
+            _ => None,
         };
-        (item.id.to_string(), digest)
+        (item.id.to_string(), digest.unwrap_or_default())
     }));
     // Quotes and separators are escaped once more on their way.
     list.truncated |= truncate(&mut all, |(id, digest)| id.len() + digest.len() + 10);
     list.captured = all.into_iter().collect();
 }
 
-fn removable(item: &Item) -> Option<RemovableObject> {
-    let kind = kinds::removable(&item.id.kind)?;
-    if kind.api_version != item.resource.api_version || item.is_derived {
-        return None;
+/// A recreated Secret has lost Velero's labels, and so looks like one that each site has for itself. Only an earlier capture
+/// of this epoch shows that it came from the other cluster.
+fn restored_secrets(o: &Observed, contents: &Contents) -> BTreeMap<String, bool> {
+    let known = o.added.inventory.iter().filter(|_| o.has_inventory());
+    let known = known.flat_map(|it| it.objects.secrets.keys());
+    let mut all = BTreeMap::from_iter(known.map(|id| (id.clone(), false)));
+    for item in contents.items().filter(|it| it.resource.is_secret()) {
+        // A finalizer could keep the leftover until Velero has skipped it.
+        let is_replaceable = !item.is_derived && !contents.has_finalizer(&item.id);
+        if let Some(is_recreated) = all.get_mut(&item.id.to_string()) {
+            *is_recreated = has_lost_labels(item);
+        } else if is_replaceable && o.restore_updates(item) && all.len() < MOST_SECRETS {
+            all.insert(item.id.to_string(), false);
+        }
     }
-    let mut object = RemovableObject::default();
-    object.kind.clone_from(&item.id.kind);
-    object.namespace.clone_from(&item.id.namespace);
-    object.name.clone_from(&item.id.name);
-    object.uid.clone_from(&item.uid);
-    Some(object)
+    all
+}
+
+/// The objects whose deletion cannot take a volume or another application along.
+fn removable(o: &Observed, captured: &Inventory) -> Vec<RemovableObject> {
+    let holds_data = |it: &&Item| matches!(it.class, Class::Workload | Class::Volume);
+    let controllers = captured.items().filter(holds_data);
+    let mut open = Vec::from_iter(controllers.filter_map(|it| it.controller.clone()));
+    for claim in &o.claims {
+        let all = owners(claim).into_iter();
+        open.extend(all.map(|it| Id::new(it.kind, namespace(claim), it.name)));
+    }
+    let mut managers = BTreeSet::new();
+    while let Some(id) = open.pop() {
+        if managers.insert(id.clone()) {
+            open.extend(captured.resolve(&id).filter_map(|it| it.controller.clone()));
+        }
+    }
+    let is_safe = |item: &Item| match item.class {
+        Class::Workload => [DEPLOYMENT, DAEMON_SET, CRON_JOB]
+            .iter()
+            .any(|it| it.api_version == item.resource.api_version && it.kind == item.id.kind),
+        Class::Volume | Class::Deployer => false,
+        _ => !is_active(o.inventory.rules.get(&item.resource.name())),
+    };
+    let own = captured.items().filter(|it| {
+        it.resource.is_namespaced && !it.is_derived && !is_ramens(it) && !managers.contains(&it.id)
+    });
+    let all = own.filter(|it| is_safe(it)).map(|item| {
+        let mut object = RemovableObject::default();
+        object.kind.clone_from(&item.id.kind);
+        object.namespace.clone_from(&item.id.namespace);
+        object.name.clone_from(&item.id.name);
+        object.uid.clone_from(&item.uid);
+        object.api_version.clone_from(&item.resource.api_version);
+        object.plural.clone_from(&item.resource.plural);
+        object
+    });
+    all.collect()
+}
+
+/// With a PVC, a relocation waits for that. It never waits for a kind whose deletion the operator could not see.
+fn awaited(o: &Observed, here: &Inventory, captured: &Inventory) -> Vec<Entry> {
+    if o.members().next().is_some() {
+        return Vec::new();
+    }
+    let workloads = captured.items().filter(|it| {
+        it.class == Class::Workload
+            && !(here.site.discovery).is_unread(it.resource.group(), &it.resource.plural)
+    });
+    workloads.map(|it| entry(&it.resource, &it.id)).collect()
 }
 
 /// What the user has to delete after a failover, and what else manages it.
@@ -150,11 +212,7 @@ fn list_workloads(
     starters.extend(&managers);
     status.starters = starters.iter().map(ToString::to_string).collect();
     for manager in managers.into_iter().filter(|it| !contents.has(it)) {
-        let mut entry = Entry::default();
-        entry.kind.clone_from(&manager.kind);
-        entry.namespace.clone_from(&manager.namespace);
-        entry.name.clone_from(&manager.name);
-        status.uncaptured_managers.push(entry);
+        (status.uncaptured_managers).push(entry(&Resource::default(), manager));
     }
     status.uncaptured_managers.truncate(MOST_NAMES);
     for names in [

@@ -1,23 +1,72 @@
 //! How a standby differs from what its primary has reported.
 
-use farshore_common::inventory::{Class, Difference, Inventory, Item, State};
-use farshore_ramen_api::inventory::{Comparison, ObjectList};
+use std::collections::BTreeSet;
 
+use farshore_common::inventory::{Class, Difference, Entry, Inventory, Item, State};
+use farshore_ramen_api::inventory::{Comparison, ObjectList, RemovableObject};
+
+use super::super::contents::{content_digest, keeps_content};
 use super::super::{Observed, POLL, Pass};
-use super::{account_digest, is_active, is_ramens};
+use super::{entry, is_active, is_ramens};
+use crate::permission::Permission;
 
 /// The most differences in a status.
 const MOST_DIFFERENCES: usize = 200;
+/// The most leftovers in a message about a permission.
+const MOST_UNDELETABLE: usize = 50;
+
+fn deletion(object: &RemovableObject) -> Permission {
+    Permission::new("delete", &object.resource(), &object.namespace)
+}
 
 impl Observed {
-    /// What a standby's inventory shows, once that is read.
-    pub fn differences(&self) -> Vec<Difference> {
-        let (Some(here), Some(asked)) = (&self.inventory.objects, self.asked_objects()) else {
+    /// What a failback to this standby needs, once its inventory is read.
+    pub fn permissions_to_review(&self) -> BTreeSet<Permission> {
+        self.deleted_leftovers().into_iter().map(deletion).collect()
+    }
+
+    /// Those of [`Self::removable_leftovers`] that the primary has deleted or recreated.
+    fn deleted_leftovers(&self) -> Vec<&RemovableObject> {
+        let Some((_, asked)) = self.both_sites() else {
             return Vec::new();
         };
-        if self.is_primary() {
+        let mut all = self.removable_leftovers();
+        all.retain(|it| {
+            let id = it.id().to_string();
+            !asked.captured.contains_key(&id) || asked.secrets.get(&id) == Some(&true)
+        });
+        all
+    }
+
+    /// The objects of per-site kinds here whose content the primary wants compared.
+    pub(super) fn per_site_leftovers(&self) -> Vec<&Item> {
+        let Some((here, asked)) = self.both_sites() else {
             return Vec::new();
+        };
+        let all = here.items().filter(|item| {
+            let (resource, theirs) = (
+                item.resource.name(),
+                asked.captured.get(&item.id.to_string()),
+            );
+            theirs.is_some_and(|it| !it.is_empty())
+                && keeps_content(&resource, self.inventory.rules.get(&resource))
+        });
+        all.collect()
+    }
+
+    /// A standby's objects, and what its primary has reported.
+    fn both_sites(&self) -> Option<(&Inventory, ObjectList)> {
+        if self.is_primary() {
+            return None;
         }
+        self.inventory.objects.as_deref().zip(self.asked_objects())
+    }
+
+    /// What a standby's inventory shows, once that is read.
+    pub fn differences(&self) -> Vec<Difference> {
+        let Some((here, asked)) = self.both_sites() else {
+            return Vec::new();
+        };
         let mut all = here.differences(&asked.required);
         // Whoever can annotate the VRG must learn nothing about other namespaces.
         let namespaces = self.namespaces();
@@ -37,7 +86,8 @@ impl Observed {
 
     /// The objects here that are active, or that a restore would leave as they are. Deleting one resolves each.
     fn leftovers(&self, here: &Inventory, asked: &ObjectList) -> Vec<Difference> {
-        let removed = self.removable_leftovers();
+        let mut removed = self.deleted_leftovers();
+        removed.retain(|it| self.inventory.permissions.contains(&deletion(it)));
         let former = self.added.inventory.as_ref().map(|it| &it.objects.captured);
         let is_leftover = |item: &Item, digest: &str| {
             let id = item.id.to_string();
@@ -54,11 +104,35 @@ impl Observed {
         let inside = inside.filter(|it| it.class != Class::Volume && !is_ramens(it));
         let found = inside.filter_map(|item| {
             let (state, entry) = (State::Leftover, here.entries([item]).pop()?);
-            let account = account_digest(item);
-            is_leftover(item, account.as_ref().unwrap_or(&entry.digest))
-                .then_some(Difference { state, entry })
+            let rule = self.inventory.rules.get(&item.resource.name());
+            let digest = match self.inventory.copies.get(&item.id) {
+                Some(copy) => content_digest(rule, copy.as_ref()?),
+                None => entry.digest.clone(),
+            };
+            is_leftover(item, &digest).then_some(Difference { state, entry })
         });
         found.collect()
+    }
+
+    /// The leftovers that only a permission keeps a failback from deleting. One of a kind that is not read, such as a Secret,
+    /// may still exist.
+    fn undeletable(&self) -> Vec<Entry> {
+        let Some((here, asked)) = self.both_sites() else {
+            return Vec::new();
+        };
+        let all = self.deleted_leftovers().into_iter();
+        let denied = all.filter(|it| !self.inventory.permissions.contains(&deletion(it)));
+        let remaining = denied.filter_map(|object| {
+            let (id, resource) = (object.id(), object.resource());
+            let entry = entry(&resource, &id);
+            // The differences were read again, and so are newer than the inventory.
+            let differs = asked.captured.contains_key(&id.to_string())
+                || (self.inventory.differences.iter()).any(|it| it.entry.id() == id);
+            let exists = differs && here.find(&entry).is_some_and(|it| it.uid == object.uid);
+            let is_unread = (here.site.discovery).is_unread(resource.group(), &resource.plural);
+            (exists || is_unread).then_some(entry)
+        });
+        remaining.take(MOST_UNDELETABLE).collect()
     }
 }
 
@@ -75,7 +149,14 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     }
     let mut found = Comparison::default();
     found.checksum = asked.checksum();
+    found.undeletable = o.undeletable();
+    if !found.undeletable.is_empty() {
+        found.operator_namespace.clone_from(&o.operator_namespace);
+    }
     for Difference { state, entry } in &o.inventory.differences {
+        if found.undeletable.iter().any(|it| it.id() == entry.id()) {
+            continue;
+        }
         let list = match state {
             State::Missing => &mut found.missing,
             State::Unserved => &mut found.unserved,
@@ -87,7 +168,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         list.push(entry.clone());
     }
     // No watch reports that these are fixed.
-    if !o.inventory.differences.is_empty() {
+    if !o.inventory.differences.is_empty() || !found.undeletable.is_empty() {
         pass.requeue = pass.requeue.min(POLL);
     }
     pass.added.comparison = Some(found);

@@ -1,5 +1,6 @@
 use farshore_common::inventory::{ACCEPT, Discovery, Resource, Site};
 use farshore_common::object::text;
+use farshore_ramen_api::Action;
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::inventory::{Comparison, InventoryStatus};
 use serde_json::{Value, json};
@@ -32,6 +33,17 @@ fn resource(object: &Value) -> Resource {
 
 fn map(name: &str, color: &str) -> Value {
     object("v1", "ConfigMap", name, json!({"data": {"color": color}}))
+}
+
+/// `restore` is the name of the Restore that has brought it.
+fn secret(name: &str, restore: Option<&str>) -> Value {
+    let labels = restore.map(|it| json!({"velero.io/restore-name": it}));
+    object(
+        "v1",
+        "Secret",
+        name,
+        json!({"metadata": {"labels": labels}}),
+    )
 }
 
 fn web(metadata: Value) -> Value {
@@ -69,27 +81,40 @@ pub(in crate::vrg) fn captured(objects: &[Value]) -> Captured {
     let mut all = Captured::default();
     for object in objects {
         (all.contents).add(&Rules::built_in(), &resource(object).name(), object);
-        (all.contents).keep_if_owned_secret(&resource(object).name(), object.clone());
+        (all.contents).keep_for_restore(&resource(object).name(), object.clone());
     }
     all
+}
+
+/// Lets the operator delete objects of the same kind.
+fn grant(o: &mut Observed, like: &Value) {
+    let permission = Permission::new("delete", &resource(like), "shop");
+    o.inventory.permissions.insert(permission);
 }
 
 /// Decides on a cluster that has these objects.
 fn look(o: &mut Observed, objects: &[Value]) {
     let rules = Rules::built_in();
-    let items = objects.iter().filter_map(|it| {
+    let readable = objects.iter().filter(|it| it["kind"] != "Secret");
+    let items = readable.filter_map(|it| {
         let resource = Arc::new(resource(it));
         Item::read(&resource, rules.get(&resource.name()), it).map(Arc::new)
     });
     let (inside, outside): (Vec<_>, Vec<_>) = items.partition(|it| it.resource.is_namespaced);
     let discovery = Discovery {
         readable: vec![resource(&binding())],
+        unread: vec![resource(&secret("any", None))],
         ..Discovery::default()
     };
     let site = Arc::new(Site::new(discovery, outside));
     let now = Timestamp::UNIX_EPOCH;
     o.inventory.objects = Some(Inventory::new(site, ["shop".into()].into(), inside, now).into());
     o.inventory.rules = rules;
+    for wanted in o.copies_to_read() {
+        let copy = objects.iter().find(|it| it["kind"] == wanted.kind);
+        o.inventory.copies.insert(wanted.id(), copy.cloned());
+    }
+    grant(o, &map("any", ""));
     o.inventory.differences = o.differences();
     let mut pass = Pass {
         o,
@@ -130,6 +155,7 @@ fn compare(standby: &mut Observed, objects: &[Value], primary: &Observed) -> Vec
         ("changed", &found.changed),
         ("leftover", &found.leftover),
         ("running", &found.running),
+        ("undeletable", &found.undeletable),
     ];
     let all = lists.into_iter().flat_map(|(state, entries)| {
         (entries.iter()).map(move |it| format!("{state} {}/{}", it.kind, it.name))
@@ -158,8 +184,8 @@ fn a_standby_names_what_no_restore_would_make_equal() {
             "missing ClusterRoleBinding/web",
             "changed ConfigMap/per-site",
             "leftover ConfigMap/never-captured",
-            "leftover Widget/gone",
             "running Deployment/web",
+            "undeletable Widget/gone",
         ]
     );
     let annotations = east.vrg.metadata.annotations.get_or_insert_default();
@@ -315,23 +341,101 @@ fn a_leftover_is_named_and_not_deleted_if_the_primary_excludes_more_or_it_owns_a
 }
 
 #[test]
-fn a_leftover_service_account_is_named_if_its_labels_are_outdated() {
-    let account = |labels: Value| {
-        [object(
-            "v1",
-            "ServiceAccount",
-            "web",
-            json!({"metadata": {"labels": labels}}),
-        )]
+fn a_custom_resource_is_deleted_once_that_is_granted_unless_it_leads_to_a_workload() {
+    let custom = |name: &str, by: &str| {
+        let owner = json!({"kind": "Widget", "name": by, "controller": true});
+        let owners = Vec::from_iter((!by.is_empty()).then_some(owner));
+        let rest = json!({"metadata": {"ownerReferences": owners}});
+        object("example.com/v1", "Widget", name, rest)
     };
-    let old = account(json!({"chart": "1"}));
-    for (chart, named) in [("1", 0), ("2", 1)] {
-        let west = primary_with(&account(
-            json!({"chart": chart, "velero.io/restore-name": "ops--shop--0"}),
-        ));
-        let found = compare(&mut primary_with(&old), &old, &west);
-        assert_eq!(found, ["changed ServiceAccount/web"][..named]);
+    let owner = json!({"kind": "Widget", "name": "shard", "controller": true});
+    let before = [
+        custom("alerts", ""),
+        custom("db", ""),
+        custom("shard", "db"),
+        web(json!({"ownerReferences": [owner]})),
+    ];
+    let (mut east, west) = (primary_with(&before), primary_with(&[map("kept", "x")]));
+    assert_eq!(
+        compare(&mut east, &before, &west),
+        ["leftover Widget/db", "undeletable Widget/alerts"]
+    );
+    grant(&mut east, &before[0]);
+    let role = object(RBAC, "Role", "ramen-dr-cluster-delete-widgets", json!({}));
+    let now = [&before[..], &[role]].concat();
+    assert_eq!(compare(&mut east, &now, &west), ["leftover Widget/db"]);
+}
+
+#[test]
+fn a_deleted_or_recreated_secret_is_named_and_one_of_each_site_is_not() {
+    let before = ["deleted", "per-site", "recreated", "updated"].map(|it| secret(it, None));
+    let restored = |name| secret(name, Some("ops--shop--0"));
+    let [_, per_site, recreated, _] = before.clone();
+    let mut west = primary_with(&[
+        restored("deleted"),
+        per_site.clone(),
+        restored("recreated"),
+        restored("updated"),
+    ]);
+    // One capture falls between the deletion and the creation.
+    let now = [per_site, restored("updated"), recreated];
+    for objects in [&now[..2], &now] {
+        west.needs.captured = Some(captured(objects).into());
+        look(&mut west, objects);
     }
+    let mut east = primary_with(&before);
+    assert_eq!(
+        compare(&mut east, &before, &west),
+        ["undeletable Secret/deleted", "undeletable Secret/recreated"]
+    );
+    grant(&mut east, &before[0]);
+    assert!(compare(&mut east, &before, &west).is_empty());
+}
+
+#[test]
+fn an_edited_copy_of_a_per_site_kind_is_named_and_an_object_of_each_site_is_not() {
+    let issuer = |server: &str, labels: &Value| {
+        let rest = json!({"metadata": {"labels": labels}, "spec": {"server": server}});
+        [object("cert-manager.io/v1", "Issuer", "ca", rest)]
+    };
+    let (own, restored) = (json!({}), json!({"velero.io/restore-name": "ops--shop--0"}));
+    let old = issuer("old", &own);
+    for (server, labels, named) in [
+        ("old", &restored, 0),
+        ("new", &restored, 1),
+        ("new", &own, 0),
+    ] {
+        let west = primary_with(&issuer(server, labels));
+        let found = compare(&mut primary_with(&old), &old, &west);
+        assert_eq!(found, ["changed Issuer/ca"][..named]);
+    }
+}
+
+#[test]
+fn only_the_source_of_a_relocation_without_pvcs_waits_for_its_workloads_and_their_pods() {
+    let mut o = primary_with(&[web(json!({}))]);
+    o.vrg.spec.replication_state = "secondary".into();
+    let waits = crate::vrg::cleanup::remaining;
+    o.vrg.spec.action = Some(Action::Failover);
+    assert!(waits(&o).is_empty());
+    o.vrg.spec.action = Some(Action::Relocate);
+    assert_eq!(waits(&o), ["Deployment shop/web cannot be read"]);
+    look(&mut o, &[web(json!({}))]);
+    assert_eq!(waits(&o), ["Deployment shop/web is not deleted"]);
+    look(&mut o, &[]);
+    for set in ["web-admin-5d9f", "web-7c4b"] {
+        assert!(waits(&o).is_empty());
+        let owner = json!({"kind": "ReplicaSet", "name": set, "controller": true});
+        let metadata = json!({"namespace": "shop", "name": "p", "ownerReferences": [owner]});
+        o.pods.push(typed(json!({"metadata": metadata})));
+    }
+    assert_eq!(
+        waits(&o),
+        ["pod shop/p of Deployment shop/web has not stopped"]
+    );
+    // As on the target, whose action the hub sets to check it.
+    o.added.inventory.as_mut().unwrap().epoch -= 1;
+    assert!(waits(&o).is_empty());
 }
 
 #[test]

@@ -74,6 +74,11 @@ impl Observed {
             .is_some_and(|plan| plan.backup.groups().all(filters))
     }
 
+    /// The types that this cluster neither captures nor restores.
+    pub(in crate::vrg) fn excluded_types(&self) -> Vec<String> {
+        velero::excluded(self, &Group::default())
+    }
+
     pub(super) fn valid_plan(&self) -> Option<&Plan> {
         self.kube_objects.plan.as_ref()?.as_ref().ok()
     }

@@ -5,9 +5,12 @@
 //!
 //! Nothing here holds up the volumes: every failure ends in a condition.
 
+mod accounts;
 mod archives;
 mod jobs;
+mod leftovers;
 mod observed;
+mod owners;
 mod primary;
 mod record;
 mod release;
@@ -20,6 +23,7 @@ mod workflow;
 
 use std::time::Duration;
 
+pub use accounts::Account;
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::{Problem, meta};
 use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status};
@@ -32,11 +36,14 @@ use farshore_ramen_api::kube_objects::ENABLE;
 use jiff::{SignedDuration, Timestamp};
 pub use jobs::exclude_jobs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub use leftovers::Deletion;
+pub(super) use leftovers::has_lost_labels;
 pub use observed::{Attempt, KubeObjects};
+pub use owners::Dependent;
 pub(super) use record::adopt;
 pub(super) use release::release;
 use release::{delete_recipe_copy, release_objects};
-pub use restores::{Deletion, Restore};
+pub use restores::Restore;
 pub(super) use runs::interrupt;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -93,6 +100,13 @@ pub enum Task {
     Backups(Vec<Value>),
     /// Creates a Restore.
     Restore(Restore),
+    /// Gives restored objects their owners.
+    Owners {
+        /// The objects.
+        dependents: Vec<Dependent>,
+        /// That of the last Restore's task, whose result this one replaces.
+        warning: Option<String>,
+    },
     /// Creates a Backup from the first of these that is complete.
     Import(Vec<Source>),
     /// Runs a hook, in the background.

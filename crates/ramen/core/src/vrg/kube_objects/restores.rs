@@ -3,19 +3,19 @@
 //! Velero labels what it restores. So a captured object with the label of one of this VRG's Restores came from this cluster,
 //! and its leftover is updated. One that its owner created on each cluster has no such label, and stays as it is.
 
-use farshore_common::inventory::{Id, Item, Rules};
-use farshore_common::object::{find, items, name, owners, path, phase, text};
-use farshore_ramen_api::inventory::RemovableObject;
+use farshore_common::inventory::{Item, Rules};
+use farshore_common::object::{find, items, name, path, phase, text};
 use farshore_velero::{COMPLETED, label_value};
 use serde_json::{Value, json};
 
 use super::super::Observed;
-use super::super::contents::{Contents, OwnedSecret, keeps_content};
-use super::{last_capture, velero};
-use crate::kinds::{self, Kind};
+use super::super::contents::{Contents, OwnedSecret, content_digest, keeps_content};
+use super::accounts::Account;
+use super::leftovers::{Deletion, deletions};
+use super::velero;
 use crate::recipe::{Action, Group};
 
-const RESTORE_NAME: &str = "velero.io/restore-name";
+pub(super) const RESTORE_NAME: &str = "velero.io/restore-name";
 /// The ends of the names of the Restores that precede a group's main one, in their order.
 const OWNERS: &str = "-owners";
 const CONFIG: &str = "-config";
@@ -35,30 +35,16 @@ const CONFIGURATION: [&str; 5] = [
 pub struct Restore {
     /// Deletes the leftovers that the application no longer has.
     pub deletions: Vec<Deletion>,
+    /// Each is made equal to its capture if it exists.
+    pub accounts: Vec<Account>,
     /// Each is created if its owner exists.
     pub secrets: Vec<OwnedSecret>,
     /// Velero's object.
     pub manifest: Value,
 }
 
-/// A leftover to delete.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Deletion {
-    /// Its kind.
-    pub kind: Kind,
-    /// Its namespace, name and UID.
-    pub object: RemovableObject,
-    /// Whether what it owns is deleted too. That is so only for a workload, whose pods must stop.
-    pub cascades: bool,
-}
-
-/// A Recipe's group has its own field for leftovers, and its own order.
-fn is_default(group: &Group) -> bool {
-    group.backup.is_empty() && group.included.is_empty() && group.excluded.is_empty()
-}
-
 /// The values of [`RESTORE_NAME`] that a group's Restores set.
-fn restore_labels(o: &Observed, index: usize) -> [String; 5] {
+pub(super) fn restore_labels(o: &Observed, index: usize) -> [String; 5] {
     let main = velero::restore_name(o, index);
     ["", OWNERS, CONFIG, UPDATE, PER_SITE]
         .map(|end| label_value(&format!("{main}{end}")).to_string())
@@ -68,85 +54,68 @@ fn was_restored(item: &Item, labels: &[String]) -> bool {
     (item.labels.get(RESTORE_NAME)).is_some_and(|it| labels.contains(it))
 }
 
+/// Whether a group's Restores update an existing copy of a captured object, unless that is of a per-site kind and differs.
+fn updates(o: &Observed, group: &Group, index: usize, item: &Item) -> bool {
+    match group.overwrite {
+        true => group.selects(item),
+        false => group.is_default() && was_restored(item, &restore_labels(o, index)),
+    }
+}
+
 impl Observed {
-    /// Whether a restore would update an existing copy of a captured object.
+    /// The groups of a restore, each with the index of its step.
+    pub(super) fn restore_groups(&self) -> impl Iterator<Item = (&Group, usize)> {
+        let steps = (self.valid_plan().into_iter()).flat_map(|it| &it.restore.steps);
+        steps.filter_map(|step| match &step.action {
+            Action::Group(group) => Some((group.as_ref(), step.index)),
+            Action::Hook(_) => None,
+        })
+    }
+
+    /// Whether [`updates`] holds of any group.
     pub(in crate::vrg) fn restore_updates(&self, item: &Item) -> bool {
-        let mut steps = self
-            .valid_plan()
-            .into_iter()
-            .flat_map(|it| &it.restore.steps);
-        steps.any(|step| match &step.action {
-            Action::Group(group) if group.overwrite => group.selects(item),
-            Action::Group(group) => {
-                is_default(group) && was_restored(item, &restore_labels(self, step.index))
-            }
-            Action::Hook(_) => false,
-        })
+        (self.restore_groups()).any(|(group, index)| updates(self, group, index, item))
     }
 
-    /// The objects that a restore deletes here unless its capture has them. This cluster has captured them as the primary,
-    /// and the other has captured the same namespaces whole, so one that it lacks was deleted there.
-    pub(in crate::vrg) fn removable_leftovers(&self) -> Vec<&RemovableObject> {
-        let (Some(former), Some(asked), Some(plan)) = (
-            &self.added.inventory,
-            self.asked_objects(),
-            self.valid_plan(),
-        ) else {
+    /// Whether a restore would update an existing copy even of a per-site kind.
+    pub(in crate::vrg) fn restore_overwrites(&self, item: &Item) -> bool {
+        (self.restore_groups()).any(|(group, _)| group.overwrite && group.selects(item))
+    }
+
+    /// The objects of per-site kinds in the capture that is being restored, as far as they came from this cluster.
+    pub(in crate::vrg) fn per_site_objects_to_restore(&self) -> Vec<&Item> {
+        let Some(contents) = self.needs.restoring.as_ref().map(|it| &it.contents) else {
             return Vec::new();
         };
-        let is_whole = |group: &Group| is_default(group) && group.selector.is_none();
-        // Velero knows many names for a kind, so any exclusion that this cluster lacked may be why an object is absent.
-        let excludes_no_more = !asked.excluded.is_empty()
-            && (asked.excluded.iter()).all(|it| former.objects.excluded.contains(it));
-        if asked.truncated
-            || !excludes_no_more
-            || former.plan != self.current_plan()
-            || !plan.restore.groups().all(is_whole)
-        {
-            return Vec::new();
-        }
-        let is_wanted = |id: Id| self.accepts(&id) || asked.required.iter().any(|it| it.id() == id);
-        let all = former.removable.iter();
-        let owns_a_claim = |uid: &str| {
-            (self.claims.iter()).any(|claim| owners(claim).iter().any(|it| it.uid == uid))
-        };
-        // The list comes from an archive in a store, which others can write.
         let namespaces = self.namespaces();
-        let inside = all.filter(|it| namespaces.contains(&it.namespace.as_str()));
-        inside
-            .filter(|it| !is_wanted(id(it)) && !owns_a_claim(&it.uid))
-            .collect()
-    }
-
-    /// The types that this cluster neither captures nor restores.
-    pub(in crate::vrg) fn excluded_types(&self) -> Vec<String> {
-        velero::excluded(self, &Group::default())
+        let all = contents.items().filter(|it| {
+            contents.kept_digest(&it.id).is_some()
+                && namespaces.contains(&it.id.namespace.as_str())
+                && self.restore_updates(it)
+        });
+        all.collect()
     }
 }
 
-fn id(object: &RemovableObject) -> Id {
-    Id::new(&object.kind, &object.namespace, &object.name)
+/// Whether an update of a per-site resource would change only the labels and annotations of its leftovers. Velero cannot leave
+/// out single objects.
+fn has_equal_leftovers(
+    o: &Observed,
+    contents: &Contents,
+    resource: &str,
+    labels: &[String],
+) -> bool {
+    let rule = o.inventory.rules.get(resource);
+    let mut updated =
+        (contents.items()).filter(|it| it.resource.name() == resource && was_restored(it, labels));
+    updated.all(|item| match o.inventory.copies.get(&item.id) {
+        Some(Some(copy)) => contents.kept_digest(&item.id) == Some(&content_digest(rule, copy)),
+        Some(None) => true,
+        None => false,
+    })
 }
 
-fn deletions(o: &Observed, contents: &Contents) -> Vec<Deletion> {
-    let restored = last_capture(&o.added).and_then(|it| it.start_time.as_ref());
-    let former = (o.added.inventory.as_ref()).and_then(|it| it.capture_time.as_ref());
-    // An older capture lacks what was created since.
-    if restored <= former {
-        return Vec::new();
-    }
-    let all = o.removable_leftovers().into_iter();
-    let gone = all.filter(|it| !contents.has(&id(it))).filter_map(|it| {
-        Some(Deletion {
-            kind: kinds::removable(&it.kind)?,
-            object: it.clone(),
-            cascades: ["Deployment", "DaemonSet", "CronJob"].contains(&it.kind.as_str()),
-        })
-    });
-    gone.collect()
-}
-
-/// The resources whose leftovers are not updated. Without the capture's contents, all that the built-in table has.
+/// The resources whose leftovers keep their content. Without the capture's contents, all that the built-in table has.
 fn per_site_resources(o: &Observed, contents: Option<&Contents>) -> Vec<String> {
     let rules = Rules::built_in();
     let built_in = rules
@@ -185,12 +154,22 @@ pub(super) fn next(
         }
         manifest
     };
+    let accounts = contents.into_iter().flat_map(|contents| {
+        let updated = contents.items().filter(move |it| {
+            group.namespaces.contains(&it.id.namespace)
+                && updates(o, group, index, it)
+                && !o.accepts(&it.id)
+        });
+        updated.filter_map(move |it| Some(Account(contents.account(it)?.clone())))
+    });
+    let accounts = Vec::from_iter(accounts);
     let alone = |manifest| Restore {
         deletions: Vec::new(),
+        accounts: accounts.clone(),
         secrets: Vec::new(),
         manifest,
     };
-    if !is_default(group) {
+    if !group.is_default() {
         return Ok(alone(request(group, "", None)));
     }
     let only = |included: Vec<String>| Group {
@@ -216,6 +195,7 @@ pub(super) fn next(
     // Repeated before each Restore, so that the last one's task has their warnings.
     let prepared = |manifest| Restore {
         deletions: contents.map(|it| deletions(o, it)).unwrap_or_default(),
+        accounts: accounts.clone(),
         secrets: secrets.clone(),
         manifest,
     };
@@ -226,16 +206,22 @@ pub(super) fn next(
         if ended(o, &config)?.is_none() {
             return Ok(prepared(config));
         }
-        let per_site = per_site_resources(o, contents);
+        let mut per_site = per_site_resources(o, contents);
+        let mut kept = per_site.clone();
+        kept.retain(|resource| {
+            !contents.is_some_and(|it| has_equal_leftovers(o, it, resource, &labels))
+        });
         let overwriting = Group {
             overwrite: true,
-            excluded: per_site.clone(),
+            excluded: kept,
             ..group.clone()
         };
         let update = request(&overwriting, UPDATE, Some("In"));
         let Some(updated) = ended(o, &update)? else {
             return Ok(prepared(update));
         };
+        // The leftovers may have changed since that Restore was created.
+        per_site.retain(|it| items(&updated["spec"]["excludedResources"]).any(|left| left == it));
         // Otherwise the main one takes all objects. It reports the error, or names each object that still differs.
         let mut is_complete = phase(updated) == COMPLETED && contents.is_some();
         if is_complete && !per_site.is_empty() {
@@ -267,7 +253,7 @@ pub(super) fn warnings(o: &Observed, main: &Value, group: &Group) -> Vec<String>
     let k = &o.kube_objects;
     let earlier = [UPDATE, PER_SITE]
         .map(|end| find(&k.restores, k.namespace(), &format!("{}{end}", name(main))));
-    let restoring = o.needs.restoring.as_ref().filter(|_| is_default(group));
+    let restoring = o.needs.restoring.as_ref().filter(|_| group.is_default());
     let mut own = Vec::new();
     for secret in restoring
         .into_iter()
@@ -289,7 +275,10 @@ mod tests {
 
     /// The Restores of a capture in their order, each of which completes.
     fn all_restores(objects: Option<&[Value]>) -> Vec<Value> {
-        let mut o = discovered();
+        restores_on(discovered(), objects)
+    }
+
+    fn restores_on(mut o: Observed, objects: Option<&[Value]>) -> Vec<Value> {
         o.needs.restoring = objects.map(|it| captured(it).into());
         let group = Group {
             namespaces: vec!["shop".into()],
@@ -308,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failback_creates_a_per_site_object_and_never_updates_one() {
+    fn a_failback_creates_a_per_site_object_and_updates_none_that_it_has_not_read() {
         let restored = json!({"metadata": {"labels": {RESTORE_NAME: "ops--shop--0"}}});
         let issuer = object("cert-manager.io/v1", "Issuer", "ca", restored);
         let issuers = "issuers.cert-manager.io";
@@ -322,6 +311,24 @@ mod tests {
         assert!(known[2]["spec"]["existingResourcePolicy"].is_null());
         assert_eq!(name(&unread[2]), "ops--shop--0");
         assert!(unread[2]["spec"]["labelSelector"].is_null());
+    }
+
+    #[test]
+    fn a_per_site_leftover_gets_its_labels_only_if_its_content_is_equal() {
+        let issuer = |server: &str| {
+            let labels = json!({RESTORE_NAME: "ops--shop--0"});
+            let rest = json!({"metadata": {"labels": labels}, "spec": {"server": server}});
+            object("cert-manager.io/v1", "Issuer", "ca", rest)
+        };
+        for (server, is_kept) in [("same", false), ("other", true)] {
+            let mut o = discovered();
+            let id = farshore_common::inventory::Id::new("Issuer", "shop", "ca");
+            o.inventory.copies.insert(id, Some(issuer(server)));
+            let all = restores_on(o, Some(&[issuer("same")]));
+            let mut excluded = items(&all[1]["spec"]["excludedResources"]);
+            assert_eq!(excluded.any(|it| it == "issuers.cert-manager.io"), is_kept);
+            assert_eq!(name(&all[2]).ends_with(PER_SITE), is_kept);
+        }
     }
 
     #[test]

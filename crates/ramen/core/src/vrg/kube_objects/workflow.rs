@@ -10,9 +10,8 @@ use serde_json::Value;
 
 use super::super::{Observed, Pass};
 use super::record::record;
-use super::restores;
 use super::velero::{self, Locations};
-use super::{Attempt, Source, Step, Task, age, last_capture, now};
+use super::{Attempt, Source, Step, Task, age, last_capture, now, owners, restores};
 use crate::recipe::hook::{Operation, Purpose, Work};
 use crate::recipe::{Action, Entry, FailOn, Group, Plan, Workflow};
 
@@ -455,6 +454,31 @@ fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     attempt(pass, run, Task::Backups(missing), waiting)
 }
 
+/// Ends a group whose Restores are complete, and returns the warning of its tasks. An error says what it waits for.
+fn give_owners(pass: &mut Pass, run: &Run, index: usize) -> Result<Option<String>, String> {
+    let (k, own_key) = (&pass.o.kube_objects, format!("{}/owners", key(run)));
+    let warning = |key: &str| match k.attempt(key) {
+        Some(Attempt::Done(Ok(warning))) => Some(warning.clone()),
+        _ => None,
+    };
+    if let Some(warning) = warning(&own_key) {
+        return Ok(warning);
+    }
+    let (dependents, warning) = (
+        owners::dependents(pass.o, index),
+        warning(&key(run)).flatten(),
+    );
+    if dependents.is_empty() {
+        return Ok(warning);
+    }
+    let task = Task::Owners {
+        dependents,
+        warning,
+    };
+    pass.kube_step(Step::Start(own_key, task));
+    Err("the restored objects are getting their owners".into())
+}
+
 fn restore(
     pass: &mut Pass,
     run: &Run,
@@ -472,8 +496,8 @@ fn restore(
     if let Some(restore) = find(&k.restores, k.namespace(), &name) {
         let result = velero::result(o, restore).ok_or(waiting)?;
         let mut warnings = restores::warnings(o, restore, group);
-        if let Some(Attempt::Done(Ok(warning))) = k.attempt(&key(run)) {
-            warnings.extend(warning.clone());
+        if result.is_ok() {
+            warnings.extend(give_owners(pass, run, index)?);
         }
         return Ok(result.map(|()| (!warnings.is_empty()).then(|| warnings.join("; "))));
     }

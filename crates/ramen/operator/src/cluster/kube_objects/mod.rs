@@ -231,6 +231,14 @@ async fn start(cx: &Context, o: &Observed, key: &str, task: &Task) {
             refused => refused,
         },
         Task::Restore(request) => return finish(Box::pin(restore::start(cx, request)).await),
+        Task::Owners {
+            dependents,
+            warning,
+        } => {
+            let own = Box::pin(restore::give_owners(cx, o, dependents)).await;
+            let all = Vec::from_iter(warning.iter().cloned().chain(own));
+            return finish(Ok((!all.is_empty()).then(|| all.join("; "))));
+        }
         Task::Backups(manifests) => {
             let (objects, mut done) = (
                 cx.frame.local::<Value>(BACKUP, o.kube_objects.namespace()),

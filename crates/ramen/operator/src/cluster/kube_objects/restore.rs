@@ -1,33 +1,51 @@
-//! Creates a Restore, after doing what Velero cannot.
+//! Creates a Restore, and does before and after it what Velero cannot.
 
-use farshore_common::object::{namespace, path, text, uid};
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_common::Cause;
+use farshore_common::object::{name, namespace, path, text, uid};
 use farshore_common::words::list;
-use farshore_ramen_core::kinds::SECRET;
+use farshore_ramen_core::kinds::{SECRET, SERVICE_ACCOUNT};
+use farshore_ramen_core::permission::Permission;
+use farshore_ramen_core::vrg::Observed;
 use farshore_ramen_core::vrg::contents::OwnedSecret;
-use farshore_ramen_core::vrg::kube_objects::{Deletion, Restore};
+use farshore_ramen_core::vrg::kube_objects::{Account, Deletion, Dependent, Restore};
 use farshore_runtime::frame::Frame;
 use farshore_velero::kinds::RESTORE;
 use serde_json::{Value, json};
 
+use super::super::needs::may;
 use super::Context;
+
+/// The permissions that one task has asked for.
+#[derive(Default)]
+struct Reviews(BTreeMap<Permission, bool>);
+
+impl Reviews {
+    /// If the review fails, the request itself shows it.
+    async fn denies(&mut self, frame: &Frame, permission: &Permission) -> bool {
+        if !self.0.contains_key(permission) {
+            let is_allowed = may(frame, permission).await.unwrap_or(true);
+            self.0.insert(permission.clone(), is_allowed);
+        }
+        !self.0[permission]
+    }
+}
 
 /// A success may have a warning: the application must start even if a leftover stays.
 pub(super) async fn start(cx: &Context, request: &Restore) -> Result<Option<String>, String> {
     let (frame, mut warnings) = (cx.frame.unwatched().live(), Vec::new());
-    for Deletion {
-        kind,
-        object,
-        cascades,
-    } in &request.deletions
-    {
-        let objects = frame.local::<Value>(*kind, &object.namespace);
-        let deleted = match cascades {
-            true => objects.delete_uid(&object.name, &object.uid).await,
-            false => objects.delete_orphaning(&object.name, &object.uid).await,
-        };
-        if let Err(why) = deleted {
-            let object = format!("{} {}/{}", kind.kind, object.namespace, object.name);
+    let mut reviews = Reviews::default();
+    for deletion in &request.deletions {
+        if let Err(why) = delete(&frame, &mut reviews, deletion).await {
+            let object = deletion.object.id();
             warnings.push(format!("the leftover {object} was not deleted ({why})"));
+        }
+    }
+    for account in &request.accounts {
+        if let Err(why) = update(&frame, account).await {
+            let name = path(&account.0);
+            warnings.push(format!("ServiceAccount {name} was not updated ({why})"));
         }
     }
     for secret in &request.secrets {
@@ -42,6 +60,79 @@ pub(super) async fn start(cx: &Context, request: &Restore) -> Result<Option<Stri
         .local::<Value>(RESTORE, namespace(&request.manifest));
     (restores.create_new(&request.manifest).await).map_err(|why| why.to_string())?;
     Ok((!warnings.is_empty()).then(|| list(&warnings)))
+}
+
+async fn delete(frame: &Frame, reviews: &mut Reviews, deletion: &Deletion) -> Result<(), Cause> {
+    let (object, resource) = (&deletion.object, deletion.object.resource());
+    let permission = Permission::new("delete", &resource, &object.namespace);
+    if reviews.denies(frame, &permission).await {
+        return Err(format!("the operator may not delete {}", resource.name()).into());
+    }
+    let objects = frame.home().of_kind(&resource, &object.namespace);
+    match deletion.cascades {
+        true => objects.delete_uid(&object.name, &object.uid).await?,
+        false => objects.delete_orphaning(&object.name, &object.uid).await?,
+    }
+    Ok(())
+}
+
+async fn update(frame: &Frame, account: &Account) -> crate::Result<()> {
+    let accounts = frame.local::<Value>(SERVICE_ACCOUNT, namespace(&account.0));
+    let leftover = accounts.get(name(&account.0)).await?;
+    match leftover.and_then(|it| account.patch(&it)) {
+        Some(patch) => accounts.merge(name(&account.0), &patch).await,
+        None => Ok(()),
+    }
+}
+
+/// Returns a warning for the objects that may lack their owners. The application runs without them.
+pub(super) async fn give_owners(cx: &Context, o: &Observed, all: &[Dependent]) -> Vec<String> {
+    let (frame, mut reviews) = (cx.frame.unwatched().live(), Reviews::default());
+    let (mut failed, mut skipped, mut lacking) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for dependent in all {
+        let mut denied = Vec::new();
+        for permission in dependent.permissions() {
+            if reviews.denies(&frame, &permission).await {
+                denied.push(permission);
+            }
+        }
+        if !denied.is_empty() {
+            skipped.push(dependent.id.to_string());
+            lacking.extend(denied);
+        } else if let Err(why) = link(&frame, dependent).await {
+            failed.push(format!("{} did not get its owner ({why})", dependent.id));
+        }
+    }
+    let mut warnings = Vec::from_iter((!failed.is_empty()).then(|| list(&failed)));
+    if !skipped.is_empty() {
+        warnings.push(format!(
+            "{} may lack an owner, because the operator lacks a permission. To grant it for the next failover, run: {}",
+            list(&skipped),
+            o.grant_command(&lacking)
+        ));
+    }
+    warnings
+}
+
+async fn link(frame: &Frame, dependent: &Dependent) -> Result<(), Cause> {
+    let (cluster, id) = (frame.home(), &dependent.id);
+    let objects = cluster.of_kind(&dependent.resource, &id.namespace);
+    let Some(live) = objects.look_metadata(&id.name).await.known()? else {
+        return Ok(());
+    };
+    let mut owners = Vec::new();
+    for (kind, reference) in &dependent.owners {
+        let all = cluster.of_kind(kind, &id.namespace);
+        owners.push(all.look_metadata(&reference.name).await.known()?);
+    }
+    let Some(patch) = dependent.patch(&live, &owners) else {
+        return Ok(());
+    };
+    match objects.merge(&id.name, &patch).await {
+        // The API server's error may quote the Secret.
+        Err(_) if dependent.resource.is_secret() => Err("the patch failed".into()),
+        merged => Ok(merged?),
+    }
 }
 
 /// A Secret that exists is a leftover with its owner, or its controller was faster.

@@ -45,6 +45,47 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata: {name: shop, namespace: shop}
 spec: {rules: [{host: old.example}]}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: shop, namespace: shop, labels: {chart: old}, annotations: {role: old}}
+imagePullSecrets: [{name: old}]
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: deleted, namespace: shop}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: recreated, namespace: shop}
+data: {key: b2xk}
+";
+const STATELESS: &str = "
+apiVersion: v1
+kind: Namespace
+metadata: {name: shop}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web, namespace: shop}
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec: {containers: [{name: web, image: nginx}]}
+";
+/// What the DRPC's commands grant.
+const GRANT: &str = "
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: ramen-dr-cluster-delete, namespace: shop}
+rules: [{apiGroups: ['', bitnami.com], resources: [secrets, sealedsecrets], verbs: [delete]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: ramen-dr-cluster-delete, namespace: shop}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ramen-dr-cluster-delete}
+subjects: [{kind: ServiceAccount, name: ramen-dr-cluster, namespace: ramen-system}]
 ";
 
 /// Relocates, and deletes only what the DRPC asks for.
@@ -100,6 +141,11 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     let sealed = sealed_on("east").create(sealed).await?;
     let owner = json!({"apiVersion": sealed["apiVersion"], "kind": "SealedSecret", "name": "password", "uid": uid(&sealed), "controller": true});
     let secret = json!({"metadata": {"name": "password", "ownerReferences": [owner]}, "data": {"a": "Yg=="}});
+    let service = on("east", "Service").get("shop").await?;
+    let owner =
+        json!({"apiVersion": "v1", "kind": "Service", "name": "shop", "uid": uid(&service)});
+    let owned = json!({"metadata": {"ownerReferences": [owner]}});
+    on("east", "Ingress").patch("shop", owned).await?;
     on("east", "Secret").create(secret).await?;
     let mut hub = documents(PROTECTION)?;
     hub[2]["spec"]["kubeObjectProtection"] = json!({"captureInterval": "1m"});
@@ -123,6 +169,14 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
         uid(&sealed)
     );
     assert_eq!(secret["data"]["a"], "Yg==");
+    let service = on("west", "Service").get("shop").await?;
+    let ingress = on("west", "Ingress").get("shop").await?;
+    assert_eq!(
+        ingress["metadata"]["ownerReferences"][0]["uid"],
+        uid(&service)
+    );
+    let has_captured = |vrg: &Value| vrg["status"]["inventory"]["objects"]["secrets"].is_object();
+    user.until_vrg("west", &app, has_captured).await?;
 
     let settings = on("east", "ConfigMap").get("settings").await?;
     let owner =
@@ -136,11 +190,25 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     on("west", "Service").patch("shop", affinity).await?;
     on("west", "ConfigMap").delete("settings").await?;
     sealed_on("west").delete("password").await?;
+    for name in ["deleted", "recreated"] {
+        on("west", "Secret").delete(name).await?;
+    }
+    let recreated = json!({"metadata": {"name": "recreated"}, "data": {"key": "bmV3"}});
+    on("west", "Secret").create(recreated).await?;
+    let metadata = json!({"labels": {"chart": null}, "annotations": {"role": "new"}});
+    let account = json!({"metadata": metadata, "imagePullSecrets": [{"name": "new"}]});
+    let account = on("west", "ServiceAccount").patch("shop", account).await?;
     let named = [
         "cluster east lacks ClusterRoleBinding reader",
-        "only cluster east has SealedSecret shop/password.",
+        "may not delete SealedSecret shop/password, Secret shop/deleted, Secret shop/recreated.",
+        "kubectl --context east -n shop create role ramen-dr-cluster-delete-secrets --verb=delete --resource=secrets &&",
+        "--serviceaccount=ramen-system:ramen-dr-cluster",
     ];
     user.hears(&app, "Recoverable", "False", &named).await?;
+    for manifests in [RBAC, GRANT] {
+        user.apply_all("east", manifests).await?;
+    }
+    has_nothing_to_accept(&user, &app).await?;
 
     relocate(&user, &app, "west", "east").await?;
     let ingress = on("east", "Ingress").get("shop").await?;
@@ -150,6 +218,48 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     assert_eq!(service["spec"]["clusterIP"], address);
     assert!(on("east", "ConfigMap").get("settings").await?.is_null());
     assert!(on("east", "Secret").get("owned").await?.is_object());
-    assert!(sealed_on("east").get("password").await?.is_object());
+    assert!(sealed_on("east").get("password").await?.is_null());
+    for name in ["password", "deleted"] {
+        assert!(on("east", "Secret").get(name).await?.is_null());
+    }
+    let recreated = on("east", "Secret").get("recreated").await?;
+    assert_eq!(recreated["data"]["key"], "bmV3");
+    let leftover = on("east", "ServiceAccount").get("shop").await?;
+    for field in [
+        "/metadata/labels",
+        "/metadata/annotations",
+        "/imagePullSecrets",
+    ] {
+        assert_eq!(leftover.pointer(field), account.pointer(field));
+    }
     has_nothing_to_accept(&user, &app).await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_application_without_pvcs_starts_on_the_target_only_after_its_cleanup() -> Result<()> {
+    let user = registered_with(Options {
+        velero: true,
+        ..Options::default()
+    })
+    .await?;
+    let app = App {
+        namespace: "ramen-ops".into(),
+        ..App::of("shop", "sc-volume")
+    };
+    user.apply_all("east", STATELESS).await?;
+    let mut hub = documents(PROTECTION)?;
+    hub[2]["spec"]["kubeObjectProtection"] = json!({});
+    user.apply_each("hub", &hub).await?;
+    user.settled(std::slice::from_ref(&app), "Deployed").await?;
+
+    user.ask(&app, "Relocate", "west").await?;
+    let waits = ["Deployment shop/web is not deleted"];
+    user.hears(&app, "Available", "False", &waits).await?;
+    let [east, west] = ["east", "west"].map(|site| user.objects(site, "Deployment", "shop"));
+    assert!(west.get("web").await?.is_null());
+    east.delete("web").await?;
+    user.settled(std::slice::from_ref(&app), "Relocated")
+        .await?;
+    assert!(west.get("web").await?.is_object());
+    Ok(())
 }
