@@ -80,7 +80,13 @@ fn a_chart_passes_through_testudo_in_virtual_time() -> Result<()> {
 
 #[test]
 fn a_chart_passes_through_ramen_in_virtual_time() -> Result<()> {
-    assert_passes("wiki", EngineName::Ramen, &WIKI_PLATFORM)
+    // The failback deletes a Secret.
+    let granted = [
+        "Role wiki/ramen-dr-cluster-delete-secrets",
+        "RoleBinding wiki/ramen-dr-cluster-delete-secrets",
+    ];
+    let provided = [&WIKI_PLATFORM[..], &granted].concat();
+    assert_passes("wiki", EngineName::Ramen, &provided)
 }
 
 #[test]

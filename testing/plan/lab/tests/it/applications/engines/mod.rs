@@ -6,10 +6,10 @@ mod testudo;
 
 use std::collections::BTreeMap;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use farshore_lab::objects::{condition, text};
 use farshore_plan_lab::CombinedLab;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::cluster::Id;
 use super::install::Application;
@@ -73,6 +73,53 @@ fn complaints(object: &Value, conditions: &[&str]) -> Vec<String> {
         format!("not {kind} ({reason}): {message}")
     };
     bad.map(line).collect()
+}
+
+/// Runs each `kubectl --context C -n N create role NAME --verb=V --resource=R` of the findings, and the command after it that
+/// binds the role. Returns the new objects.
+async fn create_roles(lab: &CombinedLab, verdict: &Verdict) -> Result<Vec<Id>> {
+    let said = verdict.findings.join(" ");
+    let (words, mut granted) = (Vec::from_iter(said.split_whitespace()), Vec::new());
+    for (at, command) in words.windows(9).enumerate() {
+        let [
+            "--context",
+            site,
+            "-n",
+            namespace,
+            "create",
+            "role",
+            name,
+            verbs,
+            resource,
+        ] = *command
+        else {
+            continue;
+        };
+        let verbs = Vec::from_iter(verbs.trim_start_matches("--verb=").split(','));
+        let resource = resource.trim_start_matches("--resource=");
+        let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
+        let (home, account) = words[at..]
+            .iter()
+            .find_map(|it| it.strip_prefix("--serviceaccount=")?.split_once(':'))
+            .with_context(|| format!("no command binds role {name}"))?;
+        let (api, metadata) = (
+            "rbac.authorization.k8s.io",
+            json!({ "name": name, "namespace": namespace }),
+        );
+        let role = json!({
+            "apiVersion": format!("{api}/v1"), "kind": "Role", "metadata": metadata,
+            "rules": [{ "apiGroups": [group], "resources": [plural], "verbs": verbs }],
+        });
+        let account = account.trim_end_matches(['.', ';', ')']);
+        let binding = json!({
+            "apiVersion": format!("{api}/v1"), "kind": "RoleBinding", "metadata": metadata,
+            "roleRef": { "apiGroup": api, "kind": "Role", "name": name },
+            "subjects": [{ "kind": "ServiceAccount", "namespace": home, "name": account }],
+        });
+        granted.extend([Id::of(&role), Id::of(&binding)]);
+        lab.lab.apply_each(site, &[role, binding]).await?;
+    }
+    Ok(granted)
 }
 
 fn is_true(object: &Value, kind: &str) -> bool {

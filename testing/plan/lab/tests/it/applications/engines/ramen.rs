@@ -3,15 +3,16 @@
 use anyhow::Result;
 use farshore_chart::merged;
 use farshore_lab::lab::namespace;
-use farshore_lab::objects::{name_of, text};
+use farshore_lab::objects::{condition, name_of, text};
 use farshore_lab::topology::{SITES, peer_of};
 use farshore_plan_lab::CombinedLab;
 use farshore_ramen_lab::{App, DRPC, PV, PVC, classes};
 use serde_json::{Value, json};
 
-use super::{Application, Data, Engine, Listing, Verdict, complaints, is_true};
+use super::{Application, Data, Engine, Id, Listing, Verdict, complaints, is_true};
 use crate::applications::cluster::Cluster;
 use crate::applications::install::WORKLOADS;
+use crate::applications::judge::is_named;
 
 const NAMESPACE: &str = "ramen-ops";
 
@@ -72,6 +73,10 @@ impl Engine for Ramen {
         self.0.lab.apply_each("hub", &all).await
     }
 
+    async fn grant(&self, app: &Application) -> Result<Vec<Id>> {
+        super::create_roles(&self.0, &self.verdict(app).await?).await
+    }
+
     async fn verdict(&self, app: &Application) -> Result<Verdict> {
         let control = self.0.ramen_user()?.drpc(&placed(app)).await?;
         Ok(Verdict {
@@ -110,18 +115,20 @@ impl Engine for Ramen {
     ) -> Result<()> {
         let (user, placed) = (self.0.ramen_user()?, placed(app));
         user.ask(&placed, "Relocate", to).await?;
-        // Without a PVC it does not wait for the cleanup.
+        // Without a workload or a PVC there is no cleanup to wait for.
         let has_arrived = |it: &Value| {
             let status = &it["status"];
             status["phase"] == "Relocated" && status["preferredDecision"]["clusterName"] == to
         };
         let waits =
             |it: &Value| it["status"]["progression"] == "WaitOnUserToCleanUp" || has_arrived(it);
-        user.until_drpc(&placed, waits).await?;
+        let control = user.until_drpc(&placed, waits).await?;
+        let request = text(&condition(&control, "Available")["message"]);
         let source = Cluster::connect(&self.0.lab, peer_of(to)).await?;
         for (id, object) in primary {
             let kind = id.kind.as_str();
-            let is_asked_for = WORKLOADS.contains(&kind) || [PVC, "Secret"].contains(&kind);
+            let is_asked_for =
+                WORKLOADS.contains(&kind) || kind == PVC || is_named(request, object);
             if app.namespaces.contains(&id.namespace) && is_asked_for {
                 source.delete(object).await?;
             }

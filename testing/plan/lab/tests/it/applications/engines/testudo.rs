@@ -58,45 +58,8 @@ impl Engine for Testudo {
         user.ended(&operation).await.map(drop)
     }
 
-    /// Runs each `kubectl --context C -n N create role NAME --verb=V --resource=R`, and binds that role.
     async fn grant(&self, app: &Application) -> Result<Vec<Id>> {
-        let said = self.verdict(app).await?.findings.join(" ");
-        let (words, mut granted) = (Vec::from_iter(said.split(' ')), Vec::new());
-        for command in words.windows(9) {
-            let [
-                "--context",
-                site,
-                "-n",
-                namespace,
-                "create",
-                "role",
-                name,
-                verbs,
-                resource,
-            ] = *command
-            else {
-                continue;
-            };
-            let verbs = Vec::from_iter(verbs.trim_start_matches("--verb=").split(','));
-            let resource = resource.trim_start_matches("--resource=");
-            let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
-            let (api, metadata) = (
-                "rbac.authorization.k8s.io",
-                json!({ "name": name, "namespace": namespace }),
-            );
-            let role = json!({
-                "apiVersion": format!("{api}/v1"), "kind": "Role", "metadata": metadata,
-                "rules": [{ "apiGroups": [group], "resources": [plural], "verbs": verbs }],
-            });
-            let binding = json!({
-                "apiVersion": format!("{api}/v1"), "kind": "RoleBinding", "metadata": metadata,
-                "roleRef": { "apiGroup": api, "kind": "Role", "name": name },
-                "subjects": [{ "kind": "ServiceAccount", "namespace": "testudo-access", "name": "testudo" }],
-            });
-            granted.extend([Id::of(&role), Id::of(&binding)]);
-            self.0.lab.apply_each(site, &[role, binding]).await?;
-        }
-        Ok(granted)
+        super::create_roles(&self.0, &self.verdict(app).await?).await
     }
 
     async fn verdict(&self, app: &Application) -> Result<Verdict> {
