@@ -168,6 +168,15 @@ fn checks(status: &RecoveryPlanStatus) -> Vec<Check> {
     all
 }
 
+/// Why the plan may not survive the loss of the hub. None if both sites have a copy, or another hub has taken it over.
+pub fn uncopied(plan: &RecoveryPlan) -> Option<String> {
+    let status = plan.status.as_ref();
+    match status.and_then(|it| conditions::get(&it.conditions, condition::COPIED)) {
+        Some(copied) => (copied.reason == reason::NOT_COPIED).then(|| copied.message.clone()),
+        None => Some("The plan operator has not reported whether the sites have a copy.".into()),
+    }
+}
+
 fn choices(plan: &RecoveryPlan, status: &RecoveryPlanStatus) -> Vec<RunChoice> {
     use Mode::{Failback, Planned, Test, Unplanned};
     let (primary, recovery) = (&plan.spec.primary.name, &plan.spec.recovery.name);

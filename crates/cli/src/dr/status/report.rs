@@ -7,8 +7,10 @@ use std::collections::BTreeSet;
 use farshore_api::testudo::DisasterInstance;
 use farshore_api::testudo::instance::FsmState;
 use farshore_common::words;
+use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::Mode;
 use farshore_workloads::board::outages::Outage;
+use farshore_workloads::board::plans::uncopied;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, Verdict};
@@ -330,6 +332,17 @@ fn problems(
             add(&mut all, "", &credential.verdict);
         }
     }
+    for plan in plans {
+        // A lost site, a bad credential and an operator that is down are reported by themselves.
+        let is_explained = !lost.is_empty()
+            || plan.verdict.health == Health::Unknown
+            || board.credentials.iter().any(|it| it.owner == plan.id);
+        let stored = inventory.resource::<RecoveryPlan>(plan).ok();
+        if !is_explained && let Some(why) = stored.and_then(uncopied) {
+            let warning = Health::Warning.is("Not copied").because(why);
+            add(&mut all, &plan.reference, &warning);
+        }
+    }
     all.sort_by_key(|problem| problem.health);
     all
 }
@@ -454,6 +467,24 @@ pub mod tests {
     fn a_member_that_the_hub_lacks_is_named_also_while_a_site_is_lost() {
         let report = report(&[config_without("east"), plan("site", "shop")]);
         assert!(report.problems[0].message.contains("have di/shop,"));
+    }
+
+    #[test]
+    fn a_plan_that_would_be_lost_with_the_hub_is_named_with_a_warning() {
+        for (status, reason, named) in [("False", "NotCopied", 1), ("True", "Copied", 0)] {
+            let mut plan = plan("site", "shop");
+            plan["status"]["conditions"] = json!([
+                condition("Ready", "True", "ChecksPassed", ""),
+                condition("Copied", status, reason, "No copy on west.")
+            ]);
+            let report = report(&[config(), instance("shop"), plan]);
+            assert!(report.healthy);
+            assert_eq!(report.problems.len(), named);
+            for problem in &report.problems {
+                assert_eq!(problem.objects, ["plan/site"]);
+                assert_eq!(problem.message, "No copy on west.");
+            }
+        }
     }
 
     #[test]

@@ -53,6 +53,7 @@ impl WhatIf {
             outcome,
         });
         let report = Report {
+            uncopied_plans: plans::lost_with_hub(&resources, &lost),
             lost,
             unknown_engines,
             workloads: workloads.collect(),

@@ -1,4 +1,4 @@
-//! The recovery plans that would fail over after the loss of a site.
+//! The recovery plans that would fail over after the loss of a site, or be lost with the hub.
 
 use farshore_common::meta;
 use farshore_common::text::shell;
@@ -7,6 +7,7 @@ use farshore_plan_api::plan::{Mode, Prediction};
 use farshore_plan_core::preview::preview;
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::outages::runs_from;
+use farshore_workloads::board::plans::uncopied;
 use farshore_workloads::board::{Board, HubObjects};
 use farshore_workloads::whatif::loss::Lost;
 use jiff::Timestamp;
@@ -28,6 +29,26 @@ pub struct Run {
     pub covered: Vec<String>,
 }
 
+/// A plan that a rebuilt hub may not have.
+#[derive(Serialize)]
+pub struct Uncopied {
+    pub plan: String,
+    pub message: String,
+}
+
+pub fn lost_with_hub(objects: &HubObjects, lost: &Lost) -> Vec<Uncopied> {
+    if !lost.hub {
+        return Vec::new();
+    }
+    let of = |plan: &RecoveryPlan| {
+        Some(Uncopied {
+            plan: meta::path(&plan.metadata),
+            message: uncopied(plan)?,
+        })
+    };
+    objects.all::<RecoveryPlan>().filter_map(of).collect()
+}
+
 pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Run> {
     let (mut all, board) = (Vec::new(), Board::of(objects, now));
     let chosen = lost
@@ -39,6 +60,10 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
         let sites = [&plan.spec.primary.name, &plan.spec.recovery.name];
         let left = Vec::from_iter(sites.into_iter().filter(|site| !lost.has_site(site)));
         let [to] = left[..] else { continue };
+        // The hub is rebuilt from the site that is left, which has no copy without a Secret.
+        if lost.hub && plan.spec.pair(to).0.kubeconfig_secret_ref.is_none() {
+            continue;
+        }
         let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), None, facts, now);
         // A plan that is invalid would not run; `pgctl readiness` reports it.
         let Ok(found) = plans::decide(hub, decide).await else {
@@ -63,4 +88,34 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
     }
     all.retain(|run| !run.steps.is_empty());
     all
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::resources::Resources;
+
+    #[test]
+    fn a_plan_is_lost_with_the_hub_unless_its_copies_are_confirmed() {
+        let plan = |name: &str, reason: Option<&str>| {
+            let copied = reason.map(|reason| json!({ "type": "Copied", "status": "False", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" }));
+            json!({
+                "apiVersion": "farshore.io/v1alpha1", "kind": "RecoveryPlan", "metadata": { "name": name, "namespace": "p" },
+                "spec": { "primary": { "name": "east" }, "recovery": { "name": "west" }, "steps": [] },
+                "status": { "conditions": Vec::from_iter(copied) },
+            })
+        };
+        let mut safe = plan("safe", Some("Copied"));
+        safe["status"]["conditions"][0]["status"] = json!("True");
+        let all = Resources::of(&[safe, plan("bare", Some("NotCopied")), plan("new", None)]);
+        let lost = Lost {
+            hub: true,
+            ..Lost::default()
+        };
+        let named = lost_with_hub(&all, &lost).into_iter().map(|it| it.plan);
+        assert_eq!(Vec::from_iter(named), ["p/bare", "p/new"]);
+        assert!(lost_with_hub(&all, &Lost::default()).is_empty());
+    }
 }

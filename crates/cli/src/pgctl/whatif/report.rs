@@ -5,7 +5,7 @@ use farshore_workloads::whatif::loss::Lost;
 use farshore_workloads::whatif::outcome::{Cause, DataLoss, Outcome, merge};
 use serde::Serialize;
 
-use super::plans::Run;
+use super::plans::{Run, Uncopied};
 use crate::exit::Exit;
 use crate::table::table;
 use crate::time;
@@ -37,6 +37,8 @@ pub struct Report {
     pub unknown_engines: Vec<Unread>,
     pub workloads: Vec<Workload>,
     pub plans: Vec<Run>,
+    /// Empty unless the hub is lost.
+    pub uncopied_plans: Vec<Uncopied>,
 }
 
 impl Report {
@@ -63,6 +65,9 @@ impl Report {
             causes.into_iter().partition(|c| c.verdict.is_none());
         parts.extend(section("What is in the way:", causes));
         parts.extend(section("Warnings:", warnings));
+        let uncopied = self.uncopied_plans.iter();
+        let uncopied = uncopied.map(|one| shared(&one.plan, &one.message));
+        parts.extend(section("Plans that may be lost with the hub:", uncopied));
         parts.extend(self.plans.iter().map(of_plan));
         parts.extend(self.commands(commands));
         parts.join("\n\n")
@@ -202,9 +207,18 @@ mod tests {
             workloads: outcomes.into(),
             unknown_engines: vec![unread],
             plans: Vec::new(),
+            uncopied_plans: vec![Uncopied {
+                plan: "dr-plans/night".into(),
+                message: "No copy.".into(),
+            }],
         }
         .text(&[]);
-        for once in ["Testudo: forbidden", "a, b, c: No hub.", "b, c: No store."] {
+        for once in [
+            "Testudo: forbidden",
+            "a, b, c: No hub.",
+            "b, c: No store.",
+            "dr-plans/night: No copy.",
+        ] {
             assert_eq!(text.matches(once).count(), 1, "{once}\n{text}");
         }
     }
