@@ -1,5 +1,6 @@
 //! The requests that the CLIs and the console make, with the permissions of their user.
 
+pub mod dependents;
 pub mod plans;
 pub mod points;
 pub mod rest;

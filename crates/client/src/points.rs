@@ -24,7 +24,7 @@ async fn list_if_allowed<K: DeserializeOwned>(hub: &Client, path: &str) -> kube:
     }
 }
 
-async fn orphaned(hub: &Client, namespace: &str) -> kube::Result<Vec<OrphanedPoints>> {
+pub(crate) async fn orphaned(hub: &Client, namespace: &str) -> kube::Result<Vec<OrphanedPoints>> {
     let zones: Vec<Extended<ProtectionZone>> =
         list_if_allowed(hub, &rest::collection::<ProtectionZone>(namespace)).await?;
     Ok(zones

@@ -4,6 +4,7 @@ use farshore_common::words;
 
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterInstance;
+use farshore_client::dependents;
 use serde_json::Value;
 
 use super::context::Context;
@@ -104,16 +105,8 @@ impl Unprotect {
             proposal.steps.push(step.into());
             proposal.warnings.extend(warning);
             proposal.writes.push(Write::Delete(old));
-            let users = inventory
-                .all()
-                .iter()
-                .filter(|other| other.members.contains(&object.id));
-            proposal.warnings.extend(users.map(|user| {
-                format!(
-                    "{} has it as a member, and will fail without it.",
-                    user.reference
-                )
-            }));
+            let warnings = dependents::of_workload(&cx.hub.cluster.client, &object.id).await;
+            proposal.warnings.extend(warnings);
             proposals.push(proposal);
         }
         let names = words::list_by(&objects, |object| object.reference.clone());

@@ -5,9 +5,11 @@ use std::time::Duration;
 use farshore_api::conditions::group::READY;
 use farshore_api::protection_group::{DesiredState, GroupMember};
 use farshore_api::{ProtectionGroup, ProtectionRequest};
+use farshore_client::dependents;
 use farshore_common::conditions;
 use farshore_common::spelling;
 use farshore_workloads::board::is_member;
+use farshore_workloads::board::objects::id_of;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -210,7 +212,10 @@ impl Verb {
                 confirmation,
                 waiting,
             } => {
-                let found = session.get(&group).await?;
+                let found: ProtectionGroup = session.get(&group).await?;
+                let warnings =
+                    dependents::of_workload(&session.cluster.client, &id_of(&found)).await;
+                session.warn(&warnings);
                 session.ask(&confirmation, &format!("Delete group {group}? Its VMs cannot fail over until they join another group."))?;
                 session
                     .delete(&[found], waiting, "group list -o wide", trouble)

@@ -9,6 +9,7 @@ use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::zone_settings::annotations::VALIDATE;
 use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef, names};
+use farshore_client::dependents;
 use farshore_common::{conditions, spelling, words};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::drbd::link_test;
@@ -539,6 +540,10 @@ impl Unprotect {
                 requests.push(request.clone());
             }
         }
+        let named = Vec::from_iter(requests.iter().map(ProtectionRequest::vm));
+        let warnings =
+            dependents::of_vms(&session.cluster.client, &session.namespace, &named).await;
+        session.warn(&warnings);
         let copy = if self.keep_standby {
             "is no longer updated"
         } else {

@@ -164,6 +164,13 @@ impl Hub {
         self.format.print(value, &self.in_context(text))
     }
 
+    /// Prints warnings, whose commands reach this hub.
+    pub fn warn(&self, warnings: &[String]) {
+        for warning in warnings {
+            output::note(&format!("warning: {}", self.in_context(warning)));
+        }
+    }
+
     /// Prints objects as a `List`, or this text.
     pub fn print_all<K: Serialize>(&self, items: &[K], text: &str) -> anyhow::Result<()> {
         self.print(&output::list(items), text)

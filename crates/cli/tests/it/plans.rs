@@ -41,6 +41,14 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     let (_comment, manifest) = example.split_once('\n').unwrap();
     says(&page.take("kind: RecoveryPlan"), &[manifest]);
     page.follow("plans/shop.yaml", &[]);
+    for delete in [
+        "group delete database",
+        "unprotect di/shop",
+        "unprotect drpc/billing",
+    ] {
+        let asked = terminal.exits(2, &format!("kubectl dr {delete}"));
+        says(&asked, &["plan/dr-plans/shop has it in step"]);
+    }
     page.follow("dr readiness", &["No test has passed"]);
     says(&terminal.does("pgctl readiness shop -o wide"), &["Copied"]);
     says(

@@ -3,7 +3,9 @@
 use farshore_api::protection_group::DesiredState;
 use farshore_api::protection_request::SyncMode;
 use farshore_api::{ProtectionGroup, ProtectionRequest, names};
+use farshore_client::dependents;
 use farshore_workloads::board::is_in;
+use farshore_workloads::board::objects::id_of;
 use http::StatusCode;
 use kube::ResourceExt;
 use schemars::JsonSchema;
@@ -97,6 +99,14 @@ pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
     call.create::<ProtectionRequest>(metadata, spec).await
 }
 
+pub async fn dependents_of_vm(call: Call) -> Result<Vec<String>> {
+    let (vms, namespace) = (
+        [call.get::<ProtectionRequest>().await?.vm()],
+        call.namespace(),
+    );
+    Ok(dependents::of_vms(&call.hub().client, &namespace, &vms).await)
+}
+
 pub async fn unprotect(call: Call) -> Result<Written> {
     let (request, namespace) = (call.get::<ProtectionRequest>().await?, call.namespace());
     let groups: Vec<ProtectionGroup> = call.hub().list(Some(&namespace), "").await?;
@@ -141,6 +151,11 @@ pub async fn change_group(call: Call, asked: GroupChange) -> Result<Written> {
 pub async fn set_state(call: Call, asked: GroupState) -> Result<Written> {
     let patch = json!({"spec": {"desiredState": asked.desired_state}});
     call.patch::<ProtectionGroup>(patch).await
+}
+
+pub async fn dependents_of_group(call: Call) -> Result<Vec<String>> {
+    let id = id_of(&call.get::<ProtectionGroup>().await?);
+    Ok(dependents::of_workload(&call.hub().client, &id).await)
 }
 
 pub async fn delete_group(call: Call) -> Result<Written> {

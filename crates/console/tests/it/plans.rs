@@ -337,3 +337,14 @@ async fn a_report_has_the_measured_times_escapes_text_and_leaves_out_job_templat
         assert!(page.contains(text), "{text}: {page}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_plan_is_among_the_dependents_of_its_group() {
+    let (setting, olga) = with_plan().await;
+    let path = "/api/v1/zones/metro/groups/shop/dependents";
+    let text = setting.get(&olga, path).await.text;
+    assert!(
+        text.contains("plan/dr-metro/shop has it in step db"),
+        "{text}"
+    );
+}

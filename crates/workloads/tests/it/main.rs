@@ -5,4 +5,5 @@
 mod assess;
 mod board;
 mod cases;
+mod dependents;
 mod points;

@@ -15,7 +15,7 @@ use serde_json::{Value, from_value, json};
 const KINDS: [&str; 2] = ["ProtectionGroup", "DisasterInstance"];
 
 /// Each engine ignores the other's fields.
-fn workload(kind: &str, mut status: Value) -> Workload {
+pub fn workload(kind: &str, mut status: Value) -> Workload {
     let point = |name: &str, hour: u8| {
         json!({
             "name": name, "time": format!("2026-01-01T{hour}:00:00Z"), "reason": "Scheduled", "site": "west",

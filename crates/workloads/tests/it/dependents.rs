@@ -1,0 +1,63 @@
+//! What the deletion of a workload names.
+
+use farshore_api::VmRef;
+use farshore_common::Seen;
+use farshore_workloads::dependents::{Dependents, ZonePoints, of_vms};
+use serde_json::{from_value, json};
+
+use crate::points::workload;
+
+#[test]
+fn a_plan_is_named_for_each_engine_and_through_a_group() {
+    let at = |name: &str| json!({"namespace": "n", "name": name});
+    let steps = json!([
+        {"name": "vms", "protectionGroup": at("db")},
+        {"name": "web", "disasterGroup": at("both")},
+        {"name": "apps", "drPlacementControls": [at("pay")]},
+    ]);
+    let spec = json!({"primary": {"name": "east"}, "recovery": {"name": "west"}, "steps": steps});
+    let group = json!({"metadata": at("both"), "spec": {"levels": [["shop"]]}});
+    let found = Dependents {
+        plans: Seen::Present(from_value(json!([{"metadata": at("night"), "spec": spec}])).unwrap()),
+        groups: Seen::Present(from_value(json!([group])).unwrap()),
+        workload: Seen::Absent,
+    };
+    for (id, step, count) in [
+        ("protectiongroups/n/db", "vms", 1),
+        ("disasterinstances/n/shop", "web", 2),
+        ("drplacementcontrols/n/pay", "apps", 1),
+    ] {
+        let all = found.warnings(id);
+        assert_eq!(all.len(), count, "{all:?}");
+        let wanted = format!("plan/n/night has it in step {step},");
+        assert!(all.concat().contains(&wanted), "{all:?}");
+    }
+    assert!(found.warnings("disasterinstances/n/db").is_empty());
+}
+
+#[test]
+fn points_are_counted_and_what_was_not_read_is_unknown() {
+    for (kind, fate) in [
+        ("ProtectionGroup", "keep its 2 recovery points"),
+        ("DisasterInstance", "deletes its 2 recovery points"),
+    ] {
+        let found = Dependents {
+            plans: Seen::Unknown("forbidden".into()),
+            groups: Seen::Absent,
+            workload: Seen::Present(workload(kind, json!({}))),
+        };
+        let all = found.warnings("any").concat();
+        assert!(all.contains(fate), "{all}");
+        assert!(all.contains("Cannot tell whether a plan has it"), "{all}");
+    }
+}
+
+#[test]
+fn a_vm_is_warned_of_the_points_of_its_deleted_group() {
+    let vm = VmRef::new("shop", "db");
+    let orphaned = json!([{"group": "old", "site": "west", "vms": [vm]}]);
+    let zone: Seen<ZonePoints> = Seen::Present((Vec::new(), from_value(orphaned).unwrap()));
+    let all = of_vms("dr-m", &zone, &[vm]).concat();
+    assert!(all.ends_with("points pg/dr-m/old"), "{all}");
+    assert!(of_vms("dr-m", &zone, &[VmRef::new("shop", "web")]).is_empty());
+}
