@@ -76,9 +76,7 @@ spec:
     - alert: DRActionStalled
       annotations:
         alert_type: DisasterRecovery
-        description: >-
-          DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its
-          action. Its conditions Available and PeerReady have the cause.
+        description: "DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady have the cause. Run: kubectl dr explain drpc/{{ $labels.obj_namespace }}/{{ $labels.obj_name }}"
         runbook_url: docs/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck
       expr: ramen_action_stalled == 1
       for: 5m

@@ -49,7 +49,7 @@ spec:
         severity: critical
     - alert: SiteRecoveryFailoverStuck
       annotations:
-        description: Its status.message has the cause.
+        description: "Run: kubectl dr explain fr/{{ $labels.failover }} --zone {{ $labels.zone }}"
         runbook_url: docs/site-recovery/troubleshooting.md#a-failover-is-stuck
         summary: FailoverRequest {{ $labels.failover }} has exceeded its timeout
       expr: siterecovery_failover_budget_left_seconds < 0
@@ -57,7 +57,7 @@ spec:
         severity: critical
     - alert: SiteRecoveryFailoverFailed
       annotations:
-        description: The FailoverRequest has the cause.
+        description: "The FailoverRequest has the cause. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"
         runbook_url: docs/site-recovery/troubleshooting.md#a-failover-is-stuck
         summary: A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}
       expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
@@ -65,9 +65,7 @@ spec:
         severity: critical
     - alert: SiteRecoveryPointFailing
       annotations:
-        description: >-
-          See the group's condition RecoveryPointsCurrent. A full storage pool also stops
-          replication.
+        description: "See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"
         runbook_url: docs/operations/monitoring.md#a-recovery-point-has-failed
         summary: A recovery point of ProtectionGroup {{ $labels.group }} has failed or is late
       expr: siterecovery_recovery_point_failing == 1

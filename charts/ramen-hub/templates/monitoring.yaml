@@ -77,7 +77,7 @@ spec:
           labels: { severity: warning }
           annotations:
             alert_type: DisasterRecovery
-            description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady have the cause."`}}
+            description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady have the cause. Run: kubectl dr explain drpc/{{ $labels.obj_namespace }}/{{ $labels.obj_name }}"`}}
             runbook_url: "{{ $docs }}/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck"
         - alert: ApplicationCleanupPending
           expr: ramen_progression_state{state="WaitOnUserToCleanUp"} == 1

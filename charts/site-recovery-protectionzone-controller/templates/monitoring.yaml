@@ -61,14 +61,14 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: {{`"FailoverRequest {{ $labels.failover }} has exceeded its timeout"`}}
-            description: "Its status.message has the cause."
+            description: {{`"Run: kubectl dr explain fr/{{ $labels.failover }} --zone {{ $labels.zone }}"`}}
             runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
         - alert: SiteRecoveryFailoverFailed
           expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
           labels: { severity: critical }
           annotations:
             summary: {{`"A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}"`}}
-            description: "The FailoverRequest has the cause."
+            description: {{`"The FailoverRequest has the cause. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"`}}
             runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
         - alert: SiteRecoveryPointFailing
           expr: siterecovery_recovery_point_failing == 1
@@ -76,7 +76,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: {{`"A recovery point of ProtectionGroup {{ $labels.group }} has failed or is late"`}}
-            description: "See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication."
+            description: {{`"See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"`}}
             runbook_url: "{{ $docs }}/operations/monitoring.md#a-recovery-point-has-failed"
         - alert: SiteRecoveryZoneNotValidated
           expr: siterecovery_zone_clusters_validated == 0

@@ -71,7 +71,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: {{`"A run of {{ $labels.kind }} {{ $labels.name }} has failed"`}}
-            description: "Its status has the cause."
+            description: {{`"Its status has the cause. Run: kubectl -n {{ $labels.namespace }} describe {{ $labels.kind }} {{ $labels.name }}"`}}
             runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-sync-fails"
         - alert: TestudoClusterNotReady
           expr: min by (namespace, cluster) (testudo_cluster_ready) == 0
