@@ -48,6 +48,37 @@ spec:
             summary: {{`"The last test of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} failed, is too old, or came before a change"`}}
             description: {{`"Run: kubectl -n {{ $labels.namespace }} describe recoveryplan {{ $labels.plan }}"`}}
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans.md#test"
+        - alert: RecoveryPlanApprovalWaiting
+          expr: max by (namespace, plan, run, step) (farshore_plan_approval_deadline_timestamp_seconds)
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} waits for the approval of step {{ $labels.step }}"`}}
+            description: {{`"The step fails at {{ $value | humanizeTimestamp }}. Run: kubectl dr -n {{ $labels.namespace }} run approve {{ $labels.run }} {{ $labels.step }}"`}}
+            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/run.md#3-approve"
+        # Only a failure of the last hour starts such an alert, so old records do not page after an upgrade. ALERTS then keeps
+        # it firing until a later success. That success is remembered for longer than the alert, because it may be deleted.
+        - alert: RecoveryPlanRunFailed
+          expr: >-
+            max by (namespace, plan, run, mode) ((farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"} > time() - 3600
+            or farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"} and on (namespace, run) last_over_time(ALERTS{alertname="RecoveryPlanRunFailed"}[1d]))
+            unless farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Failed"}
+            < on (namespace, plan) group_left () max by (namespace, plan) (max_over_time(farshore_plan_run_end_timestamp_seconds{mode!="Test", result="Completed"}[2d])))
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"{{ $labels.mode }} run {{ $labels.run }} of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} has failed"`}}
+            description: {{`"Its record shows where each workload is. Run: kubectl dr -n {{ $labels.namespace }} run status {{ $labels.run }}"`}}
+            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/run.md#if-it-differs"
+        - alert: RecoveryPlanTestFailed
+          expr: >-
+            max by (namespace, plan, run) ((farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"} > time() - 3600
+            or farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"} and on (namespace, run) last_over_time(ALERTS{alertname="RecoveryPlanTestFailed"}[1d]))
+            unless farshore_plan_run_end_timestamp_seconds{mode="Test", result="Failed"}
+            < on (namespace, plan) group_left () max by (namespace, plan) (max_over_time(farshore_plan_run_end_timestamp_seconds{mode="Test", result="Completed"}[2d])))
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"Test {{ $labels.run }} of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} has failed"`}}
+            description: {{`"Run: kubectl dr -n {{ $labels.namespace }} run status {{ $labels.run }}"`}}
+            runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans/test.md#see-the-result"
         - alert: RecoveryPlanOperatorDown
           expr: absent(farshore_build_info{process="plan-operator"})
           for: 5m

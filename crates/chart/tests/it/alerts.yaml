@@ -59,3 +59,103 @@ tests:
         exp_samples:
           - { labels: '{alertname="TestudoInstanceNotProtected", name="shop"}', value: 1 }
           - { labels: '{alertname="TestudoInstanceNotRecoverable", name="blog"}', value: 1 }
+
+  - name: an approval alerts at once with its command, until it is given
+    interval: 1m
+    input_series:
+      - series: farshore_plan_approval_deadline_timestamp_seconds{namespace="dr", plan="shop", run="one", step="go-live", pod="a"}
+        values: 900x4 stale
+      - series: farshore_plan_approval_deadline_timestamp_seconds{namespace="dr", plan="shop", run="one", step="go-live", pod="b"}
+        values: 900x4 stale
+    alert_rule_test:
+      - alertname: RecoveryPlanApprovalWaiting
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: { namespace: dr, plan: shop, run: one, step: go-live, severity: critical }
+            exp_annotations:
+              summary: RecoveryPlan dr/shop waits for the approval of step go-live
+              description: "The step fails at 1970-01-01 00:15:00 +0000 UTC. Run: kubectl dr -n dr run approve one go-live"
+              runbook_url: docs/plans/run.md#3-approve
+      - { alertname: RecoveryPlanApprovalWaiting, eval_time: 5m, exp_alerts: [] }
+
+  - name: a failed run alerts until a later run completes, even one that is then deleted
+    interval: 1m
+    input_series:
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="earlier", mode="Planned", result="Completed", pod="a"}
+        values: -60x200
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="one", mode="Planned", result="Failed", pod="a"}
+        values: 0x200
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="one", mode="Planned", result="Failed", pod="b"}
+        values: 0x200
+      # None of these three resolves it.
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="test", mode="Test", result="Completed", pod="a"}
+        values: _x10 600x190
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="aborted", mode="Planned", result="Aborted", pod="a"}
+        values: _x10 600x190
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="blog", run="other", mode="Planned", result="Completed", pod="a"}
+        values: _x10 600x190
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="two", mode="Unplanned", result="Completed", pod="a"}
+        values: _x150 9000x2 stale
+    promql_expr_test:
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 149m
+        exp_samples: [{ labels: '{run="one"}', value: 1 }]
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 150m
+        exp_samples: []
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 190m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: RecoveryPlanRunFailed
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: { namespace: dr, plan: shop, run: one, mode: Planned, severity: critical }
+            exp_annotations:
+              summary: Planned run one of RecoveryPlan dr/shop has failed
+              description: "Its record shows where each workload is. Run: kubectl dr -n dr run status one"
+              runbook_url: docs/plans/run.md#if-it-differs
+
+  - name: failed runs and tests from before an upgrade do not alert
+    interval: 1m
+    input_series:
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="one", mode="Planned", result="Failed", pod="a"}
+        values: -7200x20
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="test", mode="Test", result="Failed", pod="a"}
+        values: -7200x20
+    promql_expr_test:
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 0m
+        exp_samples: []
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 20m
+        exp_samples: []
+
+  - name: a failed test of a plan alerts again after an outage of the operator, until it is deleted or one passes
+    interval: 1m
+    input_series:
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="shop", run="one", mode="Test", result="Failed", pod="a"}
+        values: 0x69 stale _x29 0x19 stale
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="blog", run="two", mode="Test", result="Failed", pod="a"}
+        values: _x5 300x125
+      - series: farshore_plan_run_end_timestamp_seconds{namespace="dr", plan="blog", run="three", mode="Test", result="Completed", pod="a"}
+        values: _x20 1200x110
+    promql_expr_test:
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{run="one"}', value: 1 }, { labels: '{run="two"}', value: 1 }]
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 110m
+        exp_samples: [{ labels: '{run="one"}', value: 1 }]
+      - expr: count by (run) (ALERTS{alertname=~"RecoveryPlan(Run|Test)Failed", alertstate="firing"})
+        eval_time: 120m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: RecoveryPlanTestFailed
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: { namespace: dr, plan: shop, run: one, severity: warning }
+            exp_annotations:
+              summary: Test one of RecoveryPlan dr/shop has failed
+              description: "Run: kubectl dr -n dr run status one"
+              runbook_url: docs/plans/test.md#see-the-result

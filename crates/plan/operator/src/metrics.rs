@@ -1,10 +1,11 @@
-//! The metrics of plans, from their status.
+//! The metrics of plans and their runs, from their status.
 
 use farshore_common::{conditions, meta};
-use farshore_plan_api::RecoveryPlan;
-use farshore_plan_api::plan::{RecoveryPlanStatus, condition};
+use farshore_plan_api::plan::{Mode, RecoveryPlanStatus, condition};
+use farshore_plan_api::run::{Action, State};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_runtime::frame::Frame;
-use farshore_runtime::metrics::{Figures, labels};
+use farshore_runtime::metrics::{Figures, Labels, labels};
 
 use crate::Result;
 
@@ -71,5 +72,112 @@ pub async fn read(frame: Frame) -> Result<Figures> {
         });
         figures.gauge(name, help, samples);
     }
+    let runs = frame.own::<RecoveryRun>("").list("").await?;
+    add_runs(&mut figures, &runs);
     Ok(figures)
+}
+
+fn add_runs(figures: &mut Figures, runs: &[RecoveryRun]) {
+    figures.gauge(
+        "farshore_plan_approval_deadline_timestamp_seconds",
+        "When a step that waits for approval times out",
+        runs.iter().flat_map(approvals),
+    );
+    figures.gauge(
+        "farshore_plan_run_end_timestamp_seconds",
+        "When a run ended, with its result",
+        runs.iter().filter_map(end),
+    );
+}
+
+fn run_labels(run: &RecoveryRun, more: Labels) -> Labels {
+    let (namespace, name) = meta::namespace_and_name(&run.metadata);
+    let plan = run.spec.plan_ref.name.as_str();
+    let mut all = labels([("namespace", namespace), ("plan", plan), ("run", name)]);
+    all.extend(more);
+    all
+}
+
+fn approvals(run: &RecoveryRun) -> Vec<(Labels, i64)> {
+    let mut samples = Vec::new();
+    for task in run.tasks() {
+        if task.action == Action::Approval
+            && task.state == State::Running
+            && let Some(deadline) = task.deadline()
+        {
+            let step = labels([("step", task.step.as_str())]);
+            samples.push((run_labels(run, step), deadline.0.as_second()));
+        }
+    }
+    samples
+}
+
+fn end(run: &RecoveryRun) -> Option<(Labels, i64)> {
+    // A search for an undamaged recovery point is expected to fail, and its success proves nothing about the plan.
+    if run.spec.mode == Mode::Test && !run.verifies_plan() {
+        return None;
+    }
+    let at = run.status.as_ref()?.completion_time.as_ref()?.0;
+    let outcome = labels([
+        ("mode", run.spec.mode.as_str()),
+        ("result", run.phase()?.as_str()),
+    ]);
+    Some((run_labels(run, outcome), at.as_second()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    const TIME: &str = "1970-01-01T00:01:40.000000Z";
+
+    fn samples(mut spec: Value, status: Value) -> Vec<String> {
+        spec["planRef"] = json!({ "name": "shop" });
+        let run = json!({
+            "apiVersion": "farshore.io/v1alpha1", "kind": "RecoveryRun",
+            "metadata": { "namespace": "dr", "name": "one" }, "spec": spec, "status": status,
+        });
+        let mut figures = Figures::default();
+        add_runs(&mut figures, &[serde_json::from_value(run).unwrap()]);
+        let text = figures.text();
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        lines.map(String::from).collect()
+    }
+
+    #[test]
+    fn only_an_approval_that_waits_has_a_deadline() {
+        let task = |step: &str, action: &str, state: &str| {
+            json!({
+                "name": step, "step": step, "action": action, "stage": "Recover", "state": state,
+                "startTime": TIME, "timeoutSeconds": 900,
+            })
+        };
+        let steps = [
+            task("given", "Approval", "Completed"),
+            task("go-live", "Approval", "Running"),
+            task("dns", "Job", "Running"),
+        ];
+        let status = json!({ "phase": "WaitingForApproval", "steps": steps });
+        assert_eq!(
+            samples(json!({ "mode": "Planned" }), status),
+            [
+                r#"farshore_plan_approval_deadline_timestamp_seconds{namespace="dr",plan="shop",run="one",step="go-live"} 1000"#
+            ]
+        );
+    }
+
+    #[test]
+    fn a_run_reports_its_end_unless_it_searches_for_a_point() {
+        let failed = json!({ "phase": "Failed", "completionTime": TIME });
+        assert_eq!(
+            samples(json!({ "mode": "Test" }), failed.clone()),
+            [
+                r#"farshore_plan_run_end_timestamp_seconds{namespace="dr",plan="shop",run="one",mode="Test",result="Failed"} 100"#
+            ]
+        );
+        let search = json!({ "mode": "Test", "before": "1970-01-01T00:00:00Z" });
+        assert!(samples(search, failed).is_empty());
+    }
 }
