@@ -63,6 +63,23 @@ spec:
       expr: increase(siterecovery_failover_total{result=~"Failed|Blocked"}[15m]) > 0
       labels:
         severity: critical
+    - alert: SiteRecoveryTestFailed
+      annotations:
+        description: "Run: kubectl dr explain tf/{{ $labels.test }} --zone {{ $labels.zone }}"
+        runbook_url: docs/site-recovery/test.md#if-it-differs
+        summary: >-
+          TestFailover {{ $labels.test }} of ProtectionGroup {{ $labels.group }} has
+          failed
+      expr: >-
+        max by (zone, group, test)
+        ((siterecovery_test_failover_end_timestamp_seconds{result="Failed"} > time() - 3600 or
+        siterecovery_test_failover_end_timestamp_seconds{result="Failed"} and on (zone, test)
+        last_over_time(ALERTS{alertname="SiteRecoveryTestFailed"}[1d])) unless
+        siterecovery_test_failover_end_timestamp_seconds{result="Failed"} < on (zone, group) group_left () max by (zone, group)
+        (max_over_time(siterecovery_test_failover_end_timestamp_seconds{result="Completed"}[2d])))
+      for: 5m
+      labels:
+        severity: warning
     - alert: SiteRecoveryPointFailing
       annotations:
         description: "See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"

@@ -70,6 +70,21 @@ spec:
             summary: {{`"A failover of ProtectionGroup {{ $labels.group }} ended {{ $labels.result }}"`}}
             description: {{`"The FailoverRequest has the cause. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"`}}
             runbook_url: "{{ $docs }}/site-recovery/troubleshooting.md#a-failover-is-stuck"
+        # Only a failure of the last hour starts this alert, so old records do not page after an upgrade. ALERTS then keeps
+        # it firing until a later success. That success is remembered for longer than the alert, because it may be deleted.
+        - alert: SiteRecoveryTestFailed
+          expr: >-
+            max by (zone, group, test) ((siterecovery_test_failover_end_timestamp_seconds{result="Failed"} > time() - 3600
+            or siterecovery_test_failover_end_timestamp_seconds{result="Failed"} and on (zone, test) last_over_time(ALERTS{alertname="SiteRecoveryTestFailed"}[1d]))
+            unless siterecovery_test_failover_end_timestamp_seconds{result="Failed"}
+            < on (zone, group) group_left () max by (zone, group) (max_over_time(siterecovery_test_failover_end_timestamp_seconds{result="Completed"}[2d])))
+          # A recovery plan deletes its failed tests, and has its own alert.
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"TestFailover {{ $labels.test }} of ProtectionGroup {{ $labels.group }} has failed"`}}
+            description: {{`"Run: kubectl dr explain tf/{{ $labels.test }} --zone {{ $labels.zone }}"`}}
+            runbook_url: "{{ $docs }}/site-recovery/test.md#if-it-differs"
         - alert: SiteRecoveryPointFailing
           expr: siterecovery_recovery_point_failing == 1
           for: 5m

@@ -15,6 +15,34 @@ tests:
         exp_samples: [{ value: 1 }]
       - { expr: 'ALERTS{alertname="TestudoOperatorDown"}', eval_time: 27m, exp_samples: [] }
 
+  - name: a failed test failover alerts until one passes, unless it is old or soon deleted
+    interval: 1m
+    input_series:
+      - series: siterecovery_test_failover_end_timestamp_seconds{zone="metro", group="shop", test="friday", result="Failed"}
+        values: 0x120
+      - series: siterecovery_test_failover_end_timestamp_seconds{zone="metro", group="shop", test="monday", result="Completed"}
+        values: _x100 6000x2 stale
+      - series: siterecovery_test_failover_end_timestamp_seconds{zone="metro", group="blog", test="old", result="Failed"}
+        values: -7200x120
+      - series: siterecovery_test_failover_end_timestamp_seconds{zone="metro", group="blog", test="of-a-plan", result="Failed"}
+        values: _x3 180x2 stale
+    promql_expr_test:
+      - expr: count by (test) (ALERTS{alertname=~"SiteRecoveryTestFailed", alertstate="firing"})
+        eval_time: 99m
+        exp_samples: [{ labels: '{test="friday"}', value: 1 }]
+      - expr: count by (test) (ALERTS{alertname=~"SiteRecoveryTestFailed", alertstate="firing"})
+        eval_time: 110m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: SiteRecoveryTestFailed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { zone: metro, group: shop, test: friday, severity: warning }
+            exp_annotations:
+              summary: TestFailover friday of ProtectionGroup shop has failed
+              description: "Run: kubectl dr explain tf/friday --zone metro"
+              runbook_url: docs/site-recovery/test.md#if-it-differs
+
   - name: reconcile errors alert only if they go on
     interval: 1m
     input_series:

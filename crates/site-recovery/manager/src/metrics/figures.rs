@@ -24,6 +24,7 @@ pub(super) fn add(figures: &mut Figures, seen: &Seen, now: Timestamp) {
     replication(figures, seen);
     failovers(figures, seen, now);
     points(figures, seen);
+    test_results(figures, seen);
     let groups = seen.groups.iter().map(|group| application(group, seen));
     figures.applications("site-recovery", &Vec::from_iter(groups));
 }
@@ -63,6 +64,40 @@ fn passed_at(test: &TestFailover) -> Option<Timestamp> {
     };
     let condition = conditions::get(&test.status.as_ref()?.conditions, last)?;
     (condition.status == "True").then_some(condition.last_transition_time.0)
+}
+
+/// A test's result and its time. Both are known before the cleanup, which may come days later.
+fn test_result(failover: &TestFailover) -> Option<(TestPhase, Timestamp)> {
+    let all = &failover.status.as_ref()?.conditions;
+    let hooks = conditions::get(all, test::VERIFIED).filter(|c| c.status == "False");
+    // These reasons end a test without a finding about the group.
+    let interruptions = [test::FAILOVER_STARTED, test::RESTORED];
+    let failed = conditions::get(all, test::FAILED)
+        .filter(|c| c.status == "True" && !interruptions.contains(&c.reason.as_str()));
+    match hooks.or(failed) {
+        Some(failure) => Some((TestPhase::Failed, failure.last_transition_time.0)),
+        None => Some((TestPhase::Completed, passed_at(failover)?)),
+    }
+}
+
+fn test_results(figures: &mut Figures, seen: &Seen) {
+    let zone = seen.zone.name_any();
+    let samples = seen.tests.iter().filter_map(|failover| {
+        let (result, at) = test_result(failover)?;
+        let name = failover.name_any();
+        let of_test = labels([
+            ("zone", zone.as_str()),
+            ("group", failover.spec.protection_group_ref.name.as_str()),
+            ("test", name.as_str()),
+            ("result", result.as_str()),
+        ]);
+        Some((of_test, at.as_second()))
+    });
+    figures.gauge(
+        "siterecovery_test_failover_end_timestamp_seconds",
+        "When a test failover passed or failed",
+        samples,
+    );
 }
 
 fn protection(figures: &mut Figures, seen: &Seen) {
@@ -204,4 +239,42 @@ fn failovers(figures: &mut Figures, seen: &Seen, now: Timestamp) {
         "Test failovers of the group whose test VMs may exist",
         groups().map(|group| (of_group(&group), active(&group) as i64)),
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The result of a test with these conditions: type, status and reason. Each is one second after the one before.
+    fn result(all: &[(&str, &str, &str)]) -> Option<(TestPhase, i64)> {
+        let all = all.iter().enumerate().map(|(second, (type_, status, reason))| {
+            let time = format!("1970-01-01T00:00:0{second}Z");
+            json!({ "type": type_, "status": status, "reason": reason, "message": "", "lastTransitionTime": time })
+        });
+        let all = Vec::from_iter(all);
+        let failover = json!({
+            "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "TestFailover", "metadata": { "name": "friday" },
+            "spec": { "protectionGroupRef": { "name": "shop" } }, "status": { "conditions": all },
+        });
+        let (phase, at) = test_result(&serde_json::from_value(failover).unwrap())?;
+        Some((phase, at.as_second()))
+    }
+
+    #[test]
+    fn a_test_has_its_result_before_its_cleanup_and_none_if_it_is_interrupted() {
+        let started = (test::STARTED, "True", "Running");
+        let starting = (test::STARTED, "False", test::IN_PROGRESS);
+        let hook = (test::VERIFIED, "False", test::HOOK_FAILED);
+        let failed = |reason: &'static str| (test::FAILED, "True", reason);
+        assert_eq!(result(&[starting]), None);
+        assert_eq!(result(&[started]), Some((TestPhase::Completed, 0)));
+        assert_eq!(result(&[started, hook]), Some((TestPhase::Failed, 1)));
+        let cleaned_up = [started, hook, failed(test::HOOK_FAILED)];
+        assert_eq!(result(&cleaned_up), Some((TestPhase::Failed, 1)));
+        let timed_out = [starting, failed(test::SNAPSHOT_TIMEOUT)];
+        assert_eq!(result(&timed_out), Some((TestPhase::Failed, 1)));
+        assert_eq!(result(&[starting, failed(test::FAILOVER_STARTED)]), None);
+    }
 }
