@@ -73,6 +73,32 @@ spec:
             summary: {{`"A run of {{ $labels.kind }} {{ $labels.name }} has failed"`}}
             description: {{`"Its status has the cause. Run: kubectl -n {{ $labels.namespace }} describe {{ $labels.kind }} {{ $labels.name }}"`}}
             runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-sync-fails"
+        # Only a failure of the last hour starts such an alert, so old records do not page after an upgrade. ALERTS then keeps
+        # it firing until a later success. That success is remembered for longer than the alert, because it may be deleted.
+        - alert: TestudoFailoverFailed
+          expr: >-
+            max by (namespace, kind, name, operation) ((testudo_failover_end_timestamp_seconds{type="failover", result="Failed"} > time() - 3600
+            or testudo_failover_end_timestamp_seconds{type="failover", result="Failed"} and on (namespace, operation) last_over_time(ALERTS{alertname="TestudoFailoverFailed"}[1d]))
+            unless testudo_failover_end_timestamp_seconds{type="failover", result="Failed"}
+            < on (namespace, kind, name) group_left () max by (namespace, kind, name) (max_over_time(testudo_failover_end_timestamp_seconds{result="Completed"}[2d])))
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"Failover {{ $labels.operation }} of {{ $labels.kind }} {{ $labels.name }} has failed"`}}
+            description: {{`"Check whether it was rolled back. Run: kubectl dr explain do/{{ $labels.namespace }}/{{ $labels.operation }}"`}}
+            runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-failover-failed"
+        - alert: TestudoDrillFailed
+          expr: >-
+            max by (namespace, kind, name, drill) ((testudo_drill_end_timestamp_seconds{result="Failed"} > time() - 3600
+            or testudo_drill_end_timestamp_seconds{result="Failed"} and on (namespace, drill) last_over_time(ALERTS{alertname="TestudoDrillFailed"}[1d]))
+            unless testudo_drill_end_timestamp_seconds{result="Failed"}
+            < on (namespace, kind, name) group_left () max by (namespace, kind, name) (max_over_time(testudo_drill_end_timestamp_seconds{result="Completed"}[2d])))
+          # A recovery plan deletes its failed drills, and has its own alert.
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"Drill {{ $labels.drill }} of {{ $labels.kind }} {{ $labels.name }} has failed"`}}
+            description: {{`"Run: kubectl dr explain drill/{{ $labels.namespace }}/{{ $labels.drill }}"`}}
+            runbook_url: "{{ $docs }}/testudo/test.md#if-it-differs"
         - alert: TestudoClusterNotReady
           expr: min by (namespace, cluster) (testudo_cluster_ready) == 0
           for: 5m

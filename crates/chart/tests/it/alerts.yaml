@@ -55,6 +55,51 @@ tests:
         eval_time: 30m
         exp_samples: [{ labels: '{kind="DRCluster"}', value: 1 }]
 
+  - name: a failed failover or drill of Testudo alerts until a later success, unless it is old
+    interval: 1m
+    input_series:
+      - series: testudo_failover_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="shop", operation="to-west", type="failover", result="Failed"}
+        values: 0x120
+      - series: testudo_failover_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="shop", operation="first", type="cancel", result="Failed"}
+        values: _x80 4800x40
+      - series: testudo_failover_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="shop", operation="second", type="cancel", result="Completed"}
+        values: _x100 6000x20
+      - series: testudo_failover_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="blog", operation="old", type="failover", result="Failed"}
+        values: -7200x120
+      - series: testudo_drill_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="shop", drill="friday", result="Failed"}
+        values: 0x120
+      - series: testudo_drill_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="shop", drill="monday", result="Completed"}
+        values: _x90 5400x2 stale
+      - series: testudo_drill_end_timestamp_seconds{namespace="dr", kind="DisasterInstance", name="blog", drill="old", result="Failed"}
+        values: -7200x120
+    promql_expr_test:
+      - expr: count by (operation, drill) (ALERTS{alertname=~"Testudo(Failover|Drill)Failed", alertstate="firing"})
+        eval_time: 89m
+        exp_samples: [{ labels: '{operation="to-west"}', value: 1 }, { labels: '{drill="friday"}', value: 1 }]
+      - expr: count by (operation, drill) (ALERTS{alertname=~"Testudo(Failover|Drill)Failed", alertstate="firing"})
+        eval_time: 99m
+        exp_samples: [{ labels: '{operation="to-west"}', value: 1 }]
+      - expr: count by (operation, drill) (ALERTS{alertname=~"Testudo(Failover|Drill)Failed", alertstate="firing"})
+        eval_time: 100m
+        exp_samples: []
+    alert_rule_test:
+      - alertname: TestudoFailoverFailed
+        eval_time: 0m
+        exp_alerts:
+          - exp_labels: { namespace: dr, kind: DisasterInstance, name: shop, operation: to-west, severity: critical }
+            exp_annotations:
+              summary: Failover to-west of DisasterInstance shop has failed
+              description: "Check whether it was rolled back. Run: kubectl dr explain do/dr/to-west"
+              runbook_url: docs/testudo/troubleshooting.md#a-failover-failed
+      - alertname: TestudoDrillFailed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { namespace: dr, kind: DisasterInstance, name: shop, drill: friday, severity: warning }
+            exp_annotations:
+              summary: Drill friday of DisasterInstance shop has failed
+              description: "Run: kubectl dr explain drill/dr/friday"
+              runbook_url: docs/testudo/test.md#if-it-differs
+
   - name: an old standby is one alert, however many replicas report it
     interval: 1m
     input_series:

@@ -24,6 +24,7 @@ mod policy;
 mod probe;
 mod recoverable;
 mod restored_objects;
+mod results;
 mod runtime_config;
 mod served;
 mod statistics;
@@ -107,5 +108,6 @@ async fn read_metrics(cx: Context) -> Result<Figures> {
     statistics::export_metrics(&cx.hub().list("").await?, &mut figures);
     let (instances, drills) = (cx.hub().list("").await?, cx.hub().list("").await?);
     instance::export_metrics(&instances, &drills, cx.now(), &mut figures);
+    results::export_metrics(&cx.hub().list("").await?, &drills, &mut figures);
     Ok(figures)
 }
