@@ -82,6 +82,20 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: RamenRelocationFailed
+      annotations:
+        alert_type: DisasterRecovery
+        description: "Run: kubectl dr explain drpc/{{ $labels.obj_namespace }}/{{ $labels.obj_name }}"
+        runbook_url: docs/ramen/failover.md#if-it-differs
+        summary: >-
+          The relocation of DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has
+          failed, and rolls back
+      expr: >-
+        max by (obj_namespace, obj_name) (ramen_rollback_timestamp_seconds > time() -
+        3600 or ramen_rollback_timestamp_seconds and on (obj_namespace, obj_name)
+        last_over_time(ALERTS{alertname="RamenRelocationFailed"}[1d]))
+      labels:
+        severity: warning
     - alert: ApplicationCleanupPending
       annotations:
         alert_type: DisasterRecovery

@@ -79,6 +79,17 @@ spec:
             alert_type: DisasterRecovery
             description: {{`"DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has not completed its action. Its conditions Available and PeerReady have the cause. Run: kubectl dr explain drpc/{{ $labels.obj_namespace }}/{{ $labels.obj_name }}"`}}
             runbook_url: "{{ $docs }}/ramen/troubleshooting.md#a-failover-or-relocation-is-stuck"
+        # Only a rollback of the last hour starts this alert, so an old one does not page after an upgrade. ALERTS then keeps it firing.
+        - alert: RamenRelocationFailed
+          expr: >-
+            max by (obj_namespace, obj_name) (ramen_rollback_timestamp_seconds > time() - 3600
+            or ramen_rollback_timestamp_seconds and on (obj_namespace, obj_name) last_over_time(ALERTS{alertname="RamenRelocationFailed"}[1d]))
+          labels: { severity: warning }
+          annotations:
+            alert_type: DisasterRecovery
+            summary: {{`"The relocation of DRPC {{ $labels.obj_namespace }}/{{ $labels.obj_name }} has failed, and rolls back"`}}
+            description: {{`"Run: kubectl dr explain drpc/{{ $labels.obj_namespace }}/{{ $labels.obj_name }}"`}}
+            runbook_url: "{{ $docs }}/ramen/failover.md#if-it-differs"
         - alert: ApplicationCleanupPending
           expr: ramen_progression_state{state="WaitOnUserToCleanUp"} == 1
           for: 15m

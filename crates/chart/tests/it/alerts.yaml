@@ -119,6 +119,21 @@ tests:
               description: Its syncs fail, take too long, or have no schedule.
               runbook_url: docs/testudo/troubleshooting.md#a-sync-fails
 
+  - name: a relocation that rolled back alerts until its action is removed, unless it is old
+    interval: 1m
+    input_series:
+      - series: ramen_rollback_timestamp_seconds{obj_namespace="apps", obj_name="shop"}
+        values: 0x99 stale
+      - series: ramen_rollback_timestamp_seconds{obj_namespace="apps", obj_name="blog"}
+        values: -7200x120
+    promql_expr_test:
+      - expr: count by (obj_name) (ALERTS{alertname=~"RamenRelocationFailed", alertstate="firing"})
+        eval_time: 99m
+        exp_samples: [{ labels: '{obj_name="shop"}', value: 1 }]
+      - expr: count by (obj_name) (ALERTS{alertname=~"RamenRelocationFailed", alertstate="firing"})
+        eval_time: 100m
+        exp_samples: []
+
   - name: an instance that is not protected is not also reported as not recoverable
     interval: 1m
     input_series:

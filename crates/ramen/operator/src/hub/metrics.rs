@@ -2,7 +2,7 @@
 
 use farshore_common::conditions::{get, is_true};
 use farshore_common::meta::{self, annotation};
-use farshore_ramen_api::conditions::{GLOBAL_ACTION, PROTECTED, STALLED};
+use farshore_ramen_api::conditions::{GLOBAL_ACTION, PROTECTED, ROLLED_BACK, STALLED};
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Progression};
 use farshore_ramen_api::meta::{UNSCHEDULED, annotations};
 use farshore_ramen_api::policy::DrType;
@@ -187,6 +187,18 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
         "ramen_action_stalled",
         "1 if the DRPC's action is past its deadline",
         |app| app.flag(is_true(&app.status.conditions, STALLED)),
+    );
+    each(
+        "ramen_rollback_timestamp_seconds",
+        "When the DRPC's relocation failed and began to roll back",
+        |app| {
+            let rollback = get(&app.status.conditions, ROLLED_BACK)?;
+            // Deleting a DRPC rolls its relocation back too, which is no failure.
+            if app.drpc.metadata.deletion_timestamp.is_some() {
+                return None;
+            }
+            Some((app.labels([]), rollback.last_transition_time.0.as_second()))
+        },
     );
     each(
         "ramen_last_sync_timestamp_seconds",

@@ -58,6 +58,8 @@ async fn a_pod_that_appears_on_the_groups_storage_rolls_a_relocation_back_in_vir
     user.hears(member, "RolledBack", "True", &["pod app-2-ns/"])
         .await?;
     user.runs(member, "east").await?;
+    let rollback = user.gauge("ramen_rollback_timestamp_seconds", member);
+    assert!(rollback.await?.is_some());
     assert_eq!(user.vgr("east").await?["metadata"]["generation"], 1);
     Ok(())
 }
