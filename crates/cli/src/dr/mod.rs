@@ -6,6 +6,7 @@
 mod check;
 mod complete;
 mod context;
+mod create;
 mod events;
 mod explain;
 mod failover;
@@ -82,6 +83,8 @@ kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source e
 kubectl dr protect di/shop --wait
 kubectl dr unprotect vm/shop/db01 --wait
 kubectl dr unprotect di/shop --wait
+kubectl dr create plan shop --from east --wait
+kubectl dr create plan shop --from east --dry-run -o yaml
 kubectl dr failover shop --to west --dry-run
 kubectl dr failover plan/shop --wait
 kubectl dr failover -l tier=1 --to west --wait
@@ -147,6 +150,8 @@ enum Command {
     Protect(WithArgs<protect::Protect>),
     /// Stop protecting workloads; they keep their data
     Unprotect(WithArgs<unprotect::Unprotect>),
+    /// Create a recovery plan
+    Create(WithVerb<create::Verb>),
     /// Fail workloads or a plan over to the other cluster
     Failover(WithSelector<failover::Failover>),
     /// Fail a workload or a plan back to the cluster that it came from
@@ -294,6 +299,11 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Status(it) => return it.run(&access, status::Status::run).await,
         Command::Protect(it) => return it.run(&access, protect::Protect::run).await,
         Command::Unprotect(it) => return it.run(&access, unprotect::Unprotect::run).await,
+        Command::Create(WithVerb { verb, scope }) => {
+            let create::Verb::Plan(args) = verb;
+            let it = WithArgs { args, scope };
+            return it.run(&access, create::CreatePlan::run).await;
+        }
         Command::Failover(it) => return it.run(&access, failover::Failover::run).await,
         Command::Failback(it) => return it.run(&access, failover::Failback::run).await,
         Command::Test(it) => return it.run(&access, test_failover::Test::run).await,

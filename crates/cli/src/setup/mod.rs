@@ -1,7 +1,7 @@
 //! `kubectl dr install`: installs or upgrades the embedded charts as Helm releases. Everything is read and checked on all
 //! clusters before the first write.
 
-mod access;
+pub(crate) mod access;
 pub mod renew;
 mod testudo;
 mod values;

@@ -37,6 +37,14 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     page.follow("workloads-hub.yaml", &[]);
     terminal.does(NO_SCHEDULED_SYNCS);
     page.follow("plans/shop.yaml", &[]);
+    let create = "kubectl dr create plan site --from east";
+    terminal.exits(4, &format!("{create} -n default"));
+    let manifest = parsed(&terminal, &format!("{create} --dry-run"));
+    page.follow("create plan", &[]);
+    let stored = parsed(&terminal, "kubectl -n dr-plans get recoveryplan/site");
+    assert_eq!(stored["spec"]["primary"], manifest["spec"]["primary"]);
+    says(&terminal.exits(4, create), &["already exists"]);
+    terminal.does("kubectl -n dr-plans delete recoveryplan/site --timeout=3m");
     let example = crate::terminal::page("examples/plans/shop.yaml");
     let (_comment, manifest) = example.split_once('\n').unwrap();
     says(&page.take("kind: RecoveryPlan"), &[manifest]);
