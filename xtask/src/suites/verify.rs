@@ -80,7 +80,7 @@ pub(super) const PARTS: &[Part] = &[
         "a real Prometheus scrapes the lab, alerts, and has data for every dashboard",
         |shell| shell.tests(&["monitoring::"], &["--include-ignored"]),
     )
-    .tools(&["prometheus"]),
+    .tools(&["prometheus", "amtool"]),
     Part::new(
         "pairs",
         "each operation of an engine during each other",

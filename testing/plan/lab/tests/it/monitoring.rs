@@ -2,6 +2,8 @@
 
 mod prometheus;
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context, Result, ensure};
 use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE};
 use farshore_lab::lab::Lab;
@@ -230,6 +232,40 @@ fn dashboard_queries(objects: &[(&str, Value)]) -> Result<Vec<String>> {
         }
     }
     Ok(queries)
+}
+
+/// The receivers to which the example's Alertmanager sends an alert. `amtool` only reads the file.
+async fn receivers(alert: &str) -> Result<String> {
+    let example = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../examples/monitoring/alertmanager.yaml"
+    );
+    let mut amtool = tokio::process::Command::new("amtool");
+    amtool.args(["config", "routes", "test", "--config.file", example]);
+    amtool.arg(format!("alertname={alert}"));
+    let output = amtool.output().await.context("starting amtool")?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{alert}: {error}");
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+}
+
+#[tokio::test]
+#[ignore = "needs amtool: cargo xtask verify monitoring"]
+async fn the_example_of_alertmanager_routes_every_alert_to_its_webhook() -> Result<()> {
+    let objects = monitoring_objects()?;
+    // The console's chart is not among those objects.
+    let mut alerts = BTreeSet::from(["FarshoreConsoleDown"]);
+    for (_, object) in &objects {
+        for group in items(&object["spec"]["groups"]) {
+            alerts.extend(items(&group["rules"]).filter_map(|rule| rule["alert"].as_str()));
+        }
+    }
+    ensure!(alerts.len() > 40, "{alerts:?}");
+    for alert in alerts {
+        assert_eq!(receivers(alert).await?, "farshore", "{alert}");
+    }
+    assert_eq!(receivers("KubePodNotReady").await?, "none");
+    Ok(())
 }
 
 #[tokio::test]
