@@ -1,11 +1,12 @@
 //! What the CLIs and the console know about workloads, without I/O: [`sources`] names what they read of the hub, [`board`]
 //! gives each workload its state, [`assess`] judges a failover, and [`whatif`] does that for an assumed loss.
 //! [`points`] has its recovery points, and [`dependents`] what its deletion would affect.
-//! [`new_plan`] writes a plan for what is protected.
+//! [`new_plan`] writes a plan for what is protected, and [`fleet`] paces the protection of many VMs.
 
 pub mod assess;
 pub mod board;
 pub mod dependents;
+pub mod fleet;
 pub mod new_plan;
 pub mod points;
 mod schema;

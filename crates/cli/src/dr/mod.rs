@@ -12,6 +12,7 @@ mod explain;
 mod failover;
 #[cfg(test)]
 mod fixtures;
+mod fleet;
 mod inventory;
 mod name;
 mod object;
@@ -78,6 +79,8 @@ kubectl dr status pg/shop -v
 kubectl dr status -n shop -o wide
 kubectl dr status --bundle bundle.tar.gz
 kubectl dr protect shop/db01 shop/web01 --group shop --wait
+kubectl dr protect -n erp -l tier=gold --group erp --wait
+kubectl dr protect -n erp --all --dry-run
 kubectl dr protect namespace/shop --wait
 kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source east
 kubectl dr protect di/shop --wait

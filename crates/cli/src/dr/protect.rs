@@ -15,7 +15,8 @@ use super::inventory::Inventory;
 use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Proposal, Submission, submit};
-use super::{overlap, ramen, sites, snapshots, testudo};
+use super::scope::Selector;
+use super::{fleet, overlap, ramen, sites, snapshots, testudo};
 use crate::cluster::name;
 use crate::exit::{Exit, advise};
 use crate::lookup::{self, Lookup};
@@ -33,15 +34,21 @@ const NAMESPACES: &str = "Namespaces (Testudo)";
     mut_arg("source", |arg| arg.help("Cluster that runs the VMs or the Placement's application [default for VMs: the zone's primary]")),
     mut_arg("policy", |arg| arg.help("For a Placement, the DRPolicy [default: the only one]; for VMs, the DRBDReplicationPolicy to record")),
     mut_arg("dry_run", |arg| arg.help("Print the preview and change nothing; exits with 4 if it would be refused")),
+    mut_arg("selector", |arg| arg.help("Protect the VMs of the namespace of -n that have these labels now, such as tier=gold: a few at a time, and online").conflicts_with("reuse_standby")),
     mut_args(|arg| match arg.get_id().as_str() {
-        "online" | "copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
+        "selector" | "online" | "copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
         _ => arg,
     }),
 )]
 pub struct Protect {
     /// NAMESPACE/VM, or VM with -n; namespace/NAME; placement/NAME with -n; or di/NAME or dg/NAME, to get a standby again after a failover
-    #[arg(required = true, value_name = "WHAT", value_parser = target)]
+    #[arg(required_unless_present_any = ["selector", "all"], conflicts_with_all = ["selector", "all"], value_name = "WHAT", value_parser = target)]
     targets: Vec<Target>,
+    #[command(flatten)]
+    labels: Selector,
+    /// As -l, for all VMs of the namespace
+    #[arg(long, conflicts_with_all = ["selector", "reuse_standby"], help_heading = VMS)]
+    all: bool,
     #[command(flatten)]
     options: ProtectOptions,
     /// Group to put the VMs in; it is created if it does not exist. A VM fails over only with a group
@@ -109,6 +116,10 @@ fn label(text: &str) -> Result<(String, String), &'static str> {
 impl Protect {
     pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
         self.check_flags(&cx.hub)?;
+        if self.all || self.labels.selector.is_some() {
+            let (selector, group) = (self.labels.selector.as_deref(), self.group.as_deref());
+            return Box::pin(fleet::protect(cx, selector, group, self.options)).await;
+        }
         if let Target::Vm(_) = self.targets[0] {
             return self.protect_vms(cx).await;
         }
@@ -134,14 +145,19 @@ impl Protect {
 
     /// A flag of another engine would silently do nothing.
     fn check_flags(&self, hub: &Hub) -> anyhow::Result<()> {
-        let (first, options) = (&self.targets[0], &self.options);
-        let kind = std::mem::discriminant;
-        if self.targets.iter().any(|other| kind(other) != kind(first)) {
+        let (first, options) = (self.targets.first(), &self.options);
+        let kind = std::mem::discriminant::<Target>;
+        if self
+            .targets
+            .iter()
+            .any(|other| Some(kind(other)) != first.map(kind))
+        {
             return Err(Exit::Usage.because("protect one kind of thing at a time"));
         }
-        let is_vm = matches!(first, Target::Vm(_));
-        let is_namespace = matches!(first, Target::Namespace(_));
-        let is_placement = matches!(first, Target::Placement(_));
+        // Without a name, -l or --all selects VMs.
+        let is_vm = matches!(first, None | Some(Target::Vm(_)));
+        let is_namespace = matches!(first, Some(Target::Namespace(_)));
+        let is_placement = matches!(first, Some(Target::Placement(_)));
         let flags = [
             ("--source", options.source.is_some(), is_vm || is_placement),
             ("--policy", options.policy.is_some(), is_vm || is_placement),

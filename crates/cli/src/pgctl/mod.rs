@@ -14,7 +14,7 @@ pub(crate) mod options;
 pub(crate) mod plans;
 pub(crate) mod plugin;
 pub(crate) mod protect;
-mod protect_plan;
+pub(crate) mod protect_plan;
 pub(crate) mod readiness;
 pub(crate) mod recover;
 mod repair;

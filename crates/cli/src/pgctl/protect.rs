@@ -376,6 +376,17 @@ impl Protect {
         session: &Session,
         all: &[ProtectionRequest],
     ) -> anyhow::Result<Vec<Plan>> {
+        let (mut plans, link) = self.observe(session, all).await?;
+        Plan::predict(&mut plans, &link);
+        Ok(plans)
+    }
+
+    /// The plans without their times, and the link on which those depend.
+    pub async fn observe(
+        &self,
+        session: &Session,
+        all: &[ProtectionRequest],
+    ) -> anyhow::Result<(Vec<Plan>, Link)> {
         let source = self.source(session);
         let target = session.peer_of(source)?;
         let failed = |cause| unreadable(source, &cause);
@@ -424,15 +435,18 @@ impl Protect {
                 .for_each(|lookup| plan.add(lookup, self.options.dry_run));
             plans.push(plan);
         }
-        Plan::predict(&mut plans, &link);
-        Ok(plans)
+        Ok((plans, link))
     }
 
-    /// Prints the previews, with what the hub responds to a dry run of each request.
-    async fn check(&self, session: &Session, all: &[ProtectionRequest]) -> anyhow::Result<()> {
-        let mut plans = self.plans(session, all).await?;
+    /// Adds to the plans what the hub responds to a dry run of each request.
+    pub async fn validate(
+        &self,
+        session: &Session,
+        all: &[ProtectionRequest],
+        plans: &mut [Plan],
+    ) -> anyhow::Result<()> {
         let path = rest::collection::<ProtectionRequest>(&session.namespace);
-        for (vm, plan) in self.vms.iter().zip(&mut plans) {
+        for (vm, plan) in self.vms.iter().zip(plans) {
             if let Some(there) = all.iter().find(|r| r.vm() == *vm) {
                 plan.refused
                     .extend(self.existing(session, there).err().map(|e| e.to_string()));
@@ -460,6 +474,13 @@ impl Protect {
             }
             plan.refused.extend(zone::missing_module(&session.zone));
         }
+        Ok(())
+    }
+
+    /// Prints the previews of a dry run.
+    async fn check(&self, session: &Session, all: &[ProtectionRequest]) -> anyhow::Result<()> {
+        let mut plans = self.plans(session, all).await?;
+        self.validate(session, all, &mut plans).await?;
         session.print(
             &json!({ "vms": plans }),
             &format!("{}\nNothing was changed.", plans_text(&plans)),
@@ -479,7 +500,7 @@ impl Protect {
     }
 
     /// The request to create for a VM.
-    fn request(
+    pub fn request(
         &self,
         session: &Session,
         vm: &VmRef,

@@ -28,6 +28,8 @@ const SWITCH_SECONDS: i64 = 10;
 const START_SECONDS: i64 = 20;
 /// An instance that became Ready later than this has probably been Ready before.
 const LONGEST_START_SECONDS: i64 = 900;
+/// The preview proposes `--online` if that saves more downtime than this.
+const NOTABLE_SECONDS: i64 = 60;
 
 /// The VMs, instances and claims of one namespace, by name.
 #[derive(Default)]
@@ -96,13 +98,28 @@ pub struct Plan {
 pub struct FirstSync {
     mode: SyncMode,
     /// The size of each disk.
-    disks: Vec<i64>,
-    is_off: bool,
+    pub disks: Vec<i64>,
+    pub is_off: bool,
     grace_seconds: i64,
     /// From the creation of its instance until that was Ready.
     last_start_seconds: Option<i64>,
     /// Without a readiness probe, an instance is Ready before its guest has booted.
     has_probe: bool,
+}
+
+impl FirstSync {
+    fn stop_seconds(&self) -> i64 {
+        self.grace_seconds.min(LONGEST_SHUTDOWN_SECONDS)
+    }
+
+    fn start_seconds(&self) -> i64 {
+        self.last_start_seconds.unwrap_or(START_SECONDS)
+    }
+
+    /// The downtime of a running VM that syncs online.
+    pub fn restart_seconds(&self) -> i64 {
+        self.stop_seconds() + SWITCH_SECONDS + self.start_seconds()
+    }
 }
 
 impl Plan {
@@ -245,6 +262,13 @@ impl Plan {
         bytes
     }
 
+    /// Its warnings, without their mark.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        self.plan
+            .iter()
+            .filter_map(|it| it.strip_prefix("Warning: "))
+    }
+
     pub fn text(&self) -> String {
         let refused = self.refused.iter().map(|why| format!("Refused: {why}"));
         let lines = self.plan.iter().cloned().chain(refused);
@@ -277,16 +301,16 @@ fn downtime(vm: &FirstSync, link: &Link) -> Vec<String> {
             rounded(sync)
         )];
     }
-    let stop = vm.grace_seconds.min(LONGEST_SHUTDOWN_SECONDS);
-    let (start, origin) = match vm.last_start_seconds {
-        Some(seconds) => (seconds, " (as its last start)"),
-        None => (START_SECONDS, ""),
+    let (stop, start) = (vm.stop_seconds(), vm.start_seconds());
+    let origin = match vm.last_start_seconds {
+        Some(_) => " (as its last start)",
+        None => "",
     };
     let boot = match vm.has_probe && vm.last_start_seconds.is_some() {
         true => "",
         false => ", plus the guest's boot",
     };
-    let restart = stop + SWITCH_SECONDS + start;
+    let restart = vm.restart_seconds();
     let bytes = vm.disks.iter().copied().fold(0, i64::saturating_add);
     let limit = offline_limit(bytes, link.max_kibps).as_secs();
     let (online, offline) = (
@@ -309,14 +333,22 @@ fn downtime(vm: &FirstSync, link: &Link) -> Vec<String> {
             format!("about {offline} (with --online: about {online})"),
         ),
     };
-    vec![
+    let mut lines = vec![
         format!("Prepare both clusters, then stop the VM and switch its disks. {step}"),
         format!("Expected downtime: {expected}{boot}."),
         format!(
             "This assumes {stop} s to shut down (with a grace period of {} s), {SWITCH_SECONDS} s to switch the disks, {start} s to start{origin}, and {syncing}.",
             vm.grace_seconds
         ),
-    ]
+    ];
+    let saved = sync.min(limit);
+    if vm.mode == SyncMode::Offline && saved > NOTABLE_SECONDS {
+        lines.push(format!(
+            "To save about {} of downtime, add --online.",
+            rounded(saved)
+        ));
+    }
+    lines
 }
 
 #[cfg(test)]
@@ -380,6 +412,7 @@ mod tests {
             // The larger disk, of 59 GiB, takes 6042 s at 10 MiB/s.
             "Expected downtime: about 1 h 44 min (with --online: about 4 min)",
             "after 3 h 30 min at the latest",
+            "To save about 1 h 41 min of downtime, add --online.",
             "grace period of 180 s",
             "(the policy's maximum)",
             "VirtualMachineSnapshot",
@@ -389,6 +422,7 @@ mod tests {
         }
         assert!(!text.contains("Refused"), "{text}");
         let online = plan(&[("db", &db)], "Online", 0).text();
+        assert!(!online.contains("add --online"), "{online}");
         assert!(online.contains("it then takes 4 h 12 min"), "{online}");
         assert!(
             online.contains("about 4 min (without --online: about 14 min)"),

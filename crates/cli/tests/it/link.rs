@@ -29,7 +29,7 @@ fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
     page.follow("protect", &["at 100 MiB/s (the link's throughput"]);
     page.finish();
 
-    terminal.does("kubectl dr protect shop/db01 --group shop --target-node west-1 --yes --wait");
+    protect_by_label(&terminal);
     maintain_the_replicas(&terminal);
     change_the_vm(&terminal);
 
@@ -39,6 +39,28 @@ fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
         &["link-ports", "no port is reachable", "Allow TCP 700"],
     );
     assert!(terminal.close());
+}
+
+/// Leaves db01 in the group shop, with its standby on west-1, and web01 unprotected.
+fn protect_by_label(terminal: &Terminal) {
+    let mut page = Reader::of(terminal, &["docs/site-recovery/protect-many.md"]);
+    page.follow("label vm", &[]);
+    page.follow("--dry-run", &["1 to protect", "Longest downtime"]);
+    for (code, words) in [
+        (2, "--all"),
+        (2, "-n shop -l tier=gold"),
+        (2, "-n shop --all db01 --yes"),
+        (2, "-n shop -l 'tier in gold' --yes"),
+        (1, "-n shop -l tier=none --yes"),
+    ] {
+        terminal.exits(code, &format!("kubectl dr protect {words}"));
+    }
+    let protect = page.take("--wait");
+    terminal.does(&protect.replace("--wait", "--target-node west-1 --yes --wait"));
+    says(&terminal.does(&protect), &["0 to protect, 1 already"]);
+    let modes = "kubectl -n dr-metro get pr -o jsonpath='{.items[*].spec.syncMode}'";
+    assert_eq!(terminal.does(modes), "Online");
+    page.finish();
 }
 
 fn maintain_the_replicas(terminal: &Terminal) {

@@ -1,0 +1,289 @@
+//! `kubectl dr protect -l` and `--all`: protects the VMs of a namespace that match now. It keeps no state, so repeating it
+//! continues.
+
+mod pace;
+mod preview;
+
+use std::time::Duration;
+
+use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef};
+use farshore_common::words;
+use farshore_workloads::board::{is_in, is_replica};
+use farshore_workloads::fleet::Stage;
+use kube::ResourceExt;
+use serde_json::Value;
+
+use self::preview::Preview;
+use super::context::Context;
+use super::object::Kind;
+use super::overlap;
+use crate::exit::Exit;
+use crate::pgctl::group::Members;
+use crate::pgctl::protect::{Protect, ProtectOptions, problem};
+use crate::pgctl::session::{Hub, Session, unreadable};
+use crate::{output, rest, zone_state};
+
+/// The VMs that match, by what is left to do for them.
+#[derive(Default)]
+struct Sorted {
+    new: Vec<VmRef>,
+    /// Their first protection has not ended.
+    begun: Vec<VmRef>,
+    /// They have a request, and may join the group.
+    joining: Vec<VmRef>,
+    preview: Preview,
+}
+
+/// The zone's objects on the hub, and what the command names.
+struct Zone<'a> {
+    requests: &'a [ProtectionRequest],
+    groups: &'a [ProtectionGroup],
+    source: &'a str,
+    group: Option<&'a str>,
+}
+
+impl Zone<'_> {
+    fn sort(&self, vms: &[Value]) -> Sorted {
+        let mut all = Sorted::default();
+        all.preview.matching = vms.len();
+        for found in vms {
+            let vm = VmRef::of(found);
+            match self.requests.iter().find(|it| it.vm() == vm) {
+                Some(request) => self.add_requested(&mut all, request),
+                None if is_replica(found) => {
+                    let why = "It is a test VM, or a standby that was kept.";
+                    all.preview.refuse(&vm.to_string(), why);
+                }
+                None => all.new.push(vm),
+            }
+        }
+        all
+    }
+
+    fn add_requested(&self, all: &mut Sorted, request: &ProtectionRequest) {
+        let (name, stage) = (request.vm().to_string(), Stage::of(request));
+        if request.metadata.deletion_timestamp.is_some() {
+            return all.preview.refuse(&name, "It is being unprotected.");
+        }
+        if stage == Stage::Failed {
+            let why = problem(request).map_or("Its request has failed.", |it| it.message.as_str());
+            return all.preview.refuse(&name, why);
+        }
+        all.preview.requested += 1;
+        if stage != Stage::Protected {
+            all.begun.push(request.vm());
+        }
+        let Some(group) = self.group else { return };
+        let source = &request.spec.source_cluster;
+        match self.groups.iter().find(|it| is_in(it, request)) {
+            Some(own) if own.name_any() == group => {}
+            Some(other) => {
+                let why = format!("It stays in group {}.", other.name_any());
+                all.preview.warn(&name, &why);
+            }
+            None if source != self.source => {
+                let why = format!("It is active on {source}, so it does not join the group.");
+                all.preview.warn(&name, &why);
+            }
+            None => all.joining.push(request.vm()),
+        }
+    }
+}
+
+/// The site evaluates the selector, so it means exactly what it does to kubectl.
+async fn matching(
+    session: &Session,
+    source: &str,
+    namespace: &str,
+    selector: Option<&str>,
+) -> anyhow::Result<Vec<Value>> {
+    session.peer_of(source)?;
+    let failed = |cause| unreadable(source, &cause);
+    let site = session.site(source).await.map_err(failed)?;
+    let query = form_urlencoded::Serializer::new(String::new())
+        .append_pair("labelSelector", selector.unwrap_or_default())
+        .finish();
+    let path = format!("/apis/kubevirt.io/v1/namespaces/{namespace}/virtualmachines?{query}");
+    let listed = zone_state::bounded(async {
+        match rest::list(&site, &path).await {
+            Err(kube::Error::Api(status)) if status.code == 400 => Ok(Err(status.message)),
+            listed => listed.map(Ok),
+        }
+    });
+    let listed = listed.await.map_err(failed)?;
+    let vms = listed.map_err(|why| Exit::Usage.because(format!("invalid selector: {why}")))?;
+    anyhow::ensure!(
+        !vms.is_empty(),
+        "no VM matches in namespace {namespace} on {source}. Run: {}",
+        words::kubectl(source, namespace, "get vm --show-labels")
+    );
+    Ok(vms)
+}
+
+pub async fn protect(
+    cx: &Context,
+    selector: Option<&str>,
+    group: Option<&str>,
+    mut options: ProtectOptions,
+) -> anyhow::Result<()> {
+    let missing = || Exit::Usage.because("-l and --all take the VMs of one namespace; add -n");
+    let namespace = cx.scope.namespace().ok_or_else(missing)?;
+    let mut globals = cx.scope.globals(&cx.hub.access());
+    globals.namespace = None;
+    let session = Hub::connect(globals).await?.session().await?;
+    options.online = true;
+    let mut protect = Protect {
+        vms: Vec::new(),
+        options,
+        asks: true,
+    };
+    let source = protect.source(&session).to_owned();
+    let vms = matching(&session, &source, namespace, selector).await?;
+    let requests: Vec<ProtectionRequest> = session.list().await?;
+    let groups: Vec<ProtectionGroup> = session.list().await?;
+    let zone = Zone {
+        requests: &requests,
+        groups: &groups,
+        source: &source,
+        group,
+    };
+    let Sorted {
+        new,
+        begun,
+        mut joining,
+        mut preview,
+    } = zone.sort(&vms);
+
+    protect.vms = new;
+    let (mut plans, link) = protect.observe(&session, &requests).await?;
+    protect.validate(&session, &requests, &mut plans).await?;
+    preview.add(&plans, &link);
+    protect
+        .vms
+        .retain(|vm| preview.new.contains(&vm.to_string()));
+    joining.extend_from_slice(&protect.vms);
+    // Only advice: a user of one engine need not be allowed to read the others.
+    if let Ok(inventory) = cx.read().await {
+        session.warn(&overlap::warnings(
+            &inventory,
+            namespace,
+            Kind::ProtectionRequest,
+        ));
+    }
+    let mut exists = false;
+    if let Some(group) = group {
+        let command = |words: &str| session.command(words);
+        if let Some(why) =
+            overlap::with_groups(&groups, &requests, group, &joining, &source, command)
+        {
+            return Err(Exit::Refused.because(format!("{why}. Nothing was changed")));
+        }
+        exists = groups.iter().any(|it| it.name_any() == group);
+        // A member that is not protected yet would keep the others from failing over.
+        protect.options.waiting.wait |= exists;
+    }
+
+    let text = preview.text(session.is_brief());
+    if protect.options.dry_run {
+        session.print(&preview, &format!("{text}\nNothing was changed."))?;
+        return refused(&preview, "This was a dry run");
+    }
+    output::note(&session.in_context(&text));
+    if !protect.vms.is_empty() {
+        let count = words::count(protect.vms.len(), "VM");
+        let question = format!("Protect {count}? Each that runs is restarted.");
+        session.ask(&protect.options.confirmation, &question)?;
+    }
+    let ended = pace::run(&session, &protect, &begun).await?;
+    let (failed, good): (Vec<_>, Vec<_>) =
+        ended.iter().partition(|it| Stage::of(it) == Stage::Failed);
+    let outcome = protect.options.waiting.outcome("protected", "requested");
+    let done = format!("{} {outcome}", words::count(good.len(), "VM"));
+    session.print_all(&ended, &done)?;
+
+    // A request that has failed, or was withdrawn, would keep the group from failing over.
+    joining.retain(|vm| {
+        let was_open = begun.contains(vm) || protect.vms.contains(vm);
+        !was_open || good.iter().any(|it| it.vm() == *vm)
+    });
+    match group {
+        None => output::note(
+            "A VM fails over only with a group. To add these to one, repeat this command with --group NAME.",
+        ),
+        Some(_) if joining.is_empty() => {}
+        Some(group) => {
+            let members = Members {
+                group: group.into(),
+                vms: joining.iter().map(VmRef::to_string).collect(),
+                waiting: protect.options.waiting,
+            };
+            join(&session, &members, exists).await?;
+        }
+    }
+    if !failed.is_empty() {
+        let names = words::list_by(&failed, |it| it.vm().to_string());
+        let why = format!("{names} cannot be protected");
+        return Err(session.error(Exit::Error, &why, "vm list -o wide"));
+    }
+    refused(&preview, "Nothing was changed for those")
+}
+
+/// The command's result is the list of requests, so the group is only noted.
+async fn join(session: &Session, members: &Members, exists: bool) -> anyhow::Result<()> {
+    let aside = session.aside().session_in(&session.namespace).await?;
+    match exists {
+        true => members.add(&aside, None).await,
+        false => members.create(&aside, false, Duration::ZERO).await,
+    }
+}
+
+/// Fails if there are exceptions, so that a script does not take a part for the whole.
+fn refused(preview: &Preview, outcome: &str) -> anyhow::Result<()> {
+    let names = preview.exceptions();
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(Exit::Refused.because(format!(
+        "refused for {}; see the preview above. {outcome}",
+        words::list(&names)
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::fixtures;
+    use super::*;
+
+    #[test]
+    fn a_second_run_counts_what_is_protected_and_continues_with_the_rest() {
+        // The group has only vm-0. The requests follow the zone, the group and its monitor.
+        let mut all = fixtures::group("other", 4);
+        all[1]["spec"]["members"] = json!([{ "protectionRequestRef": "vm-0" }]);
+        all[5]["status"]["phase"] = json!("Syncing");
+        all[6]["status"]["phase"] = json!("Failed");
+        let all = fixtures::inventory(&all);
+        let requests = Vec::from_iter(all.resources.all::<ProtectionRequest>().cloned());
+        let groups = Vec::from_iter(all.resources.all::<ProtectionGroup>().cloned());
+        let zone = Zone {
+            requests: &requests,
+            groups: &groups,
+            source: "east",
+            group: Some("gold"),
+        };
+        let vm =
+            |n: usize| json!({ "metadata": { "namespace": "shop", "name": format!("vm-{n}") } });
+        let sorted = zone.sort(&Vec::from_iter((0..5).map(vm)));
+        let names = |vms: &[VmRef]| words::list_by(vms, |it| it.name.clone());
+        assert_eq!(names(&sorted.new), "vm-4");
+        assert_eq!(names(&sorted.begun), "vm-2");
+        assert_eq!(names(&sorted.joining), "vm-1, vm-2");
+        assert_eq!(sorted.preview.requested, 3);
+        assert_eq!(sorted.preview.exceptions(), ["shop/vm-3"]);
+        assert_eq!(
+            sorted.preview.warnings["It stays in group other."],
+            ["shop/vm-0"]
+        );
+    }
+}

@@ -1,0 +1,96 @@
+//! Creates the requests of many VMs, each when an earlier VM has restarted.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use farshore_api::{ProtectionRequest, VmRef};
+use farshore_workloads::board::Work;
+use farshore_workloads::fleet::{AT_A_TIME, Stage, free_slots};
+use kube::ResourceExt;
+
+use crate::exit::Exit;
+use crate::pgctl::protect::{self, Protect};
+use crate::pgctl::session::Session;
+use crate::wait::{self, Line, Progress};
+
+const NEXT: &str = "The VMs that were begun continue. To protect the others and fill the group, repeat this command.";
+
+/// Protects the VMs of `protect`, beside those that an earlier command has `begun`. Returns the requests of both when the
+/// last exists, or with `--wait` when all have ended.
+pub async fn run(
+    session: &Session,
+    protect: &Protect,
+    begun: &[VmRef],
+) -> anyhow::Result<Vec<ProtectionRequest>> {
+    let own = BTreeSet::from_iter(begun.iter().chain(&protect.vms).cloned());
+    // A VM gets one request, so that deleting it withdraws the VM.
+    let next = Cell::new(0_usize);
+    let waiting = protect.options.waiting;
+    // One wait covers all writes: between two, Ctrl-C would go unnoticed.
+    let poll = async || -> anyhow::Result<Progress<Vec<ProtectionRequest>>> {
+        let mut found = session.list_with_work::<ProtectionRequest>().await?;
+        let mut all = Vec::from_iter(found.iter().map(|(request, _)| request.clone()));
+        found.retain(|(request, _)| own.contains(&request.vm()));
+        while let Some(vm) = protect.vms.get(next.get()) {
+            match free_slots(&stages(&found)) {
+                Some(0) => break,
+                Some(_) => {}
+                None => {
+                    let why = "several VMs have failed, so no more were begun. Fix the cause, and repeat this command";
+                    return Err(session.error(Exit::Error, why, "vm list -o wide"));
+                }
+            }
+            // The response to an earlier poll's write may have been lost.
+            if all.iter().all(|request| request.vm() != *vm) {
+                let draft = protect.request(session, vm, &all)?;
+                let created = session.submit(&draft).await?;
+                all.push(created.clone());
+                found.push((created, Work::default()));
+            }
+            next.set(next.get() + 1);
+        }
+        let is_open = |stage: &Stage| matches!(stage, Stage::Restarting | Stage::Syncing);
+        let waits = waiting.wait && stages(&found).iter().any(is_open);
+        let has_ended = next.get() == protect.vms.len() && !waits;
+        let lines = progress(&mut found, own.len());
+        let requests = Vec::from_iter(found.into_iter().map(|(request, _)| request));
+        Ok(Progress {
+            lines,
+            end: has_ended.then_some(requests),
+        })
+    };
+    wait::until(&session.cluster, waiting.timeout, NEXT, poll).await
+}
+
+fn stages(found: &[(ProtectionRequest, Work)]) -> Vec<Stage> {
+    found
+        .iter()
+        .map(|(request, _)| Stage::of(request))
+        .collect()
+}
+
+/// The totals, and the first few VMs that are not protected yet.
+fn progress(found: &mut [(ProtectionRequest, Work)], total: usize) -> Vec<Line> {
+    // A new request is progress too: small disks are synced before any is reported.
+    for (request, work) in found.iter_mut() {
+        let created = request.creation_timestamp().map(|time| time.0);
+        work.last_progress = work.last_progress.max(created);
+    }
+    found.sort_by_key(|(request, _)| Stage::of(request));
+    let all = stages(found);
+    let count = |stage: Stage| all.iter().filter(|it| **it == stage).count();
+    let totals = Line::from(format!(
+        "{} of {total} protected; {} restarting, {} syncing, {} failed",
+        count(Stage::Protected),
+        count(Stage::Restarting),
+        count(Stage::Syncing),
+        count(Stage::Failed)
+    ));
+    let mut lines = vec![totals.awaiting(found.iter().map(|(_, work)| work))];
+    for (request, work) in found.iter().take(AT_A_TIME) {
+        if Stage::of(request) != Stage::Protected {
+            lines.push(protect::progress(request).showing(work));
+        }
+    }
+    lines
+}
