@@ -47,7 +47,10 @@ fn wrong_restores_change_nothing(t: &Terminal) {
 
 fn keep_points(t: &Terminal) {
     let mut page = Reader::of(t, &["docs/points/keep.md"]);
+    let preview = "kubectl dr points database --every 4h --keep 1d --dry-run";
+    says(&t.does(preview), &["Cluster west lacks the permissions"]);
     page.follow("zone-points-access.yaml", &[]);
+    assert!(!t.does(preview).contains("Cluster west"));
     page.follow("--dry-run", &["76 points"]);
     for (code, words) in [
         (2, "--now"),

@@ -5,6 +5,7 @@ mod list;
 pub mod now;
 mod restore;
 pub mod schedule;
+pub mod sites;
 mod workload;
 
 pub use list::{PointNote, RecoveryPoints, Selection};

@@ -1,5 +1,7 @@
 //! Sets the schedule of points, or takes one now.
 
+use std::collections::BTreeSet;
+
 use farshore_client::points;
 use farshore_common::object::text;
 use farshore_workloads::board::Work;
@@ -7,9 +9,10 @@ use farshore_workloads::points::now::{Taking, point_name};
 use farshore_workloads::points::schedule::{Change, PointSchedule};
 use serde_json::{Value, json};
 
+use super::sites;
 use super::subject::read;
 use crate::cluster::host;
-use crate::dr::object::Object;
+use crate::dr::object::{Kind, Object};
 use crate::dr::proposal::{MANAGER, Proposal, Write, generated, preview};
 use crate::exit::{Exit, advise};
 use crate::output::Confirmation;
@@ -29,11 +32,21 @@ pub struct Batch<'a> {
 
 impl Batch<'_> {
     pub async fn schedule(&self, asked: &PointSchedule) -> anyhow::Result<()> {
-        let (hub, mut changes) = (self.hub, Vec::new());
+        let (hub, mut changes, mut zones) = (self.hub, Vec::new(), BTreeSet::new());
         for object in self.objects {
             let workload = read(hub, object).await?;
             let around = points::surroundings(&hub.cluster.client, &workload).await?;
-            changes.push(asked.change(&workload, &around));
+            let mut change = asked.change(&workload, &around);
+            // The groups of a zone share its sites, so only the first is warned.
+            if let Ok(change) = &mut change
+                && !asked.off
+                && object.kind == Kind::ProtectionGroup
+                && zones.insert(&object.namespace)
+            {
+                let missing = sites::warnings(hub, &object.namespace).await;
+                change.warnings.extend(missing);
+            }
+            changes.push(change);
         }
         let title = if asked.off {
             "Turn off the recovery points of"

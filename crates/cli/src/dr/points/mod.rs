@@ -3,6 +3,7 @@
 mod change;
 mod list;
 mod selection;
+mod sites;
 pub mod subject;
 
 use clap::ArgGroup;
