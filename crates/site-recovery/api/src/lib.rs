@@ -28,6 +28,7 @@ pub mod restore;
 pub mod restore_request;
 mod reviewed;
 pub mod rpo_event;
+pub mod rule;
 pub mod test_failover;
 pub mod zone;
 pub mod zone_settings;

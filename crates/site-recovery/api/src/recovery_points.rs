@@ -34,6 +34,9 @@ pub struct GroupAdditionsSpec {
     /// `charts/zone-points-access.yaml`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_points: Option<PointSettings>,
+    /// Protects the VMs that match, now and later, and makes them members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<crate::rule::Rule>,
 }
 
 /// When recovery points are taken, and how long they are kept.
@@ -80,6 +83,9 @@ pub struct GroupStatusExtension {
     /// `charts/zone-points-access.yaml`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points_not_retained_on: Vec<String>,
+    /// How far spec.rule has come (hub only).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<crate::rule::RuleStatus>,
 }
 
 impl GroupStatusExtension {

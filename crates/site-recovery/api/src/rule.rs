@@ -1,0 +1,148 @@
+//! The rule of a ProtectionGroup, which protects the VMs that match it and makes them members.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The default of `maxConcurrentRestarts`.
+pub const DEFAULT_CONCURRENT_RESTARTS: i32 = 4;
+
+/// Which VMs a group protects by itself. A VM that stops matching stays protected, and stays a member.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Rule {
+    /// The namespaces of the VMs. The rule reaches no others.
+    #[schemars(length(min = 1, max = 100))]
+    pub namespaces: Vec<String>,
+    /// Selects VMs by their labels, as `kubectl get vm -l` does. Without it, all VMs of the namespaces match.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4096))]
+    pub selector: Option<String>,
+    /// The cluster that runs the VMs until the group has a member. The default is the zone's first cluster. From then on
+    /// the rule follows the group's active cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_cluster: Option<String>,
+    /// When a running VM may be restarted, which its protection needs once. The default is AtNextStop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<Restart>,
+    /// When restarts may begin. Required with InWindow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub window: Option<Window>,
+    /// The most VMs that are restarted at a time. The default is 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 100))]
+    pub max_concurrent_restarts: Option<i32>,
+    /// The `spec.copyDependencies` of the ProtectionRequests that the rule creates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_dependencies: Option<bool>,
+}
+
+farshore_common::string_enum! {
+    /// When a rule may restart a running VM: now, in the window, or never. With AtNextStop, the VM is protected when its
+    /// owner has stopped it.
+    #[non_exhaustive]
+    pub enum Restart { Now = "Now", InWindow = "InWindow", AtNextStop = "AtNextStop" }
+}
+
+/// A recurring maintenance window.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Window {
+    /// When it opens: a cron expression in UTC, such as `0 22 * * 6`, or with `CRON_TZ=` in front.
+    pub schedule: String,
+    /// How long it stays open, such as `4h`.
+    pub duration: String,
+}
+
+impl Window {
+    /// The window that opens on this schedule.
+    pub fn new(schedule: impl Into<String>, duration: impl Into<String>) -> Self {
+        Self {
+            schedule: schedule.into(),
+            duration: duration.into(),
+        }
+    }
+}
+
+impl Rule {
+    /// The rule for these VMs, with all defaults.
+    pub fn new(namespaces: Vec<String>, selector: Option<String>) -> Self {
+        Self {
+            namespaces,
+            selector,
+            ..Self::default()
+        }
+    }
+
+    /// `restart`, or its default.
+    pub fn restart(&self) -> Restart {
+        self.restart.unwrap_or(Restart::AtNextStop)
+    }
+
+    /// `maxConcurrentRestarts`, or its default.
+    pub fn concurrent_restarts(&self) -> usize {
+        let most = self.max_concurrent_restarts;
+        usize::try_from(most.unwrap_or(DEFAULT_CONCURRENT_RESTARTS)).unwrap_or(0)
+    }
+}
+
+/// How far a rule has come. Each VM that matches is counted as protected, joining, waiting or refused.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RuleStatus {
+    /// The generation of the group that these counts are for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// The VMs that match.
+    pub matched: i64,
+    /// Those that are protected, and members.
+    pub protected: i64,
+    /// Those that restart or sync. They become members when their first sync has ended.
+    pub joining: i64,
+    /// Those that wait for their turn, for the window, or for their next stop.
+    pub waiting: i64,
+    /// Those that the rule cannot protect, or leaves out.
+    pub refused: i64,
+    /// The members that the rule has added and that no longer match. They stay protected.
+    pub unmatched: i64,
+    /// The first refused VMs, each with its cause.
+    #[serde(rename = "refusedVMs", skip_serializing_if = "Vec::is_empty")]
+    pub refused_vms: Vec<RefusedVm>,
+    /// The first members that no longer match.
+    #[serde(rename = "unmatchedVMs", skip_serializing_if = "Vec::is_empty")]
+    pub unmatched_vms: Vec<crate::VmRef>,
+    /// What the rule does or waits for, such as Complete, Protecting or WaitingForWindow.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+    /// The same as a sentence, with the next step.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub message: String,
+}
+
+/// A VM that matches a rule, and that the rule does not protect.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RefusedVm {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// The kind of cause, such as RequestFailed or InOtherGroup.
+    pub reason: String,
+    /// The cause, and what to do.
+    pub message: String,
+}
+
+impl RefusedVm {
+    /// This VM, for this cause.
+    pub fn new(vm: &crate::VmRef, reason: &str, message: String) -> Self {
+        Self {
+            namespace: vm.namespace.clone(),
+            name: vm.name.clone(),
+            reason: reason.into(),
+            message,
+        }
+    }
+}
