@@ -18,6 +18,9 @@ pub const ACCEPT: &str = "farshore.io/accept";
 pub const OBJECTS_NOT_CARRIED: &str = "ObjectsNotCarried";
 /// The most objects in one message.
 const MOST_NAMES: usize = 50;
+/// Installing an application's webhook as it is can stop its neighbours on the standby.
+const IDLE_WEBHOOK: &str = "A webhook with failurePolicy Fail blocks the writes of all applications that it matches until its \
+    pods run. On a standby, give it failurePolicy Ignore and accept that difference";
 
 /// An object that the other site should have. It can be stored and passed between clusters, and has no content.
 #[derive(
@@ -226,7 +229,12 @@ pub fn problem(
         shell(meta::name(workload)),
         shell(&format!("{ACCEPT}={accepted}")),
     );
-    let problem = Problem::new("A failover would not carry every object", cause);
+    let mut problem = Problem::new("A failover would not carry every object", cause);
+    let lacks_webhook = (shown.iter())
+        .any(|(state, id)| *state == State::Missing && id.kind.ends_with("WebhookConfiguration"));
+    if lacks_webhook {
+        problem = problem.advise(IDLE_WEBHOOK);
+    }
     let advice = "Make the sites equal, or accept the difference with the command";
     Some(problem.advise(advice).run(command))
 }

@@ -241,6 +241,25 @@ fn the_proposed_command_accepts_what_the_message_names() {
 }
 
 #[test]
+fn a_missing_webhook_comes_with_a_warning_against_installing_it_as_it_is() {
+    let message = |kind: &str, state| {
+        let entry = Entry {
+            kind: kind.into(),
+            name: "nginx".into(),
+            ..Entry::default()
+        };
+        let found = [Difference { state, entry }];
+        let problem = problem(&found, "west", "pr", &ObjectMeta::default());
+        problem.unwrap().to_string()
+    };
+    let warning = "give it failurePolicy Ignore";
+    assert!(message("ValidatingWebhookConfiguration", State::Missing).contains(warning));
+    assert!(message("MutatingWebhookConfiguration", State::Missing).contains(warning));
+    assert!(!message("MutatingWebhookConfiguration", State::Changed).contains(warning));
+    assert!(!message("ClusterRole", State::Missing).contains(warning));
+}
+
+#[test]
 fn a_workload_names_what_controls_deploys_and_scales_it() {
     let labels =
         json!({"helm.toolkit.fluxcd.io/name": "web", "helm.toolkit.fluxcd.io/namespace": "flux"});
