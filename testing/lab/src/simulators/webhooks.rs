@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::{Sim, SimError, present_is_fine};
-use crate::objects::resource;
+use crate::objects::{condition, resource, selects};
 use crate::pod_network::Routing;
 
 /// The object as it is admitted, or why it is refused.
@@ -49,6 +49,45 @@ pub async fn install(sim: &Arc<Sim>, name: &str, kind: &str, admit: Admit) -> an
     }] });
     let all = sim.objects("MutatingWebhookConfiguration", "");
     Ok(present_is_fine(all.create(configuration).await)?)
+}
+
+/// Answers for the webhook behind a Service, whose image does not run in the lab. It admits everything while the Service
+/// has a ready pod, and is unavailable otherwise.
+pub fn stand_in(sim: &Arc<Sim>, namespace: &str, service: &str) -> anyhow::Result<()> {
+    let Routing::InProcess(hooks) = sim.network.routing() else {
+        anyhow::bail!("a stand-in for a webhook needs the embedded API server");
+    };
+    let hook = Hook {
+        sim: Arc::downgrade(sim),
+        admit: |_, request| Box::pin(async move { Ok(Ok(request["object"].clone())) }),
+    };
+    let host = format!("{service}.{namespace}.svc");
+    let (pods, services) = (
+        sim.objects("Pod", namespace),
+        sim.objects("Service", namespace),
+    );
+    let service = service.to_owned();
+    let answer = move |request| {
+        let (hook, pods, services) = (hook.clone(), pods.clone(), services.clone());
+        let service = service.clone();
+        async move {
+            let service = services.get(&service).await.unwrap_or_default();
+            let selector = json!({ "matchLabels": service["spec"]["selector"] });
+            let serves = |pod: &Value| {
+                selects(&selector, &pod["metadata"]["labels"])
+                    && condition(pod, "Ready")["status"] == "True"
+            };
+            let pods = pods.list("").await.unwrap_or_default();
+            if service.is_object() && pods.iter().any(serves) {
+                return hook.answer(request).await;
+            }
+            let mut refusal = Response::new(Full::from("no endpoints available"));
+            *refusal.status_mut() = http::StatusCode::SERVICE_UNAVAILABLE;
+            Ok(refusal)
+        }
+    };
+    hooks.serve(&host, tower::service_fn(answer));
+    Ok(())
 }
 
 #[derive(Clone)]

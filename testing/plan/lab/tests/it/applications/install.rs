@@ -6,6 +6,7 @@ use anyhow::{Context, Result, bail};
 use farshore_lab::lab::{Lab, namespace};
 use farshore_lab::objects::{annotation, condition, items, name_of, namespace_of, text};
 use farshore_lab::scenario::pass;
+use farshore_lab::simulators::webhooks;
 use farshore_lab::topology::SITES;
 use serde_json::{Value, json};
 
@@ -98,13 +99,23 @@ impl Application {
                 apps.set_unprivileged(image);
             }
         }
+        for webhook in self.platform.iter().flat_map(|it| items(&it["webhooks"])) {
+            let service = &webhook["clientConfig"]["service"];
+            let (home, name) = (text(&service["namespace"]), text(&service["name"]));
+            for site in SITES {
+                webhooks::stand_in(&lab.cluster(site).sim, home, name)?;
+            }
+        }
         let east = Cluster::connect(lab, "east").await?;
         for name in &self.namespaces {
             east.apply(&namespace(name), "kubectl").await?;
         }
         let classes = self.platform.iter().filter(|it| it["kind"] != CRD);
         let classes = classes.filter(|it| annotation(it, HOOK).is_empty());
-        provide(lab, "east", &Vec::from_iter(classes.cloned())).await?;
+        // Helm creates webhook configurations last, as they may match the chart's own objects.
+        let (webhooks, classes): (Vec<_>, Vec<_>) =
+            classes.cloned().partition(|it| it["webhooks"].is_array());
+        provide(lab, "east", &classes).await?;
         self.run_hooks(&east, "pre-install").await?;
         let mut plain = Vec::from_iter(self.manifests.iter());
         plain.retain(|it| annotation(it, HOOK).is_empty());
@@ -112,6 +123,7 @@ impl Application {
         for object in plain {
             east.apply(object, manager(object)).await?;
         }
+        provide(lab, "east", &webhooks).await?;
         self.run_hooks(&east, "post-install").await?;
         for list in [&mut self.manifests, &mut self.platform] {
             list.retain(|it| !is_temporary(it));

@@ -87,8 +87,8 @@ async fn install(engine: &impl Engine, input: &Input, notes: &mut Notes) -> Resu
         notes.provided.push(Id::of(&class).to_string());
     }
     app.install(lab).await?;
-    change::add(lab, "east", &app, 0).await?;
     app.runs(lab, "east", &[]).await?;
+    change::add(lab, "east", &app, 0).await?;
     engine.write(&app, "east");
     Ok(app)
 }
