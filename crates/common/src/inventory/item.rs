@@ -7,8 +7,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt};
 use serde_json::Value;
 
-use super::links::{self, Labels, Links};
-use super::{Class, Id, Resource, Rule};
+use super::links::{self, Links};
+use super::{Class, Id, Labels, Resource, Rule};
 use crate::object::{annotation, controller, is_deleted, label, labels, name, namespace, uid};
 use crate::{digest, once};
 
@@ -84,7 +84,7 @@ impl Item {
             uid: uid(object).into(),
             created: crate::object::creation_time(object),
             class: rule.class,
-            labels: labels(object).into_owned(),
+            labels: labels(object).into_owned().into(),
             controller: owner.map(|it| Id::new(it.kind, home, it.name)),
             links: Vec::from_iter(links.objects),
             is_derived: is_recreated || is_token(object) || rule.is_generated(name(object)),
@@ -93,10 +93,10 @@ impl Item {
             digest: is_exact.then(|| digest::of(&content(rule, object))),
             grants: links::grants(object),
             selector: None,
-            pod_labels: Labels::new(),
+            pod_labels: Labels::default(),
         };
         if is_workload {
-            item.pod_labels = links::pod_labels(kind, object);
+            item.pod_labels = links::pod_labels(kind, object).into();
         } else if rule.class != Class::Volume {
             item.selector = links::selector(object).map(Box::new);
         }
@@ -128,7 +128,8 @@ impl Item {
 }
 
 fn matches(selector: &LabelSelector, labels: &Labels) -> bool {
-    Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(labels))
+    let labels = labels.pairs().collect();
+    Selector::try_from(selector.clone()).is_ok_and(|selector| selector.matches(&labels))
 }
 
 /// Whether it is a Secret that its cluster has filled with a token of its own.

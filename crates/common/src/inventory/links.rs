@@ -11,7 +11,7 @@ use super::Id;
 use crate::object::{annotation, items, name, namespace, owners, text};
 
 /// Labels by key.
-pub(super) type Labels = BTreeMap<String, String>;
+type Labels = BTreeMap<String, String>;
 
 /// The references of one object.
 #[derive(Default)]

@@ -210,8 +210,7 @@ impl Inventory {
 
     /// The objects that select one or refer to it, other than workloads: those share it, and do not belong to it.
     fn pointing_at(&self, item: &Item) -> Vec<&Item> {
-        let labels = item.pod_labels.iter().chain(&item.labels);
-        let keys = labels.map(|(key, value)| (key.clone(), value.clone()));
+        let keys = item.pod_labels.pairs().chain(item.labels.pairs());
         let candidates = keys.chain([Default::default()]);
         let selecting = candidates.flat_map(|key| self.selecting.get(&key));
         let selecting = (selecting.flatten().map(Arc::as_ref))

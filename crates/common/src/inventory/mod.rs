@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | `rules` | the table of kinds, and its extension by users |
 //! | `discovery` | the kinds of a cluster, and which of them a credential may list |
-//! | `item`, `links` | what is kept of an object, and what it refers to |
+//! | `item`, `labels`, `links` | what is kept of an object, and what it refers to |
 //! | `members` | the objects that belong to a workload |
 //! | `compare` | the differences, their acceptance and their message |
 
@@ -15,6 +15,7 @@ mod compare;
 mod discovery;
 mod id;
 mod item;
+mod labels;
 mod links;
 mod members;
 mod rules;
@@ -25,5 +26,6 @@ pub use compare::{ACCEPT, Difference, Entry, OBJECTS_NOT_CARRIED, State, is_acce
 pub use discovery::{Discovery, Resource};
 pub use id::Id;
 pub use item::{Item, content};
+pub use labels::Labels;
 pub use members::{Inventory, Site};
 pub use rules::{Class, HeldField, Rule, Rules};
