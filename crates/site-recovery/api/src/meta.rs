@@ -50,6 +50,8 @@ pub mod annotations {
     pub const RUN_STRATEGY: &str = "siterecovery.trilio.io/run-strategy";
     /// On a VirtualMachine, set by its owner: JSON of the fields that differ between the sites, by path and cluster.
     pub const SITE_VALUES: &str = "siterecovery.trilio.io/site-values";
+    /// On a VirtualMachine: JSON of the networks that a mapping gave it, each with the name that the other side's VM has.
+    pub const MAPPED_NETWORKS: &str = "siterecovery.trilio.io/mapped-networks";
     /// On a hook's Job: the moment at which the hook counts as failed, by the manager's clock.
     pub const HOOK_DEADLINE: &str = "siterecovery.trilio.io/hook-deadline";
     /// On a standby VirtualMachine: hash of the source VM's template that it was made from.

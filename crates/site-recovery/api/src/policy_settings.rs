@@ -52,4 +52,22 @@ pub struct PolicyAdditionsSpec {
     /// request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_schedule: Option<String>,
+    /// The Multus networks that have another name on each cluster, or a network for tests. A network that is not listed
+    /// has the same name on both clusters, and test VMs are not attached to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub network_mappings: Vec<NetworkMapping>,
+}
+
+/// One network of the VMs, on both clusters.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct NetworkMapping {
+    /// Its NetworkAttachmentDefinition on each of the two clusters, by the cluster's name: `namespace/name`, or `name` for
+    /// the one in each VM's own namespace.
+    pub networks: BTreeMap<String, String>,
+    /// The NetworkAttachmentDefinition that test VMs get in its place, by the cluster's name: `namespace/name`. It must not
+    /// reach production.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub test_networks: BTreeMap<String, String>,
 }

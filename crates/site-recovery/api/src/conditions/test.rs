@@ -13,6 +13,8 @@ pub const FAILED: &str = "Failed";
 
 /// The nodes' network is not one that is known to enforce NetworkPolicies.
 pub const CNI_NOT_SUPPORTED: &str = "CNINotSupported";
+/// The network for tests of a mapping does not exist, or is a production network.
+pub const TEST_NETWORK_INVALID: &str = "TestNetworkInvalid";
 /// Isolation was not asked for.
 pub const NOT_ASKED: &str = "NotAsked";
 pub const GROUP_NOT_FOUND: &str = "GroupNotFound";
