@@ -335,6 +335,15 @@ impl Endpoints {
 
 type Write<T> = Arc<dyn Fn(Call, Value) -> BoxFuture<'static, Result<T>> + Send + Sync>;
 
+/// A body for the audit log. A manifest is left out: a Job's template may hold a credential.
+fn terms(asked: &Value) -> String {
+    let mut terms = asked.clone();
+    if let Some(fields) = terms.as_object_mut() {
+        fields.remove("yaml");
+    }
+    terms.to_string()
+}
+
 /// A change, as the audit records it.
 struct Attempt {
     console: Arc<Console>,
@@ -366,7 +375,7 @@ impl Attempt {
                 return write(call, Value::Null).await;
             }
             let asked: Value = body(&call.request, bytes).await?;
-            attempt.terms = asked.to_string();
+            attempt.terms = terms(&asked);
             write(call, asked).await
         };
         let written = written.await;

@@ -4,6 +4,7 @@ mod call;
 mod candidates;
 mod endpoints;
 mod failover;
+mod git;
 mod instances;
 mod permissions;
 mod plan;
@@ -109,6 +110,11 @@ fn table() -> Endpoints {
     api.change(Method::POST, "/ramen/actions", "Fail applications over, or relocate them", ramen::start);
 
     api.read("/plans", "List recovery plans with their steps and readiness", read::plans);
+    api.ask("/plans/{namespace}/{name}/draft", "Write the manifest of a recovery plan for all that is protected on a cluster", recovery::editor::draft);
+    api.read("/plans/{namespace}/{name}/manifest", "Get the manifest of a recovery plan, to edit it", recovery::editor::manifest);
+    api.ask("/plans/{namespace}/{name}/preview", "Check the manifest of a recovery plan, and list its steps", recovery::editor::preview);
+    api.change(Method::POST, "/plans/{namespace}/{name}", "Create a recovery plan", recovery::editor::create);
+    api.change(Method::PUT, "/plans/{namespace}/{name}", "Change a recovery plan", recovery::editor::change);
     api.ask("/plans/{namespace}/{name}/dry-run", "Show what a run of a recovery plan would do", recovery::dry_run::of);
     api.change(Method::POST, "/plans/{namespace}/{name}/runs", "Start a run of a recovery plan", recovery::start::create);
     api.read("/runs", "List the runs of recovery plans, newest first", read::runs);

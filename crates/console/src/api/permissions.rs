@@ -4,7 +4,7 @@ use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, TestFailover};
 use farshore_client::rest;
-use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use serde_json::json;
 
 use super::Call;
@@ -28,6 +28,8 @@ response_types! {
         change_run: Option<String>,
         resolve: Option<String>,
         protect_namespace: Option<String>,
+        create_plan: Option<String>,
+        change_plan: Option<String>,
     }
 }
 
@@ -59,6 +61,8 @@ pub async fn of_namespace(call: Call) -> Result<Rights> {
         ask::<RecoveryRun>(&call, "patch", &mut all.change_run),
         ask::<ProtectionRequest>(&call, "patch", &mut all.resolve),
         ask::<DisasterInstance>(&call, "create", &mut all.protect_namespace),
+        ask::<RecoveryPlan>(&call, "create", &mut all.create_plan),
+        ask::<RecoveryPlan>(&call, "patch", &mut all.change_plan),
     )?;
     Ok(all)
 }

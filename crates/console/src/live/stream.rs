@@ -115,9 +115,14 @@ impl Reader {
             let rows = new
                 .rows
                 .since(old.as_ref().map_or(&Rows::default(), |old| &old.rows));
-            if rows.is_some() || old.as_ref().is_none_or(|old| old.engines != new.engines) {
+            if rows.is_some()
+                || old
+                    .as_ref()
+                    .is_none_or(|old| old.objects.engines != new.objects.engines)
+            {
                 let rows = rows.unwrap_or(r#""put":{},"removed":{}"#.into());
-                let (whole, now, engines) = (old.is_none(), self.clock.now(), json!(new.engines));
+                let (whole, now, engines) =
+                    (old.is_none(), self.clock.now(), json!(new.objects.engines));
                 return Some(format!(
                     "event: board\ndata: {{\"whole\":{whole},\"now\":\"{now}\",\"engines\":{engines},{rows}}}\n\n"
                 ));

@@ -233,7 +233,7 @@ pub fn covered(objects: &HubObjects, plan: &RecoveryPlan, mode: Mode) -> Vec<Str
 }
 
 /// The ids of what a step fails over, with the members of its DisasterGroup if that can be read.
-pub(super) fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
+pub fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
     let mut all = named(step);
     if let Some(at) = &step.disaster_group
         && let Some(group) = objects.find::<DisasterGroup>(&at.namespace, &at.name)
@@ -245,7 +245,7 @@ pub(super) fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
 }
 
 /// A Job's template is left out: it may hold a credential.
-fn step(step: &Step) -> PlanStep {
+pub fn step(step: &Step) -> PlanStep {
     let description = if let Some(probe) = &step.probe {
         let protocol = if probe.http.is_some() { "HTTP" } else { "TCP" };
         format!("{protocol} probe of {}", probe.address())

@@ -13,11 +13,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use super::engine_checks;
 use super::refusal::sentence;
 use super::start::NewRun;
+use super::{answers, engine_checks};
 use crate::api::Call;
-use crate::api::plan::Plan;
+use crate::api::plan::{Plan, snapshot_if_ready};
 use crate::error::{ApiError, Result};
 
 use farshore_workloads::assess::restore::NO_UNDO_POINTS;
@@ -106,6 +106,14 @@ pub async fn without_engines(
     let time = before.as_ref().map(|time| time.0);
     let found = decide(hub, |facts| preview(&plan, mode, target, time, facts, now)).await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
+    if let Some(snapshot) = snapshot_if_ready(call).await {
+        for risk in &mut dry_run.data_at_risk {
+            answers::data_at_risk(&snapshot.board, &plan, &risk.step, &mut risk.message);
+        }
+        for check in &mut dry_run.checks {
+            answers::cause(&snapshot.board, &plan, &check.step, &mut check.message);
+        }
+    }
     let run = NewRun {
         mode,
         target_cluster: dry_run.target_cluster.clone(),
