@@ -204,7 +204,7 @@ webhooks:
         resources: ["rpoevents"]
         operations: ["UPDATE"]
         scope: Namespaced
-  # Strict mode, which excludes paused requests.
+  # Strict mode, which excludes paused requests, and network mappings.
   - name: strict.drbdreplicationpolicies.siterecovery.trilio.io
     failurePolicy: Ignore
     {{- include "site-recovery.webhook" . | nindent 4 }}

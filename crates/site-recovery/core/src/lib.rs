@@ -17,6 +17,7 @@ mod ignored;
 pub mod kinds;
 mod message;
 pub mod needs;
+pub mod networks;
 mod new_condition;
 pub mod ownership;
 pub mod placement;

@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::kinds::VM;
+use crate::networks::Network;
 use crate::ownership;
 
 const INSTANCETYPES: &str = "instancetype.kubevirt.io/v1beta1";
@@ -69,6 +70,17 @@ impl Need {
             namespace: namespace.into(),
             name: name.into(),
             optional: true,
+        }
+    }
+
+    /// A network that the VM is attached to.
+    pub fn network(network: &Network) -> Self {
+        Self {
+            local: false,
+            kind: NETWORK,
+            namespace: network.namespace.clone(),
+            name: network.name.clone(),
+            optional: false,
         }
     }
 
@@ -154,8 +166,8 @@ pub fn of(vm: &Value) -> Vec<Need> {
         let named = network["multus"]["networkName"]
             .as_str()
             .unwrap_or_default();
-        let (namespace, name) = named.split_once('/').unwrap_or((home, named));
-        note(NETWORK, namespace, &Value::from(name), never);
+        let Network { namespace, name } = Network::parse(named, home);
+        note(NETWORK, &namespace, &Value::from(name), never);
     }
     for (field, own, cluster) in [
         ("instancetype", INSTANCETYPE, CLUSTER_INSTANCETYPE),

@@ -2,7 +2,7 @@
 //! Every change is returned as a JSON merge patch that carries the resourceVersion
 //! it was computed from, so that it fails rather than overwrites.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kubevirt::{self, Vm, Vmi, VolumeSource};
 use serde_json::{Map, Value, json};
@@ -62,8 +62,9 @@ pub fn attached(instance: &Value) -> Vec<Volume> {
     Vmi(instance).volumes().map(Into::into).collect()
 }
 
-/// Takes the VM off every network but the pod network, with the interfaces there.
-pub fn leave_other_networks(vm: &mut Value) {
+/// Takes the VM off every network but the pod network, with the interfaces there. The entries that are named in `instead`
+/// stay, and get those networks.
+pub fn leave_other_networks(vm: &mut Value, instead: &BTreeMap<String, String>) {
     let Some(networks) = vm
         .pointer_mut("/spec/template/spec/networks")
         .and_then(Value::as_array_mut)
@@ -71,7 +72,11 @@ pub fn leave_other_networks(vm: &mut Value) {
         return;
     };
     let mut left = BTreeSet::new();
-    networks.retain(|network| {
+    networks.retain_mut(|network| {
+        if let Some(other) = network["name"].as_str().and_then(|name| instead.get(name)) {
+            set(network, &["multus", "networkName"], json!(other));
+            return true;
+        }
         let stays = !network["pod"].is_null();
         if !stays {
             left.extend(network["name"].as_str().map(str::to_owned));
@@ -213,7 +218,7 @@ mod tests {
             "networks": [{"name": "default", "pod": {}}, {"name": "lan", "multus": {"networkName": "lan"}}],
             "domain": {"devices": {"interfaces": [{"name": "default", "masquerade": {}}, {"name": "lan", "bridge": {}}]}},
         }}}});
-        leave_other_networks(&mut vm);
+        leave_other_networks(&mut vm, &BTreeMap::new());
         assert_eq!(
             vm["spec"]["template"]["spec"],
             json!({

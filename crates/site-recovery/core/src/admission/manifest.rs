@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::virtual_machine::{Facts, service_account};
 use super::{Asked, Change, Denial, Requester, Reviewed, Verdict, known, name, standby};
-use crate::protection::manifest::{copy, disks, reapply, site_values};
+use crate::protection::manifest::{copy, disks, networks, reapply, site_values};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -75,6 +75,10 @@ fn update(
     let is_tool = service_account(by).is_some_and(|account| !account.starts_with("kubevirt-"));
     if is_manifest || is_tool && vm::annotation(old, annotations::RESTART).is_some() {
         let mut warnings = reapply::warnings(old, &sent, new);
+        // An edit of the stored VM names the networks of this cluster.
+        if is_manifest {
+            warnings.extend(networks::keep(old, new));
+        }
         warnings.extend(keep_run_state(old, new, resource)?);
         return Ok(warnings);
     }

@@ -32,6 +32,7 @@ pub mod failover_request;
 mod identity;
 pub mod manifest;
 pub mod migration;
+pub mod networks;
 pub mod points;
 pub mod policy;
 pub mod protection_group;

@@ -43,6 +43,7 @@ use farshore_site_recovery_api::conditions::{request as condition, zone as zone_
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
 use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_api::policy_settings::NetworkMapping;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone,
@@ -110,6 +111,9 @@ pub struct Observed {
     /// Its storage class for metadata and state claims, by cluster.
     #[serde(default)]
     pub metadata_classes: BTreeMap<String, String>,
+    /// Its names of the networks on each cluster.
+    #[serde(default)]
+    pub network_mappings: Vec<NetworkMapping>,
     /// Its schedule of online verification.
     #[serde(default)]
     pub verify_schedule: Option<String>,

@@ -194,7 +194,7 @@ impl Manifests<'_> {
     /// As a test VM, but it may share production's namespace. So it also loses all that a Service could select it by.
     fn copy(&self, claims: &BTreeMap<String, String>) -> Value {
         let mut copy = disks::detached(&self.record.manifest, claims);
-        test_failover::set_apart(&mut copy);
+        test_failover::set_apart(&mut copy, &BTreeMap::new());
         copy["metadata"] = json!({});
         copy["spec"]["runStrategy"] = json!("Always");
         let template = &mut copy["spec"]["template"];

@@ -2,7 +2,7 @@
 //!
 //! Isolation relies on NetworkPolicies, which OVN-Kubernetes enforces; another network may accept them and do
 //! nothing. What shows OVN-Kubernetes is the annotation that it puts on every node it serves. Networks beside the pod
-//! network know no policies at all: copies are not attached to them (see [`super::test_vms`]).
+//! network know no policies at all: copies get only those that are meant for tests (see [`super::test_networks`]).
 
 use farshore_common::conditions::Truth;
 use farshore_common::isolation::policy;
@@ -11,7 +11,7 @@ use farshore_site_recovery_api::test_failover::{Isolation, NetworkIsolation};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{Decision, TestContext, set};
+use super::{Decision, TestContext, set, test_networks};
 use crate::new_condition::NewCondition;
 
 /// Put on each node by OVN-Kubernetes.
@@ -27,7 +27,7 @@ pub(super) fn is_enforced(ctx: &TestContext) -> bool {
 /// Says whether the copies are cut off.
 pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
     let asked = ctx.seen.test.spec.network_isolation == NetworkIsolation::Isolated;
-    let found = match (asked, is_enforced(ctx)) {
+    let mut found = match (asked, is_enforced(ctx)) {
         (false, _) => NewCondition::unmet(
             condition::NOT_ASKED,
             "spec.networkIsolation is None: the test VMs can reach everything that pods on this cluster can.",
@@ -47,6 +47,9 @@ pub(super) fn report(ctx: &TestContext, decision: &mut Decision) {
             ),
         ),
     };
+    if let Some(sentence) = test_networks::attached(ctx) {
+        found.message = format!("{} {sentence}", found.message);
+    }
     decision.status.isolation = Some(if found.truth == Truth::True {
         Isolation::Enforced
     } else {

@@ -29,6 +29,7 @@ pub mod preflight;
 mod progress;
 pub mod snapshots;
 mod state;
+pub mod test_networks;
 pub mod test_vms;
 mod timeout;
 pub mod verify;
@@ -55,6 +56,7 @@ pub use preflight::target;
 use serde::Serialize;
 use serde_json::Value;
 pub(crate) use state::unmountable_state;
+use test_networks::TestNetworks;
 pub(crate) use test_vms::set_apart;
 
 use crate::failover::journal::Failure;
@@ -129,6 +131,8 @@ pub struct Target {
     pub namespace_labels: Seen<BTreeMap<String, BTreeMap<String, String>>>,
     /// The Services and NetworkPolicies of those in which a member has them copied. Read while the test VMs are created.
     pub network: Vec<Value>,
+    /// The networks for tests. Absent if there are none. Read while a member has no test VM.
+    pub test_networks: Seen<TestNetworks>,
     /// The group's mirror. Read while the test is pending.
     pub mirror: Seen<ProtectionGroup>,
     /// The recovery point that is tested: see [`Self::rewind_to`].
@@ -152,6 +156,7 @@ impl Target {
             nodes: Seen::Unknown(why.into()),
             namespace_labels: Seen::Unknown(why.into()),
             network: Vec::new(),
+            test_networks: Seen::Unknown(why.into()),
             mirror: Seen::Unknown(why.into()),
             point: Seen::Unknown(why.into()),
             refused_by_restore: false,
@@ -168,6 +173,7 @@ impl Target {
             self.snapshot_classes.unknown(),
             self.nodes.unknown(),
             self.namespace_labels.unknown(),
+            self.test_networks.unknown(),
             self.mirror.unknown(),
             self.point.unknown(),
         ];

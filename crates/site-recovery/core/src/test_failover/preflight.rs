@@ -9,7 +9,7 @@ use farshore_site_recovery_api::{DRBDResource, VmRef, restore};
 
 use super::{
     Decision, Failure, Next, Observed, SNAPSHOT_LIMIT, TestContext, isolation, point, snapshots,
-    timeout,
+    test_networks, timeout,
 };
 use crate::activity::{Activities, Activity, Lock, Running};
 use crate::drbd::hold::held_by_test;
@@ -183,6 +183,9 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
             ctx.target
         );
         return Next::Fail(Failure::new(condition::CNI_NOT_SUPPORTED, message));
+    }
+    if let Err(failure) = test_networks::check(ctx) {
+        return Next::Fail(failure);
     }
     let Seen::Present(resources) = &ctx.seen.target.resources else {
         return not_yet(format!("cluster {} has no DRBDResources", ctx.target));

@@ -17,7 +17,9 @@ use serde_json::{Value, json};
 use super::objects::{
     ACCOUNT, CLAIM, CONTENT, INSTANCE, NAMESPACE, SNAPSHOT, TestObjects, VM, text, title,
 };
-use super::{Decision, Next, Step, TestContext, isolation, network, set, snapshots, state};
+use super::{
+    Decision, Next, Step, TestContext, isolation, network, set, snapshots, state, test_networks,
+};
 use crate::drbd::options::Options;
 use crate::group::local::complaint;
 use crate::needs::{self, Need};
@@ -90,6 +92,9 @@ pub(super) fn make(ctx: &TestContext, decision: &mut Decision) -> Next {
             vec![],
         );
     };
+    if let Err(failure) = test_networks::check(ctx) {
+        return Next::Fail(failure);
+    }
     let mut wanted = vec![json!({
         "apiVersion": NAMESPACE.api_version, "kind": NAMESPACE.kind,
         "metadata": { "name": ctx.namespace, "labels": namespace_labels(ctx) },
@@ -332,8 +337,9 @@ fn references(ctx: &TestContext, standby: &Value) -> Vec<Step> {
     needs::of(standby).into_iter().filter_map(step).collect()
 }
 
-/// Removes what would collide with production, displace other pods, or refer to the VM's own namespace.
-pub(crate) fn set_apart(copy: &mut Value) {
+/// Removes what would collide with production, displace other pods, or refer to the VM's own namespace. Of its other networks than
+/// the pod network, it keeps the entries of `test_networks`.
+pub(crate) fn set_apart(copy: &mut Value, test_networks: &BTreeMap<String, String>) {
     for key in RELEASE_LABELS {
         vm::label(copy, key, None);
     }
@@ -350,7 +356,7 @@ pub(crate) fn set_apart(copy: &mut Value) {
             *volume = json!({"name": volume["name"], "emptyDisk": {"capacity": capacity}});
         }
     }
-    vm::leave_other_networks(copy);
+    vm::leave_other_networks(copy, test_networks);
     let interfaces = copy.pointer_mut("/spec/template/spec/domain/devices/interfaces");
     for interface in interfaces
         .and_then(Value::as_array_mut)
@@ -374,7 +380,7 @@ fn copy(ctx: &TestContext, of: &VmRef, resource: &DRBDResource, standby: &Value)
         .map(|v| (v.name.clone(), snapshots::name(ctx, resource, v)))
         .collect();
     let mut copy = disks::detached(standby, &claims);
-    set_apart(&mut copy);
+    set_apart(&mut copy, &test_networks::of(ctx, of, standby));
     // Node-local storage restores a snapshot only on its own node.
     if let Some(node) = placement::hostname(resource) {
         pin_node(&mut copy, node);

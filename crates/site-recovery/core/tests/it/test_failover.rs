@@ -9,12 +9,14 @@ use farshore_common::{Seen, conditions};
 use farshore_site_recovery_api::restore::POINT;
 use farshore_site_recovery_api::test_failover::{TestFailoverStatus, TestPhase};
 use farshore_site_recovery_api::{DRBDResource, VmRef};
+use farshore_site_recovery_core::networks::Network;
 use farshore_site_recovery_core::points::contents::Contents;
 use farshore_site_recovery_core::points::record::VERIFIED;
 use farshore_site_recovery_core::points::restorable::Site;
 use farshore_site_recovery_core::test_failover::objects::{
     self, CLAIM, CONTENT, INSTANCE, JOB, KINDS, NAMESPACE, SNAPSHOT, TestObjects, VM, text,
 };
+use farshore_site_recovery_core::test_failover::test_networks::TestNetworks;
 use farshore_site_recovery_core::test_failover::{Decision, Observed, Step, Target, decide};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -97,6 +99,7 @@ impl World {
                 point: Seen::Absent,
                 refused_by_restore: false,
                 network: Vec::new(),
+                test_networks: Seen::Absent,
                 mirror: Seen::Absent,
             },
             progress: None,
@@ -592,6 +595,68 @@ fn copies_are_not_started_where_isolation_is_not_shown() {
         world.until(TestPhase::Running);
         assert_eq!(world.said("IsolationEnforced").0, "False");
     }
+}
+
+/// A test whose VMs' network `lan` has this network for tests.
+fn with_test_network(cluster: &str, network: &str, change: fn(&mut TestNetworks)) -> World {
+    let mappings = json!([{ "networks": { "east": "a", "west": "lan" }, "testNetworks": { cluster: network } }]);
+    let mut known = TestNetworks::default();
+    for vm in group::vms() {
+        known.mappings.insert(vm, from(mappings.clone()));
+    }
+    change(&mut known);
+    let mut world = World::new(json!({}));
+    world.seen.target.test_networks = Seen::Present(known);
+    world
+}
+
+#[test]
+fn a_test_vm_gets_the_test_network_of_its_cluster() {
+    let pod = json!({ "name": "default", "pod": {} });
+    let lan = json!({ "name": "lan", "multus": { "networkName": "nets/test" } });
+    for (cluster, expected) in [("west", json!([pod, lan])), ("east", json!([pod]))] {
+        let mut world = with_test_network(cluster, "nets/test", |_| {});
+        world.until(TestPhase::Running);
+        let copy = world.objects(VM)[0];
+        assert_eq!(copy["spec"]["template"]["spec"]["networks"], expected);
+        let status = world.status();
+        let isolation = conditions::get(&status.conditions, "IsolationEnforced").unwrap();
+        assert_eq!(isolation.message.contains("nets/test"), cluster == "west");
+    }
+}
+
+#[test]
+fn a_missing_or_production_network_fails_the_test_before_anything_is_held() {
+    fn network() -> Network {
+        Network::parse("nets/test", "")
+    }
+    for mut world in [
+        with_test_network("west", "shop/lan", |_| {}),
+        with_test_network("west", "nets/test", |it| it.missing.extend([network()])),
+        with_test_network("west", "nets/test", |it| {
+            it.in_production.insert(network(), "erp/db".into());
+        }),
+    ] {
+        world.until(TestPhase::Failed);
+        assert_eq!(world.said("Failed").1, "TestNetworkInvalid");
+        assert_eq!(world.steps, [Step::AddFinalizer]);
+    }
+}
+
+#[test]
+fn a_network_that_production_takes_during_the_test_is_not_attached() {
+    let mut world = with_test_network("west", "nets/test", |_| {});
+    world.until(TestPhase::Provisioning);
+    let Seen::Present(known) = &mut world.seen.target.test_networks else {
+        panic!("no networks")
+    };
+    let network = Network::parse("nets/test", "");
+    known.in_production.insert(network, "erp/db".into());
+    world.until(TestPhase::Failed);
+    assert_eq!(world.said("Failed").1, "TestNetworkInvalid");
+    let creates_vm = |step: &Step| matches!(step, Step::Create(it) if it["kind"] == VM.kind);
+    assert!(!world.steps.iter().any(creates_vm));
+    world.left_alone();
 }
 
 #[test]

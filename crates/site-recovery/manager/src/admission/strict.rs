@@ -1,9 +1,9 @@
-//! Strict mode, of which the released type of a policy knows nothing.
+//! Strict mode and the other fields of which the released type of a policy knows nothing.
 
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_core::admission::policy::schedule_warning;
-use farshore_site_recovery_core::admission::{Asked, Verdict, strict};
+use farshore_site_recovery_core::admission::{Asked, Verdict, networks, strict};
 use futures::future::join;
 
 use super::Look;
@@ -19,6 +19,11 @@ pub(super) async fn policy(look: &Look, asked: Asked<PolicyAdditions>) -> Verdic
         let paused = look.some(|request: &ProtectionRequest| request.spec.paused);
         let (facts, paused) = join(facts(look), paused).await;
         verdict = strict::tighten(policy, &facts, &paused);
+    }
+    if let Some(policy) = networks::remaps(&asked) {
+        let of_networks = networks::judge(policy, &look.zone().await);
+        verdict.refusal = verdict.refusal.or(of_networks.refusal);
+        verdict.warnings.extend(of_networks.warnings);
     }
     verdict.warnings.extend(schedule_warning(&asked));
     verdict

@@ -217,6 +217,7 @@ pub async fn observe(
             .is_some_and(|it| it.extension.status.copy_networking_default.is_none()),
         strict: added.strict,
         metadata_classes: added.metadata_storage_classes,
+        network_mappings: added.network_mappings,
         verify_schedule: added.verify_schedule,
         swept,
         checks: hub.findings.get(&request),

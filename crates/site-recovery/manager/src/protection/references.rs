@@ -9,8 +9,9 @@ use farshore_common::{Cause, CauseKind, Seen, conditions, object};
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
 use farshore_site_recovery_core::kinds::VM;
-use farshore_site_recovery_core::needs::{self, Need};
-use farshore_site_recovery_core::protection::manifest::{revisions, site_values};
+use farshore_site_recovery_core::needs::Need;
+use farshore_site_recovery_core::protection::manifest::networks::Translation;
+use farshore_site_recovery_core::protection::manifest::revisions;
 use farshore_site_recovery_core::protection::{Observed, Revision, Side};
 use farshore_site_recovery_core::zone::permissions::Permission;
 use futures::future::join_all;
@@ -51,7 +52,12 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters, has_services: boo
         false => Seen::Present(Vec::new()),
     };
     let target = seen.sides.keys().find(|cluster| *cluster != source);
-    let mut all = needs::of(&site_values::on(vm, target.unwrap_or(source)));
+    let translation = Translation {
+        from: source,
+        to: target.unwrap_or(source),
+        mappings: &seen.network_mappings,
+    };
+    let mut all = translation.needs(vm);
     all.extend(
         services
             .present()

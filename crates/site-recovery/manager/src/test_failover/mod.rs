@@ -1,6 +1,7 @@
 //! The test-failover-controller.
 
 mod act;
+mod networks;
 mod observe;
 
 use farshore_runtime::frame::{Controller, Frame};

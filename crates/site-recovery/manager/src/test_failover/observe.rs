@@ -20,6 +20,7 @@ use futures::future::join_all;
 use kube::ResourceExt;
 use serde_json::Value;
 
+use super::networks;
 use crate::hub::Hub;
 use crate::reads::{OF_REQUEST, failovers, requests};
 use crate::{point_reads, surroundings};
@@ -94,6 +95,14 @@ pub(super) async fn observe(
         if made.of(NAMESPACE).next().is_none() {
             seen.target.namespace_labels = namespace_labels(&cluster, &seen.requests).await;
         }
+        let has_ended = matches!(
+            phase,
+            Some(TestPhase::CleaningUp | TestPhase::Completed | TestPhase::Failed)
+        );
+        if !has_ended && made.of(VM).count() < seen.requests.len() {
+            seen.target.test_networks =
+                networks::observe(hub, zone, &seen.requests, &cluster).await?;
+        }
         if phase == Some(TestPhase::Provisioning) {
             let mut namespaces = BTreeSet::new();
             for request in &seen.requests {
@@ -159,6 +168,7 @@ async fn read_target(
         nodes,
         namespace_labels: Seen::Absent,
         network: Vec::new(),
+        test_networks: Seen::Absent,
         mirror: Seen::Absent,
         point: Seen::Absent,
         refused_by_restore: false,

@@ -42,6 +42,7 @@ fn unmark(vm: &mut Value) {
         annotations::PROTECTED_BY,
         annotations::SOURCE_HASH,
         annotations::STANDBY_HASH,
+        annotations::MAPPED_NETWORKS,
         OVERWRITTEN,
         annotations::CREATED_BY,
     ] {

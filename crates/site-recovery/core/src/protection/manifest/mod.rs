@@ -5,6 +5,7 @@ pub mod copy;
 pub(super) mod disk_io;
 pub mod disks;
 pub(super) mod identity;
+pub mod networks;
 pub(super) mod originals;
 pub(crate) mod reapply;
 pub mod revisions;

@@ -171,6 +171,15 @@ pub fn check(machine: &Value, cluster: &str, peer: &str) -> Result<(), Invalid> 
     Ok(())
 }
 
+/// Whether the VM has values for the field with this path, or for one that contains it.
+pub(super) fn covers(machine: &Value, path: &str) -> bool {
+    let listed = SiteValues::of(machine).unwrap_or_default().0;
+    let mut rests = listed
+        .keys()
+        .filter_map(|it| path.strip_prefix(it.as_str()));
+    rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 /// The VM with the values of a cluster.
 pub fn on(machine: &Value, cluster: &str) -> Value {
     let (values, mut there) = (SiteValues::of(machine).unwrap_or_default(), machine.clone());

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::blueprint::{Blueprint, Edit, MATCHERS};
 use super::identity::Identity;
+use super::networks::{self, Translation};
 use super::{disk_io, disks, site_values, volumes};
 use crate::placement::HOSTNAME;
 use crate::run_state::{self, Guest};
@@ -83,6 +84,7 @@ impl Model<'_> {
         disks::complete_originals(vm, self.replicated);
         super::originals::follow(vm, &self.primary);
         disk_io::copy_record(vm, &self.primary);
+        networks::copy_record(vm, &self.primary);
         disks::mark(vm, &self.owner, &self.marks);
         follow_run_state(vm, &self.primary, self.instance);
     }
@@ -112,6 +114,7 @@ impl Model<'_> {
         found.write_to(&mut new, self.node, &identity);
         super::originals::follow(&mut new, &self.primary);
         disk_io::copy_record(&mut new, &self.primary);
+        networks::copy_record(&mut new, &self.primary);
         let differs = (wanted != found).then(|| found.hash());
         vm::annotate(&mut new, annotations::STANDBY_HASH, differs.as_deref());
         // A VM that has been the primary lacks it, and while it is equal that is not worth a write in each failover.
@@ -131,7 +134,8 @@ fn is_edited(source: &Value, site: &str, standby: &Value) -> bool {
     let is_as_written = vm::annotation(standby, annotations::SOURCE_HASH) == Some(&hash)
         || is_admitted(standby, &hash);
     // What a former primary has passed on is recorded on its successor.
-    let passed_on = Blueprint::of(&site_values::on(standby, site)).hash();
+    let passed_on = site_values::on(&networks::as_passed_on(standby, source), site);
+    let passed_on = Blueprint::of(&passed_on).hash();
     !is_as_written && vm::annotation(source, annotations::SOURCE_HASH) != Some(&passed_on)
 }
 
@@ -153,16 +157,24 @@ pub(crate) fn record_change(source: &Value, site: &str, standby: &Value, mut new
     new
 }
 
-/// The standby `next` on the cluster `to`, with the edits that the primary `last` on `from` has not passed on yet. None if there
+/// The standby `next`, with the edits that the primary `last` has not passed on yet. None if there
 /// are none, or if they need disks or objects that the failover has not checked.
-pub(crate) fn with_last_edits(last: &Value, from: &str, next: &Value, to: &str) -> Option<Value> {
+pub(crate) fn with_last_edits(
+    last: &Value,
+    next: &Value,
+    translation: Translation,
+) -> Option<Value> {
+    let Translation { from, to, .. } = translation;
     if !is_edited(next, to, last) || is_edited(last, from, next) {
         return None;
     }
     site_values::check(last, from, to).ok()?;
+    translation.check(last).ok()?;
     let node = next["spec"]["template"]["spec"]["nodeSelector"][HOSTNAME].as_str()?;
     let (mut new, identity) = (next.clone(), Identity::of(last, None, Some(next)));
-    Blueprint::of(&site_values::on(last, to)).write_to(&mut new, node, &identity);
+    let wanted = translation.apply(last);
+    Blueprint::of(&wanted).write_to(&mut new, node, &identity);
+    networks::copy_record(&mut new, &wanted);
     disk_io::copy_record(&mut new, last);
     let is_checked = vm::volumes(&new) == vm::volumes(next)
         && volumes::has_persistent_state(&new) == volumes::has_persistent_state(next)

@@ -4,9 +4,8 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
 
-use crate::needs::{self, Need};
+use crate::needs::Need;
 use crate::protection::context::RequestContext;
-use crate::protection::manifest::site_values;
 use crate::protection::{Decision, Found, MOVING, Step, WAITING};
 
 /// What is wrong, by the objects' titles.
@@ -23,7 +22,7 @@ pub(crate) struct Findings {
 /// Reports what the standby lacks or has differently, and copies what the request wants copied. None while that is
 /// not known: what was reported before stays.
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Findings> {
-    let mut all = needs::of(&site_values::on(ctx.s.vm.present()?, ctx.target));
+    let mut all = ctx.translation().needs(ctx.s.vm.present()?);
     let mut found = Findings::default();
     match &ctx.s.services {
         Seen::Unknown(cause) if cause.kind == CauseKind::Forbidden => {

@@ -7,11 +7,12 @@ pub(super) mod namespace;
 pub(super) mod recoverable;
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Note, words};
+use farshore_common::{Note, meta, words};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use serde_json::Value;
 
 use super::context::RequestContext;
 use super::manifest::standby_vm::{self, Model};
@@ -35,7 +36,7 @@ pub(super) fn model<'a>(
     disks::swap(&mut primary, replicated, health::hostname(ctx.s)?);
     disk_io::follow(ctx, &mut primary);
     Some(Model {
-        primary: site_values::on(&primary, ctx.target),
+        primary: ctx.translation().apply(&primary),
         instance: ctx.s.vmi.present(),
         replicated,
         node: health::hostname(ctx.t)?,
@@ -50,7 +51,7 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
     let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
     let request = &ctx.seen.request;
     let is_planned = !roles::is_forced(request, roles::epoch_with(request, ctx.source));
-    let edited = standby_vm::with_last_edits(last, ctx.target, next, ctx.source);
+    let edited = standby_vm::with_last_edits(last, next, ctx.translation().reversed());
     let mut new = edited
         .filter(|_| is_planned)
         .unwrap_or_else(|| next.clone());
@@ -135,16 +136,13 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
         );
         return Some(NewCondition::unmet(condition::STANDBY_NOT_HALTED, message));
     }
-    if let Err(why) = site_values::check(source, ctx.source, ctx.target) {
+    if let Some(fix) = invalid_values(ctx, source) {
         let mut new = standby.clone();
         standby_vm::follow_run_state(&mut new, source, model.instance);
         decision
             .steps
             .extend(ctx.patch_vm(ctx.target, standby, &new, "update the standby"));
-        let message = format!(
-            "The standby is not updated. Fix VM {} on {}: {why}.",
-            ctx.vm, ctx.source
-        );
+        let message = format!("The standby is not updated. Fix {fix}.");
         return Some(NewCondition::unmet(condition::STANDBY_DIFFERS, message));
     }
     let (mut new, differs) = model.update(standby);
@@ -193,6 +191,16 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
         ctx.vm, ctx.target
     );
     Some(NewCondition::unmet("NotWritten", message))
+}
+
+/// The object whose values for the standby's site are invalid, and why.
+fn invalid_values(ctx: &RequestContext, source: &Value) -> Option<String> {
+    if let Err(why) = site_values::check(source, ctx.source, ctx.target) {
+        return Some(format!("VM {} on {}: {why}", ctx.vm, ctx.source));
+    }
+    let why = ctx.translation().check(source).err()?;
+    let policy = meta::name(&ctx.policy?.metadata);
+    Some(format!("DRBDReplicationPolicy {policy}: {why}"))
 }
 
 /// Cancels a start that KubeVirt still has pending for the halted standby, as after the loss of its site. Only our webhook holds

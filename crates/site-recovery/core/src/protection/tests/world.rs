@@ -123,6 +123,7 @@ pub fn observed() -> Observed {
         trouble: None,
         strict: false,
         metadata_classes: BTreeMap::new(),
+        network_mappings: Vec::new(),
         verify_schedule: None,
         swept: false,
         copy_networking: None,

@@ -172,6 +172,32 @@ fn a_site_value_changes_only_with_its_annotation() {
 }
 
 #[test]
+fn a_manifest_gets_the_mapped_network_and_an_edit_is_taken_as_written() {
+    let on = |mut vm: Value, network: &str| {
+        pod(&mut vm)["networks"] = json!([{"name": "lan", "multus": {"networkName": network}}]);
+        vm
+    };
+    let mut stored = on(protected_machine(), "x");
+    let record = json!({"/spec/template/spec/networks/lan/multus/networkName": {"own": "x", "original": "a"}});
+    vm::annotate(
+        &mut stored,
+        annotations::MAPPED_NETWORKS,
+        Some(&record.to_string()),
+    );
+    for (sent, expected) in [
+        (on(machine(), "a"), "x"),
+        (on(machine(), "other"), "other"),
+        (on(stored.clone(), "a"), "a"),
+    ] {
+        let mut new = replace(&stored, &sent, "Primary").unwrap();
+        assert_eq!(
+            pod(&mut new)["networks"][0]["multus"]["networkName"],
+            expected
+        );
+    }
+}
+
+#[test]
 fn a_copy_loses_the_marks_and_the_pin_and_keeps_its_volumes() {
     let mut exported = held(protected_machine());
     let mut copy = admit(create(&exported), None).unwrap();

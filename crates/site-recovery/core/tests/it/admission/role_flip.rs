@@ -190,6 +190,7 @@ fn told(
         trouble: None,
         strict: false,
         metadata_classes: [].into(),
+        network_mappings: Vec::new(),
         verify_schedule: None,
         swept: false,
         copy_networking: None,

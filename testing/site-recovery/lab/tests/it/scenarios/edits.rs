@@ -41,7 +41,7 @@ async fn stored(
 }
 
 /// Applies a manifest to both sites: on the server as Argo CD and Flux do, and as the merge patch of a client-side apply.
-async fn assert_in_sync(lab: &SiteRecoveryLab, vm: &Vm, git: &Value) {
+pub(super) async fn assert_in_sync(lab: &SiteRecoveryLab, vm: &Vm, git: &Value) {
     for site in ["east", "west"] {
         let machines = lab.objects(site, "VirtualMachine", "shop");
         let before = machines.get("db01").await.unwrap();
@@ -59,7 +59,7 @@ async fn assert_in_sync(lab: &SiteRecoveryLab, vm: &Vm, git: &Value) {
     }
 }
 
-async fn fail_over(lab: &SiteRecoveryLab, target: &str) {
+pub(super) async fn fail_over(lab: &SiteRecoveryLab, target: &str) {
     user(lab).group_ready("shop").await.unwrap();
     user(lab).fail_over(target, "shop", target).await.unwrap();
     pass(10).await;

@@ -30,6 +30,7 @@ mod links;
 mod lost_hub;
 mod metrics;
 mod module;
+mod networks;
 mod node_moves;
 mod node_storage;
 mod nodes;
