@@ -3,4 +3,6 @@
 pub mod dependents;
 pub mod plans;
 pub mod points;
+pub mod report;
+pub mod requester;
 pub mod rest;

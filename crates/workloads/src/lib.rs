@@ -2,6 +2,7 @@
 //! gives each workload its state, [`assess`] judges a failover, and [`whatif`] does that for an assumed loss.
 //! [`points`] has its recovery points, and [`dependents`] what its deletion would affect.
 //! [`new_plan`] writes a plan for what is protected, and [`fleet`] paces the protection of many VMs.
+//! [`report`] accounts for all of that to an auditor, also for what is [`unprotected`].
 
 pub mod assess;
 pub mod board;
@@ -9,6 +10,8 @@ pub mod dependents;
 pub mod fleet;
 pub mod new_plan;
 pub mod points;
+pub mod report;
 mod schema;
 pub mod sources;
+pub mod unprotected;
 pub mod whatif;

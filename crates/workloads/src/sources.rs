@@ -26,7 +26,7 @@ use crate::board::objects::{Object, WithWork, id_of};
 use crate::board::rows::{self, Engine};
 use crate::board::{LEASES, Work};
 
-trait Kind: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static {}
+pub(crate) trait Kind: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static {}
 impl<K: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static> Kind for K {}
 
 /// One kind, or a part of its objects.
@@ -105,7 +105,7 @@ impl Engine {
     }
 }
 
-fn namespaced<K: Kind<Scope = NamespaceResourceScope>>() -> Source {
+pub(crate) fn namespaced<K: Kind<Scope = NamespaceResourceScope>>() -> Source {
     source::<K>(true)
 }
 

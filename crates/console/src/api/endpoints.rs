@@ -128,6 +128,28 @@ impl Endpoints {
         );
     }
 
+    /// A GET with its own query `parameters`, which is answered with `T` in JSON or in one of the `other` media types.
+    pub fn file<T, F>(
+        &mut self,
+        path: &str,
+        summary: &str,
+        parameters: Value,
+        other: &[&str],
+        handler: fn(Call) -> F,
+    ) where
+        T: JsonSchema,
+        F: Future<Output = Result<Response>> + Send + 'static,
+    {
+        self.elsewhere::<(), T>(Method::GET, path, summary);
+        let operation = &mut self.paths[path]["get"];
+        operation["parameters"] = parameters;
+        for content in other {
+            operation["responses"]["200"]["content"][*content] = json!({});
+        }
+        let answer: Handler = Arc::new(move |call, _| handler(call).boxed());
+        self.route(Method::GET, path, answer);
+    }
+
     /// A POST that changes nothing.
     pub fn ask<B, T, F>(&mut self, path: &str, summary: &str, handler: fn(Call, B) -> F)
     where

@@ -25,6 +25,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::get;
+use farshore_workloads::report::PeriodReport;
 use http::{Method, StatusCode};
 use serde_json::Value;
 
@@ -49,6 +50,7 @@ fn table() -> Endpoints {
     api.raw("/stream", "Stream the board as server-sent events: all rows first, then changes", "text/event-stream", read::stream);
     api.read("/overview", "List protected workloads, worst first", read::overview);
     api.read("/unprotected", "List the unprotected VMs of all zones", candidates::of_all_zones);
+    api.file::<PeriodReport, _>("/report", "Get the report of all workloads for a period", report::parameters(), &["text/html", "text/csv"], report::of_period);
     api.read("/events", "List recent Events", read::events);
     api.read("/health/clusters", "Get the health of clusters and their replication links", read::clusters);
     api.read("/health/replication", "List protected workloads with their data at risk, worst first", read::overview);
@@ -59,8 +61,8 @@ fn table() -> Endpoints {
 
     api.read("/operations?state&type", "List the operations of all engines, newest first", read::operations);
     api.read("/operations/{kind}/{namespace}/{name}", "Get an operation with its steps", read::operation);
-    api.read("/operations/{kind}/{namespace}/{name}/report", "Get the report of an operation", report::as_json);
-    api.raw("/operations/{kind}/{namespace}/{name}/report.html", "Get the report of an operation as a printable page", "text/html", report::as_html);
+    api.read("/operations/{kind}/{namespace}/{name}/report", "Get the report of an operation", report::of_operation);
+    api.raw("/operations/{kind}/{namespace}/{name}/report.html", "Get the report of an operation as a printable page", "text/html", report::page_of_operation);
 
     api.read("/points/{kind}/{namespace}/{name}", "List the recovery points of a workload, newest first", points::list);
     api.ask("/points/{kind}/{namespace}/{name}/plan", "Preview the restore of a recovery point", points::plan);
@@ -123,8 +125,8 @@ fn table() -> Endpoints {
     api.change(Method::POST, "/runs/{namespace}/{name}/approvals", "Approve a step of a run", recovery::run::approve);
     api.change(Method::POST, "/runs/{namespace}/{name}/pause", "Pause a run", recovery::run::pause);
     api.remove("/runs/{namespace}/{name}/pause", "Resume a run", recovery::run::resume);
-    api.read("/runs/{namespace}/{name}/report", "Get the report of a run", report::run::as_json);
-    api.raw("/runs/{namespace}/{name}/report.html", "Get the report of a run as a printable page", "text/html", report::run::as_html);
+    api.read("/runs/{namespace}/{name}/report", "Get the report of a run", report::of_run);
+    api.raw("/runs/{namespace}/{name}/report.html", "Get the report of a run as a printable page", "text/html", report::page_of_run);
     api
 }
 

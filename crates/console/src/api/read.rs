@@ -2,13 +2,11 @@
 
 use axum::response::Response;
 use farshore_api::meta::labels;
-use farshore_api::replication_group_status::RpoStatus;
 use farshore_api::testudo::{DataSync, DisasterInstance};
 use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
 use farshore_workloads::board::plans::PlanRow;
 use farshore_workloads::board::runs::Run;
 use http::StatusCode;
-use kube::ResourceExt;
 
 use super::Call;
 use super::plan::snapshot_if_ready;
@@ -220,22 +218,8 @@ pub async fn rpo_of_group(call: Call) -> Result<Vec<Stretch>> {
             &format!("{}={group}", labels::PROTECTION_GROUP),
         )
         .await?;
-    // Records outlive their group, and the oldest are dropped.
-    let created = monitor.creation_timestamp();
-    let whole = events.len() < farshore_site_recovery_core::replication::KEPT;
-    let events: Vec<_> = events
-        .into_iter()
-        .map(|event| event.spec)
-        .filter(|event| Some(&event.timestamp) >= created.as_ref())
-        .collect();
-    let judged = !events.is_empty()
-        || monitor
-            .status
-            .is_some_and(|status| status.rpo_status == Some(RpoStatus::Compliant));
-    Ok(history::of_group(
-        events,
-        created.filter(|_| whole && judged),
-    ))
+    let events = events.into_iter().map(|event| event.spec);
+    Ok(history::of_monitor(&monitor, events.collect()))
 }
 
 pub async fn rpo_of_instance(call: Call) -> Result<Vec<Stretch>> {

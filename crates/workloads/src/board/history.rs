@@ -1,9 +1,11 @@
 //! The RPO over time. It rises by a second each second until a copy arrives, so the operators' records of changes give the
 //! whole curve, and the console keeps no samples.
 
+use farshore_api::ReplicationGroupStatus;
 use farshore_api::replication_group_status::RpoStatus;
 use farshore_api::rpo_event::RPOEventSpec;
 use farshore_api::testudo::sync::Run;
+use farshore_site_recovery_core::replication::KEPT;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::response_types;
@@ -19,6 +21,23 @@ response_types! {
         /// What happened.
         pub note: String,
     }
+}
+
+/// Whether an event is of this monitor's group. Events outlive their group, and another may have its name since.
+pub fn is_of(monitor: &ReplicationGroupStatus, event: &RPOEventSpec) -> bool {
+    Some(&event.timestamp) >= monitor.metadata.creation_timestamp.as_ref()
+}
+
+/// Of the group that a monitor watches, by all RPOEvents with that group's name.
+pub fn of_monitor(monitor: &ReplicationGroupStatus, mut events: Vec<RPOEventSpec>) -> Vec<Stretch> {
+    // The oldest are dropped.
+    let is_complete = events.len() < KEPT;
+    events.retain(|event| is_of(monitor, event));
+    let status = monitor.status.as_ref().and_then(|it| it.rpo_status);
+    if is_complete && (!events.is_empty() || status == Some(RpoStatus::Compliant)) {
+        return of_group(events, monitor.metadata.creation_timestamp.clone());
+    }
+    of_group(events, None)
 }
 
 /// Of a ProtectionGroup, by its RPOEvents. `created` is when its monitoring began, if that has seen it in sync.

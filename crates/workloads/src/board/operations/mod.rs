@@ -13,13 +13,14 @@ use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Resource, ResourceExt};
+use serde_json::Value;
 
 use super::objects::{id_of, namespace_of};
 use super::rows::Engine;
 use super::{Health, HubObjects, Verdict};
 use crate::response_types;
 
-/// Annotation: the user who asked for an operation through the console. Whoever may write the object can write it too.
+/// Annotation: the user who asked for an operation through the console or a CLI. Whoever may write the object can write it too.
 pub const REQUESTED_BY: &str = "farshore/requested-by";
 /// Annotation of a DRPC: the generation that [`REQUESTED_BY`] and [`RECOVERY_POINT`] speak of. Its spec is written again and again.
 pub const REQUESTED_GENERATION: &str = "farshore/requested-generation";
@@ -130,6 +131,18 @@ response_types! {
 pub trait OperationRecord: Resource<DynamicType = ()> + Sized + 'static {
     /// None if this object records none.
     fn details(&self) -> Option<Details>;
+}
+
+/// Whether a manifest or a patch begins an operation, and so should name its user in [`REQUESTED_BY`].
+pub fn takes_requester(request: &Value) -> bool {
+    let metadata = &request["metadata"];
+    match request["kind"].as_str().unwrap_or_default() {
+        "DRPlacementControl" => metadata["annotations"][REQUESTED_GENERATION].is_string(),
+        // A patch names its object by the UID. Whoever aborts or cleans up is not the requester.
+        "FailoverRequest" | "TestFailover" | "RestoreRequest" | "DisasterOperation"
+        | "DisasterDrill" => metadata["uid"].is_null(),
+        _ => false,
+    }
 }
 
 /// All operations, the newest first.

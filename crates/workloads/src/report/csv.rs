@@ -1,0 +1,221 @@
+//! A report as one table for a spreadsheet. The first column tells what each row is.
+
+use farshore_common::text;
+use farshore_common::words::moment;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::labels::{self, reference, references};
+use super::model::{
+    PeriodReport, ReportOperation, ReportPlan, ReportTest, ReportVm, ReportWorkload,
+};
+use crate::board::Verdict;
+
+/// Declares the columns once, so that the header and the rows cannot differ.
+macro_rules! columns {
+    ($($name:ident)+) => {
+        #[derive(Default)]
+        struct Row { $($name: String),+ }
+
+        const HEADER: &[&str] = &[$(stringify!($name)),+];
+
+        impl Row {
+            fn line(&self) -> String {
+                [$(field(&self.$name)),+].join(",") + "\n"
+            }
+        }
+    };
+}
+
+columns! {
+    record name engine subject contents cluster other_cluster protection state
+    rpo_target_seconds sync_schedule failover_timeout_seconds
+    data_at_risk rpo_seconds worst_rpo_seconds unknown_rpo_seconds violations violation_seconds rto_seconds predicted_rto_seconds
+    points oldest_point newest_point last_test last_test_time last_test_rto_seconds plans
+    action requested_by run approved_by aborted_by reason start end message
+}
+
+/// A quoted field that a spreadsheet shows as text.
+///
+/// Tabs and line breaks are escaped, so none can begin a field, and a record is one line. Where the list separator is a
+/// semicolon, a spreadsheet ignores our quotes and begins a cell after each one.
+fn field(value: &str) -> String {
+    if value.is_empty() {
+        return String::new();
+    }
+    let escaped = text::line(value);
+    let parts = escaped.split(';').map(|part| {
+        let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
+        match start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']) {
+            true => format!("'{part}"),
+            false => part.to_owned(),
+        }
+    });
+    format!(
+        "\"{}\"",
+        Vec::from_iter(parts).join(";").replace('"', "\"\"")
+    )
+}
+
+fn given(value: Option<impl ToString>) -> String {
+    value.map(|it| it.to_string()).unwrap_or_default()
+}
+
+fn time(time: Option<&Time>) -> String {
+    given(time.map(|it| moment(it.0)))
+}
+
+impl Row {
+    fn new(record: &str, name: impl Into<String>) -> Self {
+        Self {
+            record: record.into(),
+            name: name.into(),
+            ..Self::default()
+        }
+    }
+
+    fn with_verdict(mut self, verdict: &Verdict) -> Self {
+        (self.state, self.message) = (verdict.state.clone(), given(verdict.message.as_ref()));
+        self
+    }
+
+    fn with_test(mut self, test: Option<&ReportTest>) -> Self {
+        self.last_test = labels::test_result(test).into();
+        self.last_test_time = time(test.map(|it| &it.time));
+        self.last_test_rto_seconds = given(test.and_then(|it| it.rto_seconds));
+        self
+    }
+}
+
+pub(super) fn render(report: &PeriodReport) -> String {
+    let mut rows = vec![Row {
+        requested_by: given(report.generated_for.as_ref()),
+        start: moment(report.since.0),
+        end: moment(report.generated_at.0),
+        ..Row::new("report", report.clusters.join(", "))
+    }];
+    rows.extend(report.unknown.iter().map(|it| Row {
+        message: it.clone(),
+        ..Row::new("unknown", "")
+    }));
+    rows.extend(report.workloads.iter().map(workload));
+    rows.extend(report.plans.iter().map(plan));
+    rows.extend(report.unprotected_vms.iter().map(|it| Row {
+        cluster: it.cluster.clone(),
+        protection: "Not protected".into(),
+        state: it.state.clone(),
+        ..Row::new("unprotected-vm", &it.vm)
+    }));
+    rows.extend(report.vms.iter().map(vm));
+    rows.extend(report.operations.iter().map(operation));
+    rows.extend(report.coverage.iter().map(|it| Row {
+        start: time(it.oldest.as_ref()),
+        message: it.limit.clone(),
+        ..Row::new("coverage", &it.records)
+    }));
+    let lines = String::from_iter(rows.iter().map(Row::line));
+    format!("{}\n{lines}", HEADER.join(","))
+}
+
+fn workload(own: &ReportWorkload) -> Row {
+    let (targets, measured, points) = (&own.targets, &own.measured, &own.points.points);
+    let row = Row {
+        engine: own.engine.title().into(),
+        contents: own.contents.clone(),
+        cluster: given(own.active_cluster.as_ref()),
+        other_cluster: given(own.standby_cluster.as_ref()),
+        protection: labels::category(own.category).into(),
+        rpo_target_seconds: given(targets.rpo_seconds),
+        sync_schedule: given(targets.sync_schedule.as_ref()),
+        failover_timeout_seconds: given(targets.failover_timeout_seconds),
+        data_at_risk: labels::exposure(&measured.exposure),
+        rpo_seconds: given(measured.rpo_seconds),
+        worst_rpo_seconds: given(measured.worst_rpo_seconds),
+        unknown_rpo_seconds: given(measured.unknown_rpo_seconds),
+        violations: given(measured.violations),
+        violation_seconds: given(measured.violation_seconds),
+        rto_seconds: given(measured.rto_seconds),
+        points: points.len().to_string(),
+        oldest_point: time(points.last().map(|it| &it.time)),
+        newest_point: time(points.first().map(|it| &it.time)),
+        plans: references(&own.plans),
+        start: time(measured.history_since.as_ref()),
+        ..Row::new("workload", reference(&own.id))
+    };
+    row.with_verdict(&own.verdict)
+        .with_test(own.last_test.as_ref())
+}
+
+fn plan(own: &ReportPlan) -> Row {
+    let row = Row {
+        contents: references(&own.workloads),
+        cluster: own.primary_cluster.clone(),
+        other_cluster: own.recovery_cluster.clone(),
+        protection: own.verification.state.clone(),
+        rto_seconds: given(own.rto_seconds),
+        predicted_rto_seconds: given(own.predicted_rto_seconds),
+        ..Row::new("plan", reference(&own.id))
+    };
+    row.with_verdict(&own.verdict)
+        .with_test(own.last_passed_test.as_ref())
+}
+
+fn vm(own: &ReportVm) -> Row {
+    let row = Row {
+        subject: given(own.group.as_deref().map(reference)),
+        cluster: given(own.active_cluster.as_ref()),
+        protection: labels::category(own.category).into(),
+        data_at_risk: labels::exposure(&own.exposure),
+        rpo_seconds: given(own.rpo_seconds),
+        ..Row::new("vm", &own.vm)
+    };
+    row.with_verdict(&own.verdict)
+}
+
+fn operation(own: &ReportOperation) -> Row {
+    let row = Row {
+        engine: own.engine.title().into(),
+        subject: reference(&own.subject),
+        cluster: given(own.source_cluster.as_ref()),
+        other_cluster: given(own.target_cluster.as_ref()),
+        rpo_seconds: given(own.rpo_seconds),
+        rto_seconds: given(own.rto_seconds),
+        action: own.title.clone(),
+        requested_by: own
+            .requested_by
+            .as_deref()
+            .unwrap_or(labels::NOT_RECORDED)
+            .into(),
+        run: given(own.run.as_deref().map(reference)),
+        approved_by: labels::approvers(own),
+        aborted_by: given(own.aborted_by.as_ref()),
+        reason: given(own.reason.as_ref()),
+        start: time(own.start_time.as_ref().or(own.creation_time.as_ref())),
+        end: time(own.end_time.as_ref()),
+        ..Row::new("operation", reference(&own.id))
+    };
+    row.with_verdict(&own.verdict)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_is_quoted_and_is_never_a_formula() {
+        for (value, written) in [
+            ("", ""),
+            ("db-1", r#""db-1""#),
+            ("a,\"b\"", r#""a,""b""""#),
+            ("=1+1", r#""'=1+1""#),
+            ("+1", r#""'+1""#),
+            ("-1", r#""'-1""#),
+            ("@every 1h", r#""'@every 1h""#),
+            (" ＝1", r#""' ＝1""#),
+            ("\t=1", r#""\t=1""#),
+            ("\r=1\n=2", r#""\r=1\n=2""#),
+            ("a; b;=1;\"=2", r#""a; b;'=1;'""=2""#),
+        ] {
+            assert_eq!(field(value), written);
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Who has run what: the operations of all engines and the runs of plans, in one shape.
+
+use farshore_api::failover_request::FailoverState;
+use farshore_api::ramen::DRPlacementControl;
+use farshore_api::testudo::{DisasterDrill, DisasterOperation};
+use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
+use farshore_common::meta;
+use farshore_common::points::Point;
+use farshore_plan_api::plan::Mode;
+use farshore_plan_api::{ABORTED_BY, RUN, RecoveryRun};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+
+use super::model::{ReportApproval, ReportOperation};
+use crate::board::objects::id_of;
+use crate::board::operations::{Details, OperationRecord, Sort, seconds};
+use crate::board::rows::Engine;
+use crate::board::runs::RunDetails;
+use crate::board::{Health, HubObjects};
+
+/// The names of two of an operation's facts.
+pub(super) const REASON: &str = "Reason";
+const POINT: &str = "Recovery point";
+
+/// All that the hub has, newest first. `points` gives those of a workload by its id.
+pub(super) fn all<'a>(
+    objects: &HubObjects,
+    points: impl Fn(&str) -> &'a [Point],
+) -> Vec<ReportOperation> {
+    fn of<K: OperationRecord>(
+        objects: &HubObjects,
+    ) -> impl Iterator<Item = (Details, &ObjectMeta)> {
+        let all = objects.all::<K>();
+        all.filter_map(|it| Some((it.details()?, it.meta())))
+    }
+    let of_engines = of::<FailoverRequest>(objects)
+        .chain(of::<TestFailover>(objects))
+        .chain(of::<RestoreRequest>(objects))
+        .chain(of::<DisasterOperation>(objects))
+        .chain(of::<DisasterDrill>(objects))
+        .chain(of::<DRPlacementControl>(objects));
+    let of_engines = of_engines.map(|(details, own)| {
+        let points = points(&details.operation.subject);
+        of_engine(&details, own, objects.all(), points)
+    });
+    let mut all = Vec::from_iter(of_engines.chain(objects.all().map(of_run)));
+    all.sort_by(|a, b| (&b.creation_time, &a.id).cmp(&(&a.creation_time, &b.id)));
+    all
+}
+
+/// `runs` may have the one that requested it, and `points` the one that it restored.
+pub(super) fn of_engine<'a>(
+    details: &Details,
+    own: &ObjectMeta,
+    runs: impl IntoIterator<Item = &'a RecoveryRun>,
+    points: &[Point],
+) -> ReportOperation {
+    let operation = &details.operation;
+    let start = operation.start_time.as_ref();
+    let run = runs.into_iter().find(|run| has_requested(run, own, start));
+    let of_run = run.and_then(|run| Some(run.spec.requested_by.as_ref()?.username.clone()));
+    let workloads = details.workloads.iter();
+    ReportOperation {
+        id: operation.id.clone(),
+        engine: operation.engine,
+        sort: operation.sort,
+        title: operation.title.clone(),
+        subject: operation.subject.clone(),
+        source_cluster: operation.source_cluster.clone(),
+        target_cluster: operation.target_cluster.clone(),
+        requested_by: of_run.or_else(|| operation.requested_by.clone()),
+        run: run.map(id_of),
+        approvals: Vec::new(),
+        aborted_by: None,
+        reason: fact(details, REASON).map(String::from),
+        verdict: operation.verdict.clone(),
+        ended: operation.ended,
+        from_point: operation.from_point,
+        creation_time: operation.creation_time.clone(),
+        start_time: operation.start_time.clone(),
+        end_time: operation.end_time.clone(),
+        rto_seconds: highest(workloads.clone().map(|it| it.rto_seconds)),
+        rpo_seconds: highest(workloads.map(|it| it.rpo_seconds))
+            .or_else(|| discarded_seconds(details, points)),
+    }
+}
+
+pub(super) fn of_run(object: &RecoveryRun) -> ReportOperation {
+    let RunDetails { run, reason, .. } = RunDetails::of(object);
+    let approvals = object.spec.approvals.iter().map(|it| ReportApproval {
+        step: it.step.clone(),
+        by: it.by.clone(),
+    });
+    ReportOperation {
+        id: run.id,
+        engine: Engine::Plans,
+        sort: match run.mode {
+            Mode::Test => Sort::Test,
+            _ => Sort::Failover,
+        },
+        title: run.title,
+        subject: run.plan,
+        source_cluster: None,
+        target_cluster: run.target_cluster,
+        requested_by: run.requested_by,
+        run: None,
+        approvals: approvals.collect(),
+        aborted_by: meta::entry(&object.metadata.annotations, ABORTED_BY).map(String::from),
+        reason,
+        verdict: run.verdict,
+        ended: run.ended,
+        from_point: object.spec.before.is_some(),
+        creation_time: run.creation_time,
+        start_time: run.start_time,
+        end_time: run.end_time,
+        rto_seconds: run.rto_seconds,
+        rpo_seconds: run.rpo_seconds,
+    }
+}
+
+/// A DRPC keeps the annotation of a run through later actions, so its action must also have begun before the run's end.
+fn has_requested(run: &RecoveryRun, own: &ObjectMeta, start: Option<&Time>) -> bool {
+    let Some(uid) = run.metadata.uid.as_deref() else {
+        return false;
+    };
+    if meta::label(own, RUN) == uid {
+        return true;
+    }
+    let Some(start) = start else { return false };
+    let end = run
+        .status
+        .as_ref()
+        .and_then(|it| it.completion_time.as_ref());
+    meta::annotation(own, RUN) == uid
+        && run.metadata.creation_timestamp.as_ref() <= Some(start)
+        && end.is_none_or(|end| start.0 <= end.0)
+}
+
+fn fact<'a>(details: &'a Details, name: &str) -> Option<&'a str> {
+    let found = details.facts.iter().find(|it| it.name == name);
+    found.map(|it| it.value.as_str())
+}
+
+/// None if there is no value, or one is missing.
+fn highest(all: impl Iterator<Item = Option<i64>>) -> Option<i64> {
+    all.collect::<Option<Vec<_>>>()?.into_iter().max()
+}
+
+/// A restore of VMs discards the writes from its point until they were stopped. The point may have expired since.
+fn discarded_seconds(details: &Details, points: &[Point]) -> Option<i64> {
+    if details.operation.verdict.health != Health::Ok {
+        return None;
+    }
+    let name = fact(details, POINT)?;
+    let point = points.iter().find(|it| it.name == name)?;
+    let stop = FailoverState::StoppingOnSource.as_str();
+    let stop = details.steps.iter().find(|it| it.name == stop)?;
+    seconds(Some(&point.time), stop.end_time.as_ref())
+}

@@ -1,0 +1,261 @@
+//! Computes the report of a period from the records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use farshore_api::ProtectionGroup;
+use farshore_common::{conditions, object};
+use farshore_plan_api::RecoveryPlan;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::measured::{self, History};
+use super::model::{
+    PeriodReport, ReportOperation, ReportPlan, ReportSummary, ReportTest, ReportUnprotectedVm,
+    ReportVm, ReportWorkload,
+};
+use super::records::Records;
+use super::{coverage, operations};
+use crate::board::objects::{id, id_of};
+use crate::board::operations::Sort;
+use crate::board::plans::{self, PlanRow};
+use crate::board::rows::{Category, Subject, Vm};
+use crate::board::{Board, Health};
+use crate::points::{RecoveryPoints, Workload};
+use crate::unprotected::Protected;
+
+impl PeriodReport {
+    /// The period ends `now`.
+    pub fn of(mut records: Records, since: Timestamp, now: Timestamp) -> Self {
+        let board = Board::of(&records.objects, now);
+        let points = points(&mut records);
+        let of_workload = |id: &str| points.get(id).map_or(&[][..], |it| &it.points[..]);
+        let on_record = operations::all(&records.objects, of_workload);
+        let in_period = on_record.iter().filter(|it| is_in_period(it, since));
+        let operations = Vec::from_iter(in_period.cloned());
+        let parts = Parts {
+            records: &records,
+            history: History::of(&records, since, now),
+            points: &points,
+            on_record: &on_record,
+            in_period: &operations,
+            now,
+        };
+        let plans = Vec::from_iter(board.plans.iter().map(|it| parts.plan(it)));
+        let subjects = board.subjects().into_iter();
+        let workloads = Vec::from_iter(subjects.map(|it| parts.workload(it, &plans)));
+        let mut vms = Vec::from_iter(board.vms.iter().map(|it| vm(it, now)));
+        vms.sort_by(|a, b| (&a.group, &a.vm).cmp(&(&b.group, &b.vm)));
+        let unprotected_vms = unprotected_vms(&records);
+        let sites = board.pairs.iter().flat_map(|it| &it.sites);
+        let clusters = BTreeSet::from_iter(sites.map(|it| it.name.clone()));
+        Self {
+            since: Time(since),
+            generated_at: Time(conditions::whole_second(now)),
+            generated_for: records.user.clone(),
+            summary: ReportSummary {
+                vms: vms.len(),
+                unprotected_vms: unprotected_vms.len(),
+                plans: plans.len(),
+                ..summary(&workloads, &operations, since)
+            },
+            unknown: unknown(&records, &clusters),
+            clusters: clusters.into_iter().collect(),
+            coverage: coverage::all(&records, &workloads, &on_record),
+            workloads,
+            vms,
+            unprotected_vms,
+            plans,
+            operations,
+        }
+    }
+}
+
+/// By the workloads' ids. The zone has the points of a group without a protected member.
+fn points(records: &mut Records) -> BTreeMap<String, RecoveryPoints> {
+    let mut all = BTreeMap::new();
+    for (id, workload) in &mut records.workloads {
+        if let Workload::ProtectionGroup(group) = workload {
+            let of_zone = records.orphaned.get(&group.namespace).into_iter().flatten();
+            group.orphaned = of_zone
+                .filter(|it| it.group == group.name)
+                .cloned()
+                .collect();
+        }
+        all.insert(id.clone(), workload.points());
+    }
+    all
+}
+
+/// One without any time is kept, because it may be in the period.
+fn is_in_period(operation: &ReportOperation, since: Timestamp) -> bool {
+    let times = [
+        &operation.end_time,
+        &operation.start_time,
+        &operation.creation_time,
+    ];
+    let last = times.into_iter().flatten().max();
+    !operation.ended || last.is_none_or(|it| it.0 >= since)
+}
+
+/// What the entries of workloads and plans are made from.
+struct Parts<'a> {
+    records: &'a Records,
+    history: History<'a>,
+    points: &'a BTreeMap<String, RecoveryPoints>,
+    on_record: &'a [ReportOperation],
+    in_period: &'a [ReportOperation],
+    now: Timestamp,
+}
+
+impl Parts<'_> {
+    fn workload(&self, subject: &Subject, plans: &[ReportPlan]) -> ReportWorkload {
+        let mut measured = self.history.measurements(subject);
+        measured.rto_seconds = self.rto_of_last_failover(&subject.id);
+        let plans = plans.iter().filter(|it| it.workloads.contains(&subject.id));
+        let points = self.points.get(&subject.id).cloned();
+        ReportWorkload {
+            id: subject.id.clone(),
+            engine: subject.engine,
+            contents: subject.contents.clone(),
+            category: subject.category,
+            verdict: subject.verdict.clone(),
+            active_cluster: subject.active_cluster.clone(),
+            standby_cluster: subject.standby_cluster.clone(),
+            plans: plans.map(|it| it.id.clone()).collect(),
+            targets: measured::targets(&self.records.objects, subject, self.now),
+            measured,
+            points: points.unwrap_or_else(|| RecoveryPoints {
+                message: Some("A VM has points only in a group.".into()),
+                ..RecoveryPoints::default()
+            }),
+            last_test: subject.last_test.as_ref().map(|it| ReportTest {
+                id: it.id.clone(),
+                time: it.time.clone(),
+                passed: it.passed,
+                changes: it.changes.clone(),
+                rto_seconds: self.rto_of(&it.id),
+            }),
+        }
+    }
+
+    fn plan(&self, row: &PlanRow) -> ReportPlan {
+        let objects = &self.records.objects;
+        let own = objects
+            .all::<RecoveryPlan>()
+            .filter(|it| id_of(*it) == row.id);
+        let steps = own.flat_map(|it| &it.spec.steps);
+        let changes = row.changes.iter();
+        let changes = changes.map(|it| format!("Step {}: {}", it.step, it.message));
+        ReportPlan {
+            id: row.id.clone(),
+            primary_cluster: row.primary_cluster.clone(),
+            recovery_cluster: row.recovery_cluster.clone(),
+            verdict: row.verdict.clone(),
+            verification: row.verification.clone(),
+            workloads: steps.flat_map(|it| plans::workloads(objects, it)).collect(),
+            predicted_rto_seconds: row.prediction.as_ref().and_then(|it| it.rto_seconds),
+            rto_seconds: self.rto_of_last_failover(&row.id),
+            last_passed_test: row.last_verified.as_ref().map(|it| ReportTest {
+                id: it.run.clone(),
+                time: it.time.clone(),
+                passed: true,
+                changes: changes.collect(),
+                rto_seconds: self.rto_of(&it.run),
+            }),
+        }
+    }
+
+    fn rto_of(&self, operation: &str) -> Option<i64> {
+        self.on_record
+            .iter()
+            .find(|it| it.id == operation)?
+            .rto_seconds
+    }
+
+    fn rto_of_last_failover(&self, subject: &str) -> Option<i64> {
+        let mut own = self.in_period.iter().filter(|it| it.subject == subject);
+        let is_completed = |it: &&ReportOperation| {
+            it.sort == Sort::Failover && !it.from_point && it.verdict.health == Health::Ok
+        };
+        own.find(is_completed)?.rto_seconds
+    }
+}
+
+fn vm(row: &Vm, now: Timestamp) -> ReportVm {
+    let (subject, group) = (&row.subject, row.group.as_ref());
+    ReportVm {
+        vm: row.vm.clone(),
+        zone: row.zone.clone(),
+        group: group.map(|name| id::<ProtectionGroup>(&subject.namespace, name)),
+        category: subject.category,
+        verdict: subject.verdict.clone(),
+        active_cluster: subject.active_cluster.clone(),
+        exposure: subject.exposure.clone(),
+        rpo_seconds: measured::rpo_seconds(&subject.exposure, now),
+    }
+}
+
+fn unprotected_vms(records: &Records) -> Vec<ReportUnprotectedVm> {
+    let (protected, mut all) = (Protected::of(&records.objects), Vec::new());
+    for (cluster, vms) in &records.vms {
+        let own = vms.iter().flatten().filter(|vm| protected.lacks_vm(vm));
+        all.extend(own.map(|vm| ReportUnprotectedVm {
+            vm: object::path(vm),
+            cluster: cluster.clone(),
+            state: object::text(&vm["status"]["printableStatus"]).into(),
+        }));
+    }
+    all
+}
+
+fn unknown(records: &Records, clusters: &BTreeSet<String>) -> Vec<String> {
+    let mut all = Vec::new();
+    for (cause, kinds) in &records.unread {
+        let kinds = Vec::from_iter(kinds.iter().map(String::as_str)).join(", ");
+        all.push(format!("Some or all {kinds} are unknown: {cause}."));
+    }
+    for cluster in clusters {
+        let cause = match records.vms.get(cluster) {
+            Some(Ok(_)) => continue,
+            Some(Err(cause)) => cause.trim_end_matches('.'),
+            None => "it was not read",
+        };
+        all.push(format!(
+            "The unprotected VMs of cluster {cluster} are unknown: {cause}."
+        ));
+    }
+    let protecting = ["protectionrequests", "drplacementcontrols"];
+    if !protecting.iter().all(|it| records.is_complete(it)) {
+        all.push(
+            "A VM that is listed as unprotected may be protected by an unknown object.".into(),
+        );
+    }
+    all
+}
+
+/// The totals of the workloads and the operations.
+fn summary(
+    workloads: &[ReportWorkload],
+    operations: &[ReportOperation],
+    since: Timestamp,
+) -> ReportSummary {
+    let count = |is: &dyn Fn(&ReportWorkload) -> bool| workloads.iter().filter(|it| is(it)).count();
+    let of = |category| count(&|it| it.category == category);
+    let is_recent = |test: &ReportTest| test.passed && test.time.0 >= since;
+    ReportSummary {
+        workloads: workloads.len(),
+        verified: of(Category::Verified),
+        not_verified: of(Category::NotVerified),
+        at_risk: of(Category::AtRisk),
+        not_protected: of(Category::NotProtected),
+        in_operation: of(Category::InOperation),
+        tested: count(&|it| it.last_test.as_ref().is_some_and(is_recent)),
+        over_rpo_target: count(&|it| it.measured.violations > Some(0)),
+        without_points: count(&|it| it.points.points.is_empty()),
+        vms: 0,
+        unprotected_vms: 0,
+        plans: 0,
+        operations: operations.len(),
+        unsuccessful_operations: operations.iter().filter(|it| it.is_unsuccessful()).count(),
+    }
+}
