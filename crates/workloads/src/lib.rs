@@ -10,6 +10,7 @@ pub mod dependents;
 pub mod fleet;
 pub mod new_plan;
 pub mod points;
+pub mod protect_plan;
 pub mod report;
 mod schema;
 pub mod sources;

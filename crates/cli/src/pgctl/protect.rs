@@ -21,7 +21,7 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use super::options::{GlobalOptions, WaitOptions};
-use super::protect_plan::{Objects, Plan};
+use super::protect_plan::{self, Plan};
 use super::session::{Session, age, draft, title, unreadable};
 use super::zone;
 use crate::cluster::name;
@@ -415,7 +415,8 @@ impl Protect {
             }
             if let Entry::Vacant(unread) = namespaces.entry(vm.namespace.clone()) {
                 let site = session.site(source).await.map_err(failed)?;
-                unread.insert(Objects::read(&site, &vm.namespace).await.map_err(failed)?);
+                let objects = protect_plan::read(&site, &vm.namespace).await;
+                unread.insert(objects.map_err(failed)?);
             }
             let (request, objects) = (self.request(session, vm, all)?, &namespaces[&vm.namespace]);
             let policy = policy::governing(&policies, &session.zone, &request);
@@ -425,14 +426,15 @@ impl Protect {
             let obstacle = obstacle.map(String::from);
             let mut plan = Plan::of(&request.spec, target, objects, obstacle);
             if objects.has_no_vms() {
-                plan.add(
+                protect_plan::add(
+                    &mut plan,
                     &session.look_up(source, "namespace", &vm.namespace).await,
                     self.options.dry_run,
                 );
             }
             named
                 .iter()
-                .for_each(|lookup| plan.add(lookup, self.options.dry_run));
+                .for_each(|lookup| protect_plan::add(&mut plan, lookup, self.options.dry_run));
             plans.push(plan);
         }
         Ok((plans, link))
