@@ -1,6 +1,6 @@
 //! Records who asks an engine for an operation, so that a report can name the user. Only a plan's webhook does that itself.
 
-use farshore_workloads::board::operations::{REQUESTED_BY, takes_requester};
+use farshore_workloads::board::operations::{takes_requester, with_requester};
 use kube::Client;
 use serde_json::Value;
 
@@ -12,11 +12,9 @@ pub async fn name(hub: &Client) -> Option<String> {
     user["username"].as_str().map(String::from)
 }
 
-/// Adds the user to a manifest or patch that begins an operation. Without a name it goes ahead: a failover must not wait for that.
+/// Adds the user to a request that begins an operation. Others cost no further request.
 pub async fn record(hub: &Client, request: &mut Value) {
-    if takes_requester(request)
-        && let Some(user) = name(hub).await
-    {
-        request["metadata"]["annotations"][REQUESTED_BY] = user.into();
+    if takes_requester(request) {
+        *request = with_requester(request, name(hub).await.as_deref());
     }
 }

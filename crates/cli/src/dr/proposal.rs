@@ -1,8 +1,10 @@
 //! A change that has not been made: what it does, what it risks, and its writes. `submit` shows it, asks and writes.
 
+use farshore_client::requester;
 use farshore_common::object::{self, text};
 use farshore_common::words;
 use farshore_workloads::assess::Assessment;
+use farshore_workloads::board::operations::with_requester;
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::Resource;
 use serde::Serialize;
@@ -68,17 +70,19 @@ pub fn generated(namespace: &str, name: &str, what: &str) -> Value {
 
 impl Write {
     /// The object as it is afterwards.
-    async fn send(&self, hub: &Hub, query: &str) -> kube::Result<Value> {
+    async fn send(&self, hub: &Hub, user: Option<&str>, query: &str) -> kube::Result<Value> {
         let (client, query) = (
             &hub.cluster.client,
             format!("?fieldManager={MANAGER}{query}"),
         );
         match self {
             Self::Create(new) => {
-                rest::create(client, &(rest::collection_of(new) + &query), new).await
+                let path = rest::collection_of(new) + &query;
+                rest::create(client, &path, &with_requester(new, user)).await
             }
             Self::Patch(patch) => {
-                rest::patch(client, &(rest::path_of(patch) + &query), patch).await
+                let path = rest::path_of(patch) + &query;
+                rest::patch(client, &path, &with_requester(patch, user)).await
             }
             Self::Delete(old) => {
                 let only = json!({ "uid": old["metadata"]["uid"] });
@@ -145,15 +149,19 @@ impl Proposal {
     }
 
     /// The members of a Ramen group wait for each other, so all patches are tried as a dry run before the first counts.
-    async fn write(&self, hub: &Hub) -> kube::Result<Vec<(Value, &'static str)>> {
+    async fn write(
+        &self,
+        hub: &Hub,
+        user: Option<&str>,
+    ) -> kube::Result<Vec<(Value, &'static str)>> {
         let patches = self
             .writes
             .iter()
             .filter(|write| matches!(write, Write::Patch(_)));
-        let tries = stream::iter(patches).map(|write| write.send(hub, "&dryRun=All"));
+        let tries = stream::iter(patches).map(|write| write.send(hub, user, "&dryRun=All"));
         let _: Vec<Value> = tries.buffered(CONCURRENCY).try_collect().await?;
         let writes = stream::iter(&self.writes)
-            .map(|write| async move { Ok((write.send(hub, "").await?, write.done())) });
+            .map(|write| async move { Ok((write.send(hub, user, "").await?, write.done())) });
         writes.buffered(CONCURRENCY).try_collect().await
     }
 }
@@ -213,9 +221,10 @@ pub async fn submit(hub: &Hub, proposals: &[Proposal], how: Submission) -> anyho
         how.confirmation.ask(question)?;
     }
 
+    let user = requester::name(&hub.cluster.client).await;
     let (mut written, mut failure) = (Vec::new(), None);
     for proposal in &ready {
-        match proposal.write(hub).await {
+        match proposal.write(hub, user.as_deref()).await {
             Ok(objects) => written.extend(objects),
             Err(error) => {
                 let advice = format!(

@@ -273,8 +273,9 @@ impl Hub {
     /// Creates an object in its own namespace.
     pub async fn submit<K: Kind>(&self, object: &K) -> anyhow::Result<K> {
         let path = rest::collection::<K>(namespace_of(object)) + FIELD_MANAGER;
-        let created = rest::create(&self.cluster.client, &path, &serde_json::to_value(object)?);
-        Ok(rest::typed(created.await?)?)
+        let (client, mut object) = (&self.cluster.client, serde_json::to_value(object)?);
+        farshore_client::requester::record(client, &mut object).await;
+        Ok(rest::typed(rest::create(client, &path, &object).await?)?)
     }
 
     /// Merges a change into this very object, not into a later one of its name.

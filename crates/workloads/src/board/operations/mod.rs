@@ -145,6 +145,17 @@ pub fn takes_requester(request: &Value) -> bool {
     }
 }
 
+/// The same request, with its user if it takes one. Without a name it goes ahead: a failover must not depend on that.
+pub fn with_requester(request: &Value, user: Option<&str>) -> Value {
+    let mut request = request.clone();
+    if let Some(user) = user
+        && takes_requester(&request)
+    {
+        request["metadata"]["annotations"][REQUESTED_BY] = user.into();
+    }
+    request
+}
+
 /// All operations, the newest first.
 pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
     fn of<K: OperationRecord>(objects: &HubObjects) -> impl Iterator<Item = Operation> {
