@@ -23,6 +23,7 @@ mod progress;
 mod proposal;
 mod protect;
 mod ramen;
+mod report;
 mod restore;
 mod scope;
 mod sites;
@@ -109,6 +110,8 @@ kubectl dr explain vm/shop/db01
 kubectl dr tree
 kubectl dr tree plan/shop -o wide
 kubectl dr events shop --since 1h
+kubectl dr report --since 90d
+kubectl dr report --since 2026-01-01T00:00:00Z -o csv
 kubectl dr wait shop --for protected --timeout 5m
 kubectl dr wait di/shop --for rpo=30s
 kubectl dr wait plan/shop --for completed
@@ -172,6 +175,8 @@ enum Command {
     Tree(WithSelector<tree::Tree>),
     /// List the events of the hub and the sites in one time order
     Events(WithSelector<events::Events>),
+    /// Print a report for an auditor: all workloads with their targets, points and tests, and who ran what
+    Report(report::Report),
     /// Wait until workloads are protected, or an operation has completed
     Wait(WithSelector<wait::Wait>),
     /// Show what a loss would do, without changing anything
@@ -316,6 +321,7 @@ async fn run(cli: Cli) -> anyhow::Result<()> {
         Command::Tree(it) => return it.run(&access, tree::Tree::run).await,
         Command::Events(it) => return it.run(&access, events::Events::run).await,
         Command::Wait(it) => return it.run(&access, wait::Wait::run).await,
+        Command::Report(report) => return report.run(&access).await,
         Command::Check(check) => return check.run(&access).await,
         Command::Install(args) => return crate::setup::run(args, &access).await,
         Command::Renew(args) => return crate::setup::renew::run(args, &access).await,

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::DisasterGroup;
 use farshore_common::{meta, words};
 use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject};
 use farshore_workloads::board::{Board, Health, Verdict};
+use farshore_workloads::unprotected::namespaces_of;
 use serde::Serialize;
 
 use crate::resources::Resources;
@@ -343,14 +343,6 @@ fn disaster_group(group: &DisasterGroup, others: &[Object]) -> Object {
             name,
             worst.unwrap_or(&incomplete),
         )
-    }
-}
-
-fn namespaces_of(drpc: &DRPlacementControl) -> Vec<String> {
-    let vrg = drpc.status.iter().flat_map(|s| &s.resource_conditions);
-    match drpc.spec.protected_namespaces.as_slice() {
-        [] => vrg.map(|vrg| vrg.resource_meta.namespace.clone()).collect(),
-        listed => listed.to_vec(),
     }
 }
 

@@ -3,19 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::meta::{annotations, labels};
-use farshore_api::testudo::DisasterDrill;
 use farshore_api::{ProtectionRequest, ProtectionZone};
 use farshore_common::kubevirt::Vm;
 use farshore_common::object::{self, annotation, label};
 use farshore_site_recovery_core::protection::STATE_LABEL;
 use farshore_workloads::board::is_replica;
+use farshore_workloads::unprotected::Protected;
 use futures::future::join_all;
 use kube::Client;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::inventory::Inventory;
-use super::object::Kind;
 use crate::cluster::host;
 use crate::pgctl::session::Hub;
 use crate::{rest, zone_state};
@@ -145,24 +144,7 @@ pub struct Unprotected {
 }
 
 pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unprotected> {
-    let all = || inventory.all().iter();
-    let vms = all().filter_map(|object| object.vm.as_ref());
-    let vms = BTreeSet::from_iter(vms.map(|(namespace, name)| format!("{namespace}/{name}")));
-    let of_kind = |kind: Kind| {
-        let own = all().filter(|object| object.kind == kind);
-        BTreeSet::from_iter(
-            own.flat_map(|object| object.protected_namespaces.iter().map(String::as_str)),
-        )
-    };
-    let (by_testudo, by_ramen) = (of_kind(Kind::DisasterInstance), of_kind(Kind::Drpc));
-    let drills = inventory.resources.all::<DisasterDrill>();
-    let copies = drills.flat_map(|drill| drill.spec.namespace_mapping.values());
-    let copies = BTreeSet::from_iter(copies.map(String::as_str));
-    // Ramen replicates a VM's disks like any others; Testudo cannot copy them.
-    let is_open = |namespace: &str| {
-        let is_system = namespace.starts_with("kube-") || namespace.starts_with("openshift-");
-        !is_system && !by_ramen.contains(namespace) && !copies.contains(namespace)
-    };
+    let protected = Protected::of(&inventory.resources);
     let of = |(cluster, contents): (&String, &Result<Contents, String>)| {
         let mut found = Unprotected {
             cluster: cluster.clone(),
@@ -170,14 +152,10 @@ pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unpro
             ..Unprotected::default()
         };
         if let Ok(contents) = contents {
-            let own = contents.vms.iter().filter(|vm| !is_replica(vm));
-            let open = own.filter(|vm| is_open(object::namespace(vm)));
-            found.vms = open
-                .map(object::path)
-                .filter(|vm| !vms.contains(vm))
-                .collect();
+            let vms = contents.vms.iter().filter(|vm| protected.lacks_vm(vm));
+            found.vms = vms.map(object::path).collect();
             let namespaces = contents.namespaces_with_data(inventory).into_iter();
-            let open = namespaces.filter(|name| is_open(name) && !by_testudo.contains(name));
+            let open = namespaces.filter(|name| protected.lacks_namespace(name));
             found.namespaces = open.map(String::from).collect();
         }
         found

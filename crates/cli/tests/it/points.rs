@@ -80,6 +80,17 @@ fn copy_a_vm(t: &Terminal) {
     page.finish();
 }
 
+fn the_report_names_who_restored(t: &Terminal) {
+    let report = parsed(t, 0, "kubectl dr report");
+    let all = report["operations"].as_array().unwrap().iter();
+    let restores = Vec::from_iter(all.filter(|it| it["title"] == "Restore"));
+    assert_eq!(restores.len(), 2, "{report:#}");
+    for restore in restores {
+        assert!(restore["requestedBy"].is_string(), "{restore:#}");
+        assert!(restore["rpoSeconds"].is_i64(), "{restore:#}");
+    }
+}
+
 /// `before` keeps the site the same in every run: the earlier restore may have given both sites newer points.
 fn restore_a_deleted_vm(t: &Terminal, before: &str) {
     let mut page = Reader::of(t, &["docs/points/deleted-vm.md"]);
@@ -158,6 +169,7 @@ fn the_commands_of_the_recovery_points_pages_work_as_they_stand() {
         );
     }
     page.finish();
+    the_report_names_who_restored(&t);
     restore_a_deleted_vm(&t, before.trim());
     assert!(t.close());
 }

@@ -9,6 +9,7 @@ mod outage;
 mod plans;
 mod points;
 mod protection;
+mod report;
 mod security;
 mod support;
 mod verdicts;

@@ -7,3 +7,4 @@ mod board;
 mod cases;
 mod dependents;
 mod points;
+mod report;
