@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod dr;
+mod five_commands;
 mod helm;
 mod installed;
 mod link;

@@ -8,7 +8,7 @@ use std::sync::{Condvar, Mutex};
 const EMBEDDED_LABS_PER_CORE: usize = 4;
 
 /// How the names of the tests of about a minute or more begin, the longest first. The order affects only the duration of a run.
-const LONGEST: [&str; 16] = [
+const LONGEST: [&str; 17] = [
     "night::",
     "tools::pgctl::",
     "runbook::",
@@ -17,6 +17,7 @@ const LONGEST: [&str; 16] = [
     "dr::",
     "points::",
     "link::",
+    "five_commands::",
     "testudo::",
     "ramen::",
     "whatif::whatif_predicts_the_losses_of_a_zone",

@@ -11,7 +11,7 @@ const REGISTRY: &str = "--registry registry.example/dr";
 const ZONE: &str = "--zone metro --site east --site west";
 
 /// The lab runs the console on this machine, so it gets a loopback port and the hub's address.
-const CONSOLE: &str = r#"
+pub const CONSOLE: &str = r#"
 hub() { kubectl config view --raw --flatten --minify -o jsonpath="{.clusters[0].cluster.$1}"; }
 { printf 'hub:\n  server: %s\n  authority: |\n' "$(hub server)"; hub certificate-authority-data | base64 -d | sed 's/^/    /'; } > console.yaml
 INSTALL -f console:console.yaml --set env.CONSOLE_ADDRESS=127.0.0.1:0
