@@ -15,7 +15,7 @@ use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::kinds::{self, Kind, group_resource};
 use farshore_testudo_core::sync::follow::{CONDITIONS, Id, Observed, Record, Step, decide, scope};
 use farshore_testudo_core::sync::{self, AnySync};
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use serde_json::json;
 
 use crate::app_restore::stored::{self, Stored};
@@ -140,6 +140,7 @@ async fn follow(
         record,
         selector: sync::templates::own_selector(&backup.spec.template).cloned(),
         is_point,
+        instance: (settings.as_ref().map(|it| it.meta().clone())).unwrap_or_default(),
         deletes: settings.is_some_and(|settings| settings.extension.spec.propagate_deletions),
         ..Observed::default()
     };

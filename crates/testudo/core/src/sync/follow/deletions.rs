@@ -4,12 +4,13 @@
 //! Only the source can tell whether one was deleted: a backup also lacks the kinds that Velero has not discovered yet.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use farshore_common::inventory::{self, Item, Rule};
 use farshore_common::object::{
-    Owner, is_deleted, items, label, matches, namespace, owners, text, uid,
+    Object, Owner, is_deleted, items, label, matches, namespace, owners, text, uid,
 };
 use farshore_common::{CauseKind, Note, Seen};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
 use super::churn::is_routine;
@@ -110,14 +111,34 @@ fn has_operators_finalizer(id: &Id, live: &Value) -> bool {
     id.is_custom() && items(&live["metadata"]["finalizers"]).next().is_some()
 }
 
+/// Whether a workload that runs on the standby refers to an object. The instance's own do not run there.
+fn is_in_use(seen: &Observed, object: &inventory::Id) -> bool {
+    let workloads = (seen.standby.keys())
+        .filter(|id| id.namespace == object.namespace && LASTING.contains(&&*id.resource))
+        .filter_map(|id| seen.live(id));
+    let runs = |it: &&Value| {
+        let counts = [&it["spec"]["replicas"], &it["status"]["numberReady"]];
+        counts.iter().any(|count| count.as_i64() > Some(0))
+    };
+    workloads
+        .filter(runs)
+        .filter_map(|it| Item::read(&Arc::default(), &Rule::default(), it))
+        .any(|it| it.links.contains(object))
+}
+
 /// Why an object stays, whatever the source has.
 fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'static str> {
     let Some(live) = seen.live(id) else {
         return Some("could not be read");
     };
     let is_copy = is_created(seen, id) && is_restored_by(&seen.restore, live);
-    if !is_copy && !is_original(seen, id, live) {
+    let entry = seen.record.objects.get(id);
+    let kind = entry.map_or(text(&live["kind"]), |entry| &entry.kind);
+    let object = inventory::Id::new(kind, &id.namespace, &id.name);
+    if !is_copy && (!is_original(seen, id, live) || is_left_out(seen, live)) {
         Some("not created by this sync, or no longer selected")
+    } else if !is_copy && inventory::is_accepted(&seen.instance, &object) {
+        Some("its difference is accepted")
     } else if emptied.contains(&*id.namespace) {
         Some("the whole application has left the backup")
     } else if takes_a_claim(seen, id, live) {
@@ -128,6 +149,8 @@ fn objection(seen: &Observed, emptied: &BTreeSet<&str>, id: &Id) -> Option<&'sta
         || (id.resource == JOBS && skeleton::replicas(kinds::JOB, live) > 0)
     {
         Some("it is running")
+    } else if is_in_use(seen, &object) {
+        Some("a running workload uses it")
     } else {
         None
     }
@@ -143,9 +166,9 @@ pub(super) fn to_confirm(seen: &Observed) -> Vec<Id> {
     all
 }
 
-/// Whether its labels keep an object of the source out of the backup. Its copy is the user's from then on.
-fn is_left_out(seen: &Observed, there: &ObjectMeta) -> bool {
-    label(there, EXCLUDED) == "true" || seen.selector.iter().any(|it| !matches(it, there))
+/// Whether its labels keep an object out of a backup. It is the user's from then on, and so is its copy.
+fn is_left_out(seen: &Observed, object: &dyn Object) -> bool {
+    label(object, EXCLUDED) == "true" || seen.selector.iter().any(|it| !matches(it, object))
 }
 
 /// What stays on the standby, as the messages name it.

@@ -44,6 +44,8 @@ pub struct Observed {
     pub is_point: bool,
     /// The instance's `spec.propagateDeletions`.
     pub deletes: bool,
+    /// The instance's metadata, for the differences that it accepts.
+    pub instance: ObjectMeta,
     /// The standby's workloads, Services and Ingresses, and the objects of [`Self::to_read`].
     pub standby: BTreeMap<Id, Seen<Value>>,
     /// The standby's PVCs. Read only if it [`Self::may_delete`].

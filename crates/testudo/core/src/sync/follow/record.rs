@@ -112,6 +112,9 @@ pub(super) struct Entry {
     /// For each cluster on which a backup has found it, and not as a restore's copy: a digest of its UID there.
     #[serde(rename = "uids", skip_serializing_if = "BTreeMap::is_empty")]
     pub originals: BTreeMap<String, String>,
+    /// Whether the last restore that tried has failed for it. The copy that an earlier one created may be lost.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failed: bool,
     /// The UID of its controller on the source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub controller: Option<String>,
@@ -242,6 +245,7 @@ impl Record {
             });
             entry.linked =
                 has_link || (entry.linked && !matches!(action, Some("created" | "updated")));
+            entry.failed = action.map_or(entry.failed, |it| it == "failed");
             if action == Some("created") {
                 entry.created_on.insert(restore.cluster.clone());
                 entry.fields = None;
@@ -285,7 +289,7 @@ impl Record {
     /// arrived is absent on the new primary although it was not deleted.
     pub(super) fn original(&self, id: &Id, cluster: &str) -> Option<&String> {
         let entry = self.objects.get(id)?;
-        if entry.created_on.is_empty() {
+        if entry.created_on.is_empty() || entry.failed {
             return None;
         }
         entry.originals.get(cluster)

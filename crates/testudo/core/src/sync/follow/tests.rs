@@ -317,7 +317,7 @@ fn an_original_is_deleted_after_a_failover_only_if_it_is_the_one_that_was_copied
     fn entry(pair: &mut Pair) -> &mut record::Entry {
         pair.seen.record.objects.get_mut(&id(WIDGET)).unwrap()
     }
-    let cases: [(&str, Change); 8] = [
+    let cases: [(&str, Change); 10] = [
         ("", |_| {}),
         ("", |p| _ = p.sync()),
         ("Widget shop/a. ", |p| p.seen.deletes = false),
@@ -330,6 +330,12 @@ fn an_original_is_deleted_after_a_failover_only_if_it_is_the_one_that_was_copied
             original(p)["finalizers"] = json!(["x"])
         }),
         ("the whole application", |p| p.source.clear()),
+        ("no longer selected", |p| {
+            original(p)["labels"]["velero.io/exclude-from-backup"] = "true".into()
+        }),
+        ("is accepted", |p| {
+            p.seen.instance = typed(&json!({"annotations": {"farshore.io/accept": "Widget/a"}}))
+        }),
     ];
     for (why, change) in cases {
         let mut pair = Pair::new();
@@ -345,6 +351,37 @@ fn an_original_is_deleted_after_a_failover_only_if_it_is_the_one_that_was_copied
         } else {
             names(&decision, STALE_OBJECTS, why);
         }
+    }
+}
+
+#[test]
+fn an_original_stays_if_the_last_restore_of_its_copy_failed() {
+    let mut pair = Pair::new();
+    pair.sync();
+    pair.immutable.push(id(SETTINGS));
+    pair.sync();
+    pair.fail_over();
+    pair.source.remove(&id(SETTINGS));
+    let decision = pair.sync();
+    assert_eq!(decision.steps, []);
+    names(&decision, STALE_OBJECTS, "ConfigMap shop/settings");
+}
+
+#[test]
+fn an_object_stays_while_a_neighbour_on_the_standby_runs_with_it() {
+    for (replicas, deletions) in [(0, 1), (1, 0)] {
+        let mut pair = Pair::new();
+        pair.sync();
+        pair.fail_over();
+        let pod = json!({"volumes": [{"configMap": {"name": "settings"}}]});
+        let neighbour = json!({
+            "metadata": {"namespace": "shop", "name": "other"},
+            "spec": {"replicas": replicas, "template": {"spec": pod}},
+        });
+        let other = id("deployments.apps/shop/other");
+        pair.standby.insert(other, neighbour);
+        pair.source.remove(&id(SETTINGS));
+        assert_eq!(pair.sync().steps.len(), deletions);
     }
 }
 
