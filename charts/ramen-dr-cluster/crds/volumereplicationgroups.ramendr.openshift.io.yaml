@@ -811,6 +811,11 @@ spec:
                           The captured objects, as `Kind namespace/name`. One has a checksum if a restore
                           would not update an existing copy.
                         type: object
+                      deleted:
+                        description: The objects that a restore has brought, and that you have deleted since.
+                        items:
+                          type: string
+                        type: array
                       excluded:
                         description: The types that its cluster neither captures nor restores.
                         items:
@@ -1399,6 +1404,42 @@ spec:
                   those that were removed.
                 items:
                   type: string
+                type: array
+              restoredObjects:
+                description: "On a primary: the objects of the capture that it has restored."
+                items:
+                  description: >-
+                    An object that the other site should have. It can be stored and passed between
+                    clusters, and has no content.
+                  properties:
+                    apiVersion:
+                      default: ""
+                      description: The API version in which it was read.
+                      type: string
+                    digest:
+                      description: A hash of its content. Empty if only its existence is compared.
+                      type: string
+                    grants:
+                      description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                      items:
+                        type: string
+                      type: array
+                    kind:
+                      default: ""
+                      description: Its kind.
+                      type: string
+                    name:
+                      default: ""
+                      description: Its name.
+                      type: string
+                    namespace:
+                      description: Empty for a cluster-scoped object.
+                      type: string
+                    plural:
+                      default: ""
+                      description: The resource of its kind.
+                      type: string
+                  type: object
                 type: array
               state:
                 description: Primary or Secondary. Unknown until DataReady is true.

@@ -2,6 +2,7 @@
 
 pub use farshore_common::extension::Extended;
 use farshore_common::extension::{Extensible, NoFields};
+use farshore_common::inventory::Entry;
 use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -63,6 +64,9 @@ pub struct VrgStatusExtension {
     /// On a secondary: how its cluster differs from the primary's inventory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Comparison>,
+    /// On a primary: the objects of the capture that it has restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored_objects: Vec<Entry>,
 }
 
 /// The progress of Velero's backups of resources, which count objects instead of bytes.

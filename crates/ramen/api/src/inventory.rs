@@ -50,6 +50,9 @@ pub struct ObjectList {
     /// The captured objects, as `Kind namespace/name`. One has a checksum if a restore would not update an existing copy.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub captured: BTreeMap<String, String>,
+    /// The objects that a restore has brought, and that you have deleted since.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<String>,
     /// The types that its cluster neither captures nor restores.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<String>,

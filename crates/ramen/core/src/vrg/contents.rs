@@ -11,6 +11,7 @@ use farshore_common::text::fits;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::kube_objects::account_settings;
 use crate::kinds::{SECRET, SERVICE_ACCOUNT};
 
 /// Derived kinds that only report on their cluster, and OpenShift's second names for other kinds. Any other may have an
@@ -46,7 +47,7 @@ pub struct Contents {
     derived: BTreeMap<String, BTreeSet<String>>,
     /// The resources of which [`keeps_content`] holds.
     kept: BTreeSet<String>,
-    /// The [`content_digest`] of each of their objects, other than volumes.
+    /// The [`content_digest`] of each of their objects, other than volumes, and of each ServiceAccount.
     digests: BTreeMap<Id, String>,
     /// The objects with a finalizer.
     finalized: BTreeSet<Id>,
@@ -98,6 +99,9 @@ impl Contents {
                 self.digests
                     .insert(id.clone(), content_digest(rule, object));
             }
+        } else if resource == SERVICE_ACCOUNT.plural {
+            self.digests
+                .insert(id.clone(), content_digest(rule, object));
         }
         if !finalizers(object).is_empty() {
             self.finalized.insert(id);
@@ -206,7 +210,11 @@ pub(super) fn keeps_content(resource: &str, rule: &Rule) -> bool {
 
 /// A hash by which two objects of a per-site kind are compared. An inventory has none for these.
 pub(super) fn content_digest(rule: &Rule, object: &Value) -> String {
-    farshore_common::digest::of(&content(rule, object))
+    let compared = match object["kind"] == SERVICE_ACCOUNT.kind {
+        true => account_settings(object),
+        false => content(rule, object),
+    };
+    farshore_common::digest::of(&compared)
 }
 
 /// The UID of the controller that would create an equal object.

@@ -5,6 +5,7 @@
 //! of the last release would take a VRG's condition for a reason to hold a relocation.
 
 mod primary;
+mod restored;
 mod standby;
 #[cfg(test)]
 pub(super) mod tests;
@@ -148,6 +149,7 @@ fn is_ramens(item: &Item) -> bool {
 /// keeps the comparison from being complete.
 pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Problem)> {
     let (o, mut all) = (pass.o, Vec::new());
+    restored::record(pass);
     let is_known = match o.is_primary() {
         true => primary::run(pass, named),
         false => standby::run(pass),

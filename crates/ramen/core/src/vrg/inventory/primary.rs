@@ -8,9 +8,9 @@ use farshore_ramen_api::inventory::{InventoryStatus, ObjectList, RemovableObject
 use serde_json::json;
 
 use super::super::contents::Contents;
-use super::super::kube_objects::has_lost_labels;
+use super::super::kube_objects::{has_lost_labels, is_custom};
 use super::super::{Observed, Pass};
-use super::{entry, is_active, is_ramens};
+use super::{entry, is_active, is_ramens, restored};
 use crate::epoch;
 use crate::kinds::{CRON_JOB, DAEMON_SET, DEPLOYMENT, PERSISTENT_VOLUME_CLAIM};
 
@@ -47,8 +47,9 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
         status.plan = o.current_plan();
         list_captured(o, contents, &captured, &mut status.objects);
         status.objects.secrets = restored_secrets(o, contents);
+        status.objects.deleted = restored::deleted(o, here, contents);
         status.objects.excluded = o.excluded_types();
-        status.removable = removable(o, &captured);
+        status.removable = removable(o, contents, &captured);
         truncate(&mut status.removable, |it| json!(it).to_string().len());
         if !o.vrg.spec.protected_namespaces.is_empty() {
             list_workloads(o, contents, &captured, &mut status);
@@ -61,7 +62,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
 }
 
 /// Cuts a list to [`MOST_BYTES`], and returns whether it had to.
-fn truncate<T>(all: &mut Vec<T>, size: impl Fn(&T) -> usize) -> bool {
+pub(super) fn truncate<T>(all: &mut Vec<T>, size: impl Fn(&T) -> usize) -> bool {
     let mut total = 0;
     all.retain(|it| {
         total += size(it);
@@ -86,6 +87,8 @@ fn required(o: &Observed, here: &Inventory, contents: Option<&Contents>) -> Vec<
     };
     let is_captured = |id: &Id| contents.is_some_and(|it| it.has(id));
     let is_deployed = |by: &Id| is_captured(by) || (!is_discovered && deployers.contains(by));
+    // A capture lacks a kind until Velero has discovered it. The other cluster's copy is still wanted.
+    let brought = BTreeSet::from_iter(o.added.restored_objects.iter().map(Entry::id));
     let is_carried = |item: &Item| {
         if item.id.kind == PERSISTENT_VOLUME_CLAIM.kind {
             // GitOps would recreate it empty.
@@ -94,7 +97,7 @@ fn required(o: &Observed, here: &Inventory, contents: Option<&Contents>) -> Vec<
         }
         is_ramens(item)
             || is_captured(&item.id)
-            || (contents.is_some() && o.would_capture(item))
+            || (contents.is_some() && o.would_capture(item) && !brought.contains(&item.id))
             || item.deployer.as_ref().is_some_and(is_deployed)
     };
     here.entries(members.into_iter().filter(|it| !is_carried(it)))
@@ -134,8 +137,8 @@ fn restored_secrets(o: &Observed, contents: &Contents) -> BTreeMap<String, bool>
     all
 }
 
-/// The objects whose deletion cannot take a volume or another application along.
-fn removable(o: &Observed, captured: &Inventory) -> Vec<RemovableObject> {
+/// The objects whose deletion cannot take data or another application along.
+fn removable(o: &Observed, contents: &Contents, captured: &Inventory) -> Vec<RemovableObject> {
     let holds_data = |it: &&Item| matches!(it.class, Class::Workload | Class::Volume);
     let controllers = captured.items().filter(holds_data);
     let mut open = Vec::from_iter(controllers.filter_map(|it| it.controller.clone()));
@@ -154,6 +157,8 @@ fn removable(o: &Observed, captured: &Inventory) -> Vec<RemovableObject> {
             .iter()
             .any(|it| it.api_version == item.resource.api_version && it.kind == item.id.kind),
         Class::Volume | Class::Deployer => false,
+        // Its finalizer may delete a bucket, a topic or a database.
+        _ if is_custom(&item.resource) && contents.has_finalizer(&item.id) => false,
         _ => !is_active(o.inventory.rules.get(&item.resource.name())),
     };
     let own = captured.items().filter(|it| {

@@ -8,11 +8,12 @@ use farshore_ramen_api::inventory::{Comparison, ObjectList, RemovableObject};
 use super::super::contents::{content_digest, keeps_content};
 use super::super::{Observed, POLL, Pass};
 use super::{entry, is_active, is_ramens};
+use crate::kinds::SERVICE_ACCOUNT;
 use crate::permission::Permission;
 
 /// The most differences in a status.
 const MOST_DIFFERENCES: usize = 200;
-/// The most leftovers in a message about a permission.
+/// The most leftovers in a message about a permission, or of kinds that are not read.
 const MOST_UNDELETABLE: usize = 50;
 
 fn deletion(object: &RemovableObject) -> Permission {
@@ -33,7 +34,7 @@ impl Observed {
         let mut all = self.removable_leftovers();
         all.retain(|it| {
             let id = it.id().to_string();
-            !asked.captured.contains_key(&id) || asked.secrets.get(&id) == Some(&true)
+            asked.deleted.contains(&id) || asked.secrets.get(&id) == Some(&true)
         });
         all
     }
@@ -49,7 +50,8 @@ impl Observed {
                 asked.captured.get(&item.id.to_string()),
             );
             theirs.is_some_and(|it| !it.is_empty())
-                && keeps_content(&resource, self.inventory.rules.get(&resource))
+                && (resource == SERVICE_ACCOUNT.plural
+                    || keeps_content(&resource, self.inventory.rules.get(&resource)))
         });
         all.collect()
     }
@@ -114,6 +116,21 @@ impl Observed {
         found.collect()
     }
 
+    /// The leftovers of kinds that are not read, which the primary lacks and is not known to have deleted. They stay.
+    fn unread_leftovers(&self) -> Vec<Entry> {
+        let Some((here, asked)) = self.both_sites() else {
+            return Vec::new();
+        };
+        let all = self.removable_leftovers().into_iter().filter(|it| {
+            let (id, resource) = (it.id().to_string(), it.resource());
+            (here.site.discovery).is_unread(resource.group(), &resource.plural)
+                && !asked.captured.contains_key(&id)
+                && !asked.deleted.contains(&id)
+        });
+        let all = all.take(MOST_UNDELETABLE);
+        all.map(|it| entry(&it.resource(), &it.id())).collect()
+    }
+
     /// The leftovers that only a permission keeps a failback from deleting. One of a kind that is not read, such as a Secret,
     /// may still exist.
     fn undeletable(&self) -> Vec<Entry> {
@@ -167,6 +184,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         };
         list.push(entry.clone());
     }
+    found.leftover.extend(o.unread_leftovers());
     // No watch reports that these are fixed.
     if !o.inventory.differences.is_empty() || !found.undeletable.is_empty() {
         pass.requeue = pass.requeue.min(POLL);

@@ -46,6 +46,10 @@ fn secret(name: &str, restore: Option<&str>) -> Value {
     )
 }
 
+fn widget(name: &str) -> Value {
+    object("example.com/v1", "Widget", name, json!({}))
+}
+
 fn web(metadata: Value) -> Value {
     object(
         "apps/v1",
@@ -102,7 +106,10 @@ fn look(o: &mut Observed, objects: &[Value]) {
     });
     let (inside, outside): (Vec<_>, Vec<_>) = items.partition(|it| it.resource.is_namespaced);
     let discovery = Discovery {
-        readable: vec![resource(&binding())],
+        readable: [binding(), map("any", ""), widget("any")]
+            .iter()
+            .map(resource)
+            .collect(),
         unread: vec![resource(&secret("any", None))],
         ..Discovery::default()
     };
@@ -130,10 +137,20 @@ fn look(o: &mut Observed, objects: &[Value]) {
 }
 
 /// A primary that has these objects, and has captured those in its namespace.
-fn primary_with(objects: &[Value]) -> Observed {
+pub(in crate::vrg) fn primary_with(objects: &[Value]) -> Observed {
     let (mut o, mut inside) = (discovered(), objects.to_vec());
     inside.retain(|it| resource(it).is_namespaced);
     o.needs.captured = Some(captured(&inside).into());
+    look(&mut o, objects);
+    o
+}
+
+/// The same, after it has restored a capture of `restored`.
+pub(in crate::vrg) fn after_restore(restored: &[Value], objects: &[Value]) -> Observed {
+    let mut o = primary_with(objects);
+    o.needs.restoring = Some(captured(restored).into());
+    look(&mut o, objects);
+    o.needs.restoring = None;
     look(&mut o, objects);
     o
 }
@@ -143,7 +160,11 @@ fn status(o: &Observed) -> &InventoryStatus {
 }
 
 /// `kind of difference Kind/name` for each.
-fn compare(standby: &mut Observed, objects: &[Value], primary: &Observed) -> Vec<String> {
+pub(in crate::vrg) fn compare(
+    standby: &mut Observed,
+    objects: &[Value],
+    primary: &Observed,
+) -> Vec<String> {
     standby.vrg.spec.replication_state = "secondary".into();
     let asked = json!(status(primary).objects).to_string();
     let annotations = standby.vrg.metadata.annotations.get_or_insert_default();
@@ -165,18 +186,20 @@ fn compare(standby: &mut Observed, objects: &[Value], primary: &Observed) -> Vec
 
 #[test]
 fn a_standby_names_what_no_restore_would_make_equal() {
-    let widget = object("example.com/v1", "Widget", "gone", json!({}));
     let before = [
         web(json!({})),
         map("updated", "old"),
         map("per-site", "east"),
         map("deleted", "old"),
-        widget,
+        widget("gone"),
     ];
     let mut east = primary_with(&before);
     let mut updated = map("updated", "new");
     updated["metadata"]["labels"] = json!({"velero.io/restore-name": "ops--shop--0"});
-    let west = primary_with(&[web(json!({})), updated, map("per-site", "west"), binding()]);
+    let west = after_restore(
+        &before,
+        &[web(json!({})), updated, map("per-site", "west"), binding()],
+    );
     let now = [&before[..], &[map("never-captured", "x")]].concat();
     assert_eq!(
         compare(&mut east, &now, &west),
@@ -317,7 +340,7 @@ fn a_vms_revision_and_a_users_own_claim_or_chart_are_restored() {
 #[test]
 fn a_leftover_is_named_and_not_deleted_if_the_primary_excludes_more_or_it_owns_a_pvc() {
     let (kept, both) = ([map("kept", "x")], [map("kept", "x"), map("gone", "x")]);
-    let (mut east, mut west) = (primary_with(&both), primary_with(&kept));
+    let (mut east, mut west) = (primary_with(&both), after_restore(&both, &kept));
     assert!(compare(&mut east, &both, &west).is_empty());
     assert_eq!(east.removable_leftovers().len(), 2);
 
@@ -355,7 +378,8 @@ fn a_custom_resource_is_deleted_once_that_is_granted_unless_it_leads_to_a_worklo
         custom("shard", "db"),
         web(json!({"ownerReferences": [owner]})),
     ];
-    let (mut east, west) = (primary_with(&before), primary_with(&[map("kept", "x")]));
+    let api = object("apps/v1", "Deployment", "api", json!({}));
+    let (mut east, west) = (primary_with(&before), after_restore(&before, &[api]));
     assert_eq!(
         compare(&mut east, &before, &west),
         ["leftover Widget/db", "undeletable Widget/alerts"]
@@ -371,12 +395,15 @@ fn a_deleted_or_recreated_secret_is_named_and_one_of_each_site_is_not() {
     let before = ["deleted", "per-site", "recreated", "updated"].map(|it| secret(it, None));
     let restored = |name| secret(name, Some("ops--shop--0"));
     let [_, per_site, recreated, _] = before.clone();
-    let mut west = primary_with(&[
-        restored("deleted"),
-        per_site.clone(),
-        restored("recreated"),
-        restored("updated"),
-    ]);
+    let mut west = after_restore(
+        &before,
+        &[
+            restored("deleted"),
+            per_site.clone(),
+            restored("recreated"),
+            restored("updated"),
+        ],
+    );
     // One capture falls between the deletion and the creation.
     let now = [per_site, restored("updated"), recreated];
     for objects in [&now[..2], &now] {
@@ -390,6 +417,72 @@ fn a_deleted_or_recreated_secret_is_named_and_one_of_each_site_is_not() {
     );
     grant(&mut east, &before[0]);
     assert!(compare(&mut east, &before, &west).is_empty());
+}
+
+#[test]
+fn what_never_arrived_or_has_a_finalizer_is_named_and_not_deleted() {
+    let mut bucket = widget("bucket");
+    bucket["metadata"]["finalizers"] = json!(["example.com/bucket"]);
+    let all = [
+        map("kept", "x"),
+        bucket,
+        widget("late"),
+        secret("key", None),
+    ];
+    let (mut east, west) = (primary_with(&all), after_restore(&all[..2], &all[..1]));
+    assert_eq!(status(&west).objects.deleted, ["Widget shop/bucket"]);
+    all.iter().for_each(|it| grant(&mut east, it));
+    assert_eq!(
+        compare(&mut east, &all, &west),
+        [
+            "leftover Widget/bucket",
+            "leftover Widget/late",
+            "leftover Secret/key"
+        ]
+    );
+}
+
+#[test]
+fn an_emptied_namespace_reports_no_deletion() {
+    let all = [map("kept", "x"), secret("key", None), web(json!({}))];
+    let deleted = |restored: &[Value], now: &[Value]| {
+        status(&after_restore(restored, now)).objects.deleted.len()
+    };
+    assert_eq!(deleted(&all, &all[2..]), 2);
+    assert_eq!(deleted(&all, &all[..1]), 0);
+    assert_eq!(deleted(&all[..2], &all[..1]), 1);
+    assert_eq!(deleted(&all[..2], &[map("new", "x")]), 0);
+}
+
+#[test]
+fn a_restored_object_that_only_the_capture_lacks_is_wanted() {
+    let all = [map("kept", "x"), widget("undiscovered")];
+    let mut west = after_restore(&all, &all[..1]);
+    look(&mut west, &all);
+    assert!(status(&west).objects.deleted.is_empty());
+    assert_eq!(status(&west).objects.required[0].name, "undiscovered");
+    assert!(compare(&mut primary_with(&all), &all, &west).is_empty());
+}
+
+#[test]
+fn a_service_account_is_named_for_its_settings_and_not_for_its_labels() {
+    let account = |role: &str, labels: Value| {
+        let metadata =
+            json!({"labels": labels, "annotations": {"eks.amazonaws.com/role-arn": role}});
+        [object(
+            "v1",
+            "ServiceAccount",
+            "web",
+            json!({"metadata": metadata}),
+        )]
+    };
+    let old = account("east", json!({"chart": "old"}));
+    for (role, named) in [("east", 0), ("west", 1)] {
+        let restored = json!({"velero.io/restore-name": "ops--shop--0"});
+        let west = primary_with(&account(role, restored));
+        let found = compare(&mut primary_with(&old), &old, &west);
+        assert_eq!(found, ["changed ServiceAccount/web"][..named]);
+    }
 }
 
 #[test]

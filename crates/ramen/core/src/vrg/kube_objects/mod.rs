@@ -24,6 +24,7 @@ mod workflow;
 use std::time::Duration;
 
 pub use accounts::Account;
+pub(super) use accounts::settings as account_settings;
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::{Problem, meta};
 use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status};
@@ -37,7 +38,7 @@ use jiff::{SignedDuration, Timestamp};
 pub use jobs::exclude_jobs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use leftovers::Deletion;
-pub(super) use leftovers::has_lost_labels;
+pub(super) use leftovers::{has_lost_labels, is_custom};
 pub use observed::{Attempt, KubeObjects};
 pub use owners::Dependent;
 pub(super) use record::adopt;

@@ -35,7 +35,7 @@ const CONFIGURATION: [&str; 5] = [
 pub struct Restore {
     /// Deletes the leftovers that the application no longer has.
     pub deletions: Vec<Deletion>,
-    /// Each is made equal to its capture if it exists.
+    /// Each is updated if it exists.
     pub accounts: Vec<Account>,
     /// Each is created if its owner exists.
     pub secrets: Vec<OwnedSecret>,
@@ -160,7 +160,12 @@ pub(super) fn next(
                 && updates(o, group, index, it)
                 && !o.accepts(&it.id)
         });
-        updated.filter_map(move |it| Some(Account(contents.account(it)?.clone())))
+        updated.filter_map(move |it| {
+            Some(Account {
+                captured: contents.account(it)?.clone(),
+                overwrites: group.overwrite,
+            })
+        })
     });
     let accounts = Vec::from_iter(accounts);
     let alone = |manifest| Restore {

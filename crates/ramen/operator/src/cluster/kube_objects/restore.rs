@@ -44,7 +44,7 @@ pub(super) async fn start(cx: &Context, request: &Restore) -> Result<Option<Stri
     }
     for account in &request.accounts {
         if let Err(why) = update(&frame, account).await {
-            let name = path(&account.0);
+            let name = path(&account.captured);
             warnings.push(format!("ServiceAccount {name} was not updated ({why})"));
         }
     }
@@ -69,6 +69,12 @@ async fn delete(frame: &Frame, reviews: &mut Reviews, deletion: &Deletion) -> Re
         return Err(format!("the operator may not delete {}", resource.name()).into());
     }
     let objects = frame.home().of_kind(&resource, &object.namespace);
+    if deletion.is_checked() {
+        let live = objects.look_metadata(&object.name).await.known()?;
+        if live.is_some_and(|it| deletion.is_refused(&it)) {
+            return Err("its finalizer could delete data".into());
+        }
+    }
     match deletion.cascades {
         true => objects.delete_uid(&object.name, &object.uid).await?,
         false => objects.delete_orphaning(&object.name, &object.uid).await?,
@@ -77,10 +83,10 @@ async fn delete(frame: &Frame, reviews: &mut Reviews, deletion: &Deletion) -> Re
 }
 
 async fn update(frame: &Frame, account: &Account) -> crate::Result<()> {
-    let accounts = frame.local::<Value>(SERVICE_ACCOUNT, namespace(&account.0));
-    let leftover = accounts.get(name(&account.0)).await?;
+    let accounts = frame.local::<Value>(SERVICE_ACCOUNT, namespace(&account.captured));
+    let leftover = accounts.get(name(&account.captured)).await?;
     match leftover.and_then(|it| account.patch(&it)) {
-        Some(patch) => accounts.merge(name(&account.0), &patch).await,
+        Some(patch) => accounts.merge(name(&account.captured), &patch).await,
         None => Ok(()),
     }
 }

@@ -195,8 +195,7 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     }
     let recreated = json!({"metadata": {"name": "recreated"}, "data": {"key": "bmV3"}});
     on("west", "Secret").create(recreated).await?;
-    let metadata = json!({"labels": {"chart": null}, "annotations": {"role": "new"}});
-    let account = json!({"metadata": metadata, "imagePullSecrets": [{"name": "new"}]});
+    let account = json!({"metadata": {"labels": {"chart": null}}});
     let account = on("west", "ServiceAccount").patch("shop", account).await?;
     let named = [
         "cluster east lacks ClusterRoleBinding reader",
@@ -219,9 +218,9 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     assert!(on("east", "ConfigMap").get("settings").await?.is_null());
     assert!(on("east", "Secret").get("owned").await?.is_object());
     assert!(sealed_on("east").get("password").await?.is_null());
-    for name in ["password", "deleted"] {
-        assert!(on("east", "Secret").get(name).await?.is_null());
-    }
+    // A custom resource is deleted without what it owns.
+    assert!(on("east", "Secret").get("password").await?.is_object());
+    assert!(on("east", "Secret").get("deleted").await?.is_null());
     let recreated = on("east", "Secret").get("recreated").await?;
     assert_eq!(recreated["data"]["key"], "bmV3");
     let leftover = on("east", "ServiceAccount").get("shop").await?;
