@@ -750,7 +750,9 @@ spec:
                 nullable: true
                 properties:
                   awaited:
-                    description: The workloads of an application without PVCs. A relocation waits until they are gone.
+                    description: >-
+                      The workloads of an application without PVCs. A relocation waits until they are
+                      gone.
                     items:
                       description: >-
                         An object that the other site should have. It can be stored and passed between
@@ -860,7 +862,9 @@ spec:
                       secrets:
                         additionalProperties:
                           type: boolean
-                        description: The Secrets that a restore has brought, each with whether you have recreated it since.
+                        description: >-
+                          The Secrets that a restore has brought, each with whether you have recreated it
+                          since.
                         type: object
                       truncated:
                         description: Whether there are more than fit here.
@@ -1398,13 +1402,6 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 nullable: true
                 type: array
-              s3Profiles:
-                description: >-
-                  Every S3 profile that the VRG has named, so that its deletion also empties
-                  those that were removed.
-                items:
-                  type: string
-                type: array
               restoredObjects:
                 description: "On a primary: the objects of the capture that it has restored."
                 items:
@@ -1440,6 +1437,13 @@ spec:
                       description: The resource of its kind.
                       type: string
                   type: object
+                type: array
+              s3Profiles:
+                description: >-
+                  Every S3 profile that the VRG has named, so that its deletion also empties
+                  those that were removed.
+                items:
+                  type: string
                 type: array
               state:
                 description: Primary or Secondary. Unknown until DataReady is true.

@@ -451,8 +451,8 @@ spec:
                 type: string
               primaryCopies:
                 description: >-
-                  The copies of Services, policies and routes that were seen where the VM
-                  runs. If you delete one, its original is deleted too.
+                  The copies of Services, policies and routes that were seen where the VM runs.
+                  If you delete one, its original is deleted too.
                 items:
                   description: A copy in the VM's namespace.
                   properties:

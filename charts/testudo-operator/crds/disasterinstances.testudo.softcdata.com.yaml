@@ -56,8 +56,9 @@ spec:
                 type: string
               copyUnmountedVolumes:
                 description: >-
-                  Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is
-                  true, except for an instance that release 0.2.0 or an earlier one has created.
+                  Whether a sync mounts the PVCs that no pod mounts, to copy them, and updates
+                  the labels of the standby's PVCs. The default is true, except for an instance that
+                  release 0.2.0 or an earlier one has created.
                 nullable: true
                 type: boolean
               dataSyncPolicy:
@@ -186,7 +187,8 @@ spec:
               propagateDeletions:
                 description: >-
                   Deletes an object on the standby when it is deleted on the primary. Only
-                  objects that a sync has created are deleted, and never a PVC or a namespace.
+                  objects that a sync has created are deleted and, after a failover, their originals. A
+                  PVC or a namespace never is.
                 type: boolean
               recoveryPointThinning:
                 description: >-
