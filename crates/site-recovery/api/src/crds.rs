@@ -1,7 +1,9 @@
 //! All CustomResourceDefinitions, as the product installs them.
 
 use farshore_common::crds::{extended, finished};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
+    CustomResourceDefinition, ValidationRule,
+};
 use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
@@ -11,7 +13,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         extended::<crate::ProtectionZone>(),
         extended::<crate::DRBDReplicationPolicy>(),
         extended::<crate::ProtectionRequest>(),
-        extended::<crate::ProtectionGroup>(),
+        with_members_or_rule(extended::<crate::ProtectionGroup>()),
         extended::<crate::FailoverRequest>(),
         extended::<crate::TestFailover>(),
         crate::ReplicationGroupStatus::crd(),
@@ -20,6 +22,25 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         crate::DRBDVolume::crd(),
         crate::RestoreRequest::crd(),
     ])
+}
+
+/// The released type cannot have this rule, because it lacks one of the fields.
+fn with_members_or_rule(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    let specs = crd.spec.versions.iter_mut().filter_map(|version| {
+        let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
+        root.properties.as_mut()?.get_mut("spec")
+    });
+    for spec in specs {
+        let rules = spec.x_kubernetes_validations.get_or_insert_default();
+        rules.push(ValidationRule {
+            rule: "has(self.rule) || (has(self.members) && size(self.members) > 0)".into(),
+            message: Some(
+                "spec.members should have at least 1 item, unless spec.rule is set".into(),
+            ),
+            ..ValidationRule::default()
+        });
+    }
+    crd
 }
 
 /// Schema of a Job template. Its content is opaque to rules, which compare the value of `spec` as a

@@ -41,8 +41,8 @@ pub struct ProtectionGroupSpec {
     /// Service level of the group.
     #[serde(default)]
     pub sla: Sla,
-    /// The VMs of the group.
-    #[schemars(length(min = 1))]
+    /// The VMs of the group. With a rule, leave this field out of your manifest: the rule adds to it.
+    #[serde(default)]
     pub members: Vec<GroupMember>,
     /// Jobs around a failover, run on the target cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -3,10 +3,58 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// Label of a ProtectionRequest: the group whose rule has created it. Its running VM is restarted only until [`RESTART_UNTIL`].
+pub const LABEL: &str = "siterecovery.trilio.io/rule";
+/// Annotation of such a request: the time until which it may stop its VM. The rule sets it when the VM's turn has come.
+pub const RESTART_UNTIL: &str = "siterecovery.trilio.io/restart-until";
+/// Reason of such a request's `Protected=False`: both sites are prepared, and the VM may not be restarted now.
+pub const RESTART_NOT_ALLOWED: &str = "RestartNotAllowed";
+
+/// The values of `status.rule.reason`, and of the reasons of refused VMs.
+pub mod reasons {
+    /// No VM is joining or waiting.
+    pub const COMPLETE: &str = "Complete";
+    /// VMs restart, sync, or wait for their turn.
+    pub const PROTECTING: &str = "Protecting";
+    /// The remaining VMs run, and the window is closed.
+    pub const WAITING_FOR_WINDOW: &str = "WaitingForWindow";
+    /// The remaining VMs run, and the rule may not restart them.
+    pub const WAITING_FOR_STOP: &str = "WaitingForStop";
+    /// Several protections were rolled back, so no further VM is begun.
+    pub const TOO_MANY_FAILURES: &str = "TooManyFailures";
+    /// A field of the rule cannot be parsed.
+    pub const INVALID: &str = "RuleInvalid";
+    /// The group is stopped, which would stop a VM that joins it.
+    pub const GROUP_STOPPED: &str = "GroupStopped";
+    /// The group is failing over.
+    pub const FAILOVER_IN_PROGRESS: &str = crate::conditions::group::FAILOVER_IN_PROGRESS;
+    /// The members are on different clusters.
+    pub const MEMBERS_DISAGREE: &str = "MembersDisagree";
+    /// The VMs of a cluster cannot be read.
+    pub const CLUSTER_UNREACHABLE: &str = crate::conditions::request::CLUSTER_UNREACHABLE;
+    /// The zone accepts no requests.
+    pub const ZONE_NOT_VALIDATED: &str = crate::conditions::request::ZONE_NOT_VALIDATED;
+
+    /// The VM's request has failed.
+    pub const REQUEST_FAILED: &str = "RequestFailed";
+    /// The hub has refused to create the VM's request.
+    pub const REQUEST_REFUSED: &str = "RequestRefused";
+    /// The VM belongs to another group, or to its rule.
+    pub const IN_OTHER_GROUP: &str = "InOtherGroup";
+    /// The VM is not on the group's active cluster.
+    pub const ON_OTHER_CLUSTER: &str = "OnOtherCluster";
+    /// The VM is marked as protected, and has no request in this zone.
+    pub const PROTECTED_ELSEWHERE: &str = "ProtectedElsewhere";
+    /// The VM's request was deleted.
+    pub const UNPROTECTED: &str = "Unprotected";
+    /// The VM was taken out of `spec.members`.
+    pub const REMOVED_FROM_GROUP: &str = "RemovedFromGroup";
+}
+
 /// The default of `maxConcurrentRestarts`.
 pub const DEFAULT_CONCURRENT_RESTARTS: i32 = 4;
 
-/// Which VMs a group protects by itself. A VM that stops matching stays protected, and stays a member.
+/// Which VMs a group protects by itself, and adds to `spec.members`. A VM that stops matching stays protected, and stays a member.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -104,12 +152,12 @@ pub struct RuleStatus {
     pub waiting: i64,
     /// Those that the rule cannot protect, or leaves out.
     pub refused: i64,
-    /// The members that the rule has added and that no longer match. They stay protected.
+    /// The VMs that have matched, and no longer do. They stay protected.
     pub unmatched: i64,
     /// The first refused VMs, each with its cause.
     #[serde(rename = "refusedVMs", skip_serializing_if = "Vec::is_empty")]
     pub refused_vms: Vec<RefusedVm>,
-    /// The first members that no longer match.
+    /// The first VMs that no longer match.
     #[serde(rename = "unmatchedVMs", skip_serializing_if = "Vec::is_empty")]
     pub unmatched_vms: Vec<crate::VmRef>,
     /// What the rule does or waits for, such as Complete, Protecting or WaitingForWindow.
@@ -118,6 +166,12 @@ pub struct RuleStatus {
     /// The same as a sentence, with the next step.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// The VMs that have had a request while they matched, as NAMESPACE/NAME. The rule creates no second one.
+    #[serde(rename = "requestedVMs", skip_serializing_if = "Vec::is_empty")]
+    pub requested_vms: Vec<String>,
+    /// The same for those that have been members. The rule does not add them again.
+    #[serde(rename = "joinedVMs", skip_serializing_if = "Vec::is_empty")]
+    pub joined_vms: Vec<String>,
 }
 
 /// A VM that matches a rule, and that the rule does not protect.

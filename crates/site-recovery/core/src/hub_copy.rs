@@ -10,6 +10,7 @@ use farshore_common::{conditions, meta};
 use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
 use farshore_site_recovery_api::recovery_points::PointSettings;
 use farshore_site_recovery_api::restore::POINT_RESTORED;
+use farshore_site_recovery_api::rule::Rule;
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -129,9 +130,13 @@ pub fn of_request(request: &ProtectionRequest, copy_networking: Option<bool>) ->
 }
 
 /// The copy of a group, for its mirrors. The sites also take their recovery points by it.
-pub fn of_group(group: &ProtectionGroup, points: Option<&PointSettings>) -> Option<String> {
+pub fn of_group(
+    group: &ProtectionGroup,
+    points: Option<&PointSettings>,
+    rule: Option<&Rule>,
+) -> Option<String> {
     let mut spec = fields(
-        json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points}),
+        json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points, "rule": rule}),
     );
     spec.retain(|_, value| !value.is_null() && *value != "running");
     // Its owner has not stopped such a group. A rebuilt hub finds it interrupted again.

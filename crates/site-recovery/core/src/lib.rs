@@ -29,6 +29,7 @@ mod refs;
 pub mod remedy;
 pub mod replication;
 pub mod restore_request;
+pub mod rule;
 pub mod run_state;
 pub mod surroundings;
 pub mod test_failover;

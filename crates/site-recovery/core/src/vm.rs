@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kubevirt::{self, Vm, Vmi, VolumeSource};
+use farshore_common::object;
+use farshore_site_recovery_api::meta::{annotations, labels};
 use serde_json::{Map, Value, json};
 
 /// What identifies a volume when manifests are compared. How it is attached does not count.
@@ -101,6 +103,12 @@ pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 /// Whether the VM shall not run: `running: false`, `runStrategy: Halted`, or neither is set.
 pub fn is_halted(vm: &Value) -> bool {
     Vm(vm).is_halted()
+}
+
+/// Whether it is a test VM, or a standby that was kept when its protection ended.
+pub fn is_replica(vm: &Value) -> bool {
+    !object::label(vm, labels::TEST_FAILOVER).is_empty()
+        || (!object::annotation(vm, annotations::CREATED_BY).is_empty() && is_halted(vm))
 }
 
 /// Whether KubeVirt holds a request to start the VM. It makes one when an instance of a `RerunOnFailure` VM fails, keeps it when

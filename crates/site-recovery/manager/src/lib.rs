@@ -20,11 +20,13 @@ mod policy;
 mod protection;
 mod reads;
 mod restore_request;
+mod rule;
 mod services;
 mod site_groups;
 mod status;
 mod surroundings;
 mod test_failover;
+mod zone;
 
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};
 use farshore_site_recovery_api::meta::MANAGER_LEASE;
@@ -51,7 +53,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             failover::controller,
             test_failover::controller,
             monitor::controller,
-            site_groups::controller,
+            zone::controller,
         ];
         let mut all = Vec::from(all.map(|controller| controller(&hub)));
         let restores = restore_request::is_enabled(&hub);

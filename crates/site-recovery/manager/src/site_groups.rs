@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::{CauseKind, Seen};
-use farshore_runtime::frame::{ClusterClient, Controller, Pace};
+use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
-use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::zone_settings::annotations::ADOPTION;
 use farshore_site_recovery_api::zone_settings::gates::ADOPT_SITE_GROUPS;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
@@ -17,24 +16,15 @@ use serde_json::json;
 use crate::hub::Hub;
 use crate::reads;
 
-/// Each reconcile reads all groups of both sites.
-const PACE: Duration = Duration::from_secs(2);
 /// Pause while the hub's webhook refuses a group.
 const AFTER_REFUSAL: Duration = Duration::from_secs(30);
 
-pub fn controller(hub: &Hub) -> Controller {
-    Controller::new(hub, |hub, zone| Box::pin(reconcile(hub, zone)))
-        .named(managers::PG_SYNC)
-        .paced(Pace::every(PACE))
-        .concurrency(1)
-}
-
-async fn reconcile(hub: &Hub, zone: ProtectionZone) -> Result<Requeue, ReconcileError> {
+pub async fn reconcile(hub: &Hub, zone: &ProtectionZone) -> Result<Requeue, ReconcileError> {
     let mut requeue = Requeue::Change;
-    if zone.name_any() != hub.zone || !zone.has_gate(ADOPT_SITE_GROUPS) {
+    if !zone.has_gate(ADOPT_SITE_GROUPS) {
         return Ok(requeue);
     }
-    for cluster in hub.clusters(Some(&zone)).await.values() {
+    for cluster in hub.clusters(Some(zone)).await.values() {
         let may_be_hubs = hub.mirror_namespace(&cluster.name) != hub.namespace;
         let users = |group: ProtectionGroup| {
             let is_hubs = may_be_hubs && group.namespace().as_ref() == Some(&hub.namespace);

@@ -26,6 +26,7 @@ use farshore_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
 
 use credentials::CredentialProblem;
+pub use farshore_site_recovery_core::vm::is_replica;
 pub use left_out::is_left_out;
 pub use objects::HubObjects;
 use operations::Operation;
@@ -38,7 +39,7 @@ use rows::{
     Pair, Subject, Vm, Zone,
 };
 use runs::Run;
-pub use site_recovery::{is_in, is_member, is_replica, probe_of};
+pub use site_recovery::{is_in, is_member, probe_of};
 pub use verdict::{Health, Verdict, met, unmet};
 pub use verification::tested_spec;
 pub use work::Work;

@@ -12,7 +12,6 @@ use farshore_api::conditions::request::{
 };
 use farshore_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
-use farshore_api::meta::{annotations, labels};
 use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_api::replication_group_status::{RpoStatus, VmReplication};
@@ -21,15 +20,12 @@ use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
-use farshore_common::object::{annotation, label};
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
-use farshore_site_recovery_core::vm::is_halted;
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use serde_json::Value;
 
 use super::credentials::rejected_in_zone;
 use super::objects::{id_of, namespace_of};
@@ -591,10 +587,4 @@ pub fn is_in(group: &ProtectionGroup, request: &ProtectionRequest) -> bool {
 pub fn probe_of<'a>(zone: &'a ProtectionZone, cluster: &str) -> Option<&'a ZoneClusterStatus> {
     let mut all = zone.status.as_ref()?.clusters.iter();
     all.find(|probe| probe.name == cluster)
-}
-
-/// Whether it is a test VM, or a standby that was kept when its protection ended.
-pub fn is_replica(vm: &Value) -> bool {
-    !label(vm, labels::TEST_FAILOVER).is_empty()
-        || (!annotation(vm, annotations::CREATED_BY).is_empty() && is_halted(vm))
 }

@@ -40,6 +40,7 @@ pub mod protection_request;
 mod request_facts;
 pub mod restored_volume;
 pub mod rpo_event;
+pub mod rule;
 pub mod snapshot;
 mod source_cluster;
 mod standby;

@@ -3,12 +3,20 @@
 use farshore_runtime::frame::{Frame, Own};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_core::admission::protection_group::{Facts, judge};
-use farshore_site_recovery_core::admission::{Asked, Change, Verdict, points};
+use farshore_site_recovery_core::admission::{Asked, Change, Verdict, points, rule};
 use kube::ResourceExt;
 
 use super::{Look, unasked};
 
 pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict {
+    let zone = match rule::changed(&asked) {
+        Some(_) => look.zone().await,
+        None => unasked(),
+    };
+    let of_rule = rule::judge(&asked, zone.present());
+    if !of_rule.is_allowed() {
+        return of_rule;
+    }
     let (groups, requests) = match points::changed(&asked) {
         Some(_) => futures::future::join(cached(look), cached(look)).await,
         None => (Vec::new(), Vec::new()),
@@ -19,6 +27,7 @@ pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict 
     }
     let mut rest = without_points(look, asked).await;
     rest.warnings.extend(verdict.warnings);
+    rest.warnings.extend(of_rule.warnings);
     rest
 }
 

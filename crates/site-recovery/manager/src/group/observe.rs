@@ -74,6 +74,7 @@ pub async fn observe(
         mirrors: clusters.keys().cloned().zip(mirrors).collect(),
         others: others.await?,
         points: extension.spec.recovery_points,
+        rule: extension.spec.rule,
         extensions,
         lease,
         failovers,

@@ -126,7 +126,11 @@ impl<'a> Hub<'a> {
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
             (
                 HUB_COPY,
-                self.with_restore(hub_copy::of_group(group, points.as_ref())),
+                self.with_restore(hub_copy::of_group(
+                    group,
+                    points.as_ref(),
+                    self.seen.rule.as_ref(),
+                )),
             ),
         ];
         let requested = self.decision.later.requested_point.as_ref();

@@ -27,6 +27,7 @@ use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupMember, ProtectionGroupStatus,
 };
 use farshore_site_recovery_api::recovery_points::{GroupStatusExtension, PointSettings};
+use farshore_site_recovery_api::rule::Rule;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
@@ -51,6 +52,9 @@ pub struct Observed {
     pub group: ProtectionGroup,
     /// Its `spec.recoveryPoints`.
     pub points: Option<PointSettings>,
+    /// Its `spec.rule`, which the sites keep for a rebuilt hub.
+    #[serde(default)]
+    pub rule: Option<Rule>,
     /// The later fields of its status, and of its mirrors'.
     #[serde(default)]
     pub extensions: crate::points::report::Extensions,

@@ -294,7 +294,7 @@ impl Hub<'_> {
                 message::by_cause(lacking)
             );
             NewCondition::unmet(&reason, message)
-        } else if with("True").len() < members.len() {
+        } else if members.is_empty() || with("True").len() < members.len() {
             let message = format!(
                 "Not every member is known to be recoverable. Run: kubectl -n {namespace} get protectionrequests"
             );
@@ -307,6 +307,13 @@ impl Hub<'_> {
     /// Whether every member is there and protected.
     fn protected(&self, members: &[Member]) -> NewCondition {
         let namespace = self.namespace();
+        if members.is_empty() {
+            let message = format!(
+                "The group has no member yet. Its rule adds each VM when its first sync has ended. Run: kubectl -n {namespace} describe protectiongroup {}",
+                self.name
+            );
+            return NewCondition::unmet("NoMembers", message);
+        }
         if let Some(member) = members.iter().find(|m| m.taken_by.is_some()) {
             let message = format!(
                 "{} already belongs to ProtectionGroup {}. Remove it from one of the two groups. Run: kubectl -n {namespace} edit protectiongroup {}",

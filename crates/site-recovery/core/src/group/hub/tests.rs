@@ -66,6 +66,7 @@ fn observed() -> Observed {
         ])),
         zone: Some(from_json(zone)),
         points: None,
+        rule: None,
         extensions: Default::default(),
         mirrors: BTreeMap::from([("east".into(), Seen::Absent), ("west".into(), Seen::Absent)]),
         lease: None,

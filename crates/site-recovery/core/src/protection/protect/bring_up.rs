@@ -14,9 +14,10 @@ use farshore_site_recovery_api::conditions::{
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_site_recovery_api::rule::RESTART_NOT_ALLOWED;
 use serde_json::Value;
 
-use super::{rollback, staging};
+use super::{permit, rollback, staging};
 use crate::drbd::sync;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::downtime::{self, AFTER_FAULT, Stage};
@@ -24,7 +25,7 @@ use crate::protection::manifest::{disk_io, disks};
 use crate::protection::pair::health::{self, Health};
 use crate::protection::pair::{backup, drbd_volumes, report, resource, state};
 use crate::protection::standby::{dependencies, recoverable};
-use crate::protection::{Decision, MOVING, Side, Step, roles};
+use crate::protection::{Decision, MOVING, SETTLED, Side, Step, roles};
 use crate::{message, run_state};
 
 /// Reason of waits without a better one.
@@ -163,6 +164,7 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         && ctx.unknown().is_none()
         && staging::is_complete(ctx)
         && staging::obstacle(ctx, machine).is_none()
+        && !awaits_permit(ctx, machine)
     {
         downtime::hold(&mut new, ctx.guest());
         "stop it for the initial sync"
@@ -173,6 +175,13 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         .steps
         .extend(ctx.patch_vm(ctx.source, machine, &new, purpose));
     true
+}
+
+/// Whether the VM runs, and the rule that has created its request does not allow a restart now.
+fn awaits_permit(ctx: &RequestContext, machine: &Value) -> bool {
+    !permit::allows_restart(&ctx.seen.request, ctx.now)
+        && !downtime::awaits_restart(machine)
+        && !run_state::is_at_rest(machine, ctx.guest())
 }
 
 /// Whether the VM has been stopped for as long as the preview allowed. The sync then continues while it runs.
@@ -236,6 +245,11 @@ fn phase(
             .or_else(|| staging::obstacle(ctx, machine))
         {
             Some(problem) => ctx.wait(decision, truth, problem),
+            None if staging::is_complete(ctx) && awaits_permit(ctx, machine) => {
+                decision.requeue = Some(SETTLED);
+                let message = permit::missing(&ctx.seen.request);
+                ctx.not_protected(decision, RESTART_NOT_ALLOWED, message);
+            }
             None if staging::is_complete(ctx) || downtime::awaits_restart(machine) => {
                 let cause =
                     ctx.about_vm(ctx.source, "it is still running, and DRBD needs its disks");

@@ -4,6 +4,7 @@ pub(super) mod bring_up;
 pub(super) mod claim_checks;
 pub mod lost_ports;
 pub(super) mod nodes;
+pub mod permit;
 pub mod quota;
 pub(super) mod rollback;
 pub(super) mod staging;

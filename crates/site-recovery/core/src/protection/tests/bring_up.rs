@@ -3,6 +3,7 @@
 use farshore_common::Seen;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_site_recovery_api::rule::{LABEL, RESTART_NOT_ALLOWED, RESTART_UNTIL};
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, machine, observed};
@@ -23,6 +24,24 @@ fn a_disk_added_during_the_first_sync_keeps_the_request_from_being_called_protec
     world.settle();
     assert!(!world.phases.contains(&ProtectionPhase::Protected));
     assert_eq!(world.says("Protected").unwrap().1, "UnreplicatedVolume");
+}
+
+#[test]
+fn the_request_of_a_rule_stops_its_vm_only_with_a_permit_that_has_not_expired() {
+    let mut world = World::new(observed());
+    world.seen.request.metadata.labels = Some([(LABEL.into(), "shop".into())].into());
+    for (minutes, phase) in [
+        (-1, ProtectionPhase::CreatingDRBD),
+        (60, ProtectionPhase::Protected),
+    ] {
+        let until = world.now + jiff::SignedDuration::from_mins(minutes);
+        let permit = [(RESTART_UNTIL.into(), until.to_string())];
+        world.seen.request.metadata.annotations = Some(permit.into());
+        world.settle();
+        assert_eq!((world.phase(), world.runs(EAST)), (Some(phase), true));
+        let is_held = world.says("Protected").unwrap().1 == RESTART_NOT_ALLOWED;
+        assert_eq!(is_held, minutes < 0);
+    }
 }
 
 /// Nothing stood there when the request was checked.

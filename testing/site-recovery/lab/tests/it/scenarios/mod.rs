@@ -45,6 +45,7 @@ mod restore;
 mod restored_hub;
 mod rights;
 mod rolling;
+mod rules;
 mod run_state;
 mod shapes;
 mod site_groups;

@@ -1,0 +1,349 @@
+//! A group's rule: it protects the VMs that match, a few at a time, and makes them members.
+//!
+//! A VM passes three steps. The rule creates its request, which prepares both sites. The rule then permits the restart,
+//! which a stopped VM does not need. When the first sync has ended, the rule adds the VM to `spec.members`. Until then the
+//! group knows nothing of the VM, so it holds up no failover, test or recovery point.
+//!
+//! The rule never deletes a request or removes a member. It also creates and adds each only once: its status records the
+//! VMs that have had a request or been members, so it fights neither a user nor a GitOps tool.
+
+pub mod machine;
+pub mod pace;
+mod report;
+pub mod request;
+mod selector;
+pub mod settings;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_common::extension::Extended;
+use farshore_common::{Note, Seen, meta, schedule, words};
+use farshore_site_recovery_api::conditions::request::PROTECTED;
+use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
+use farshore_site_recovery_api::rule::{Rule, RuleStatus, reasons};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef};
+use jiff::{SignedDuration, Timestamp};
+use serde_json::Value;
+
+use self::machine::Machine;
+use self::pace::{Load, MOST_FAILURES, PERMIT, Stage};
+use self::settings::Settings;
+use self::survey::{Entry, Standing, Survey};
+use crate::protection::protect::permit;
+
+/// A group with its rule.
+pub type Group = Extended<ProtectionGroup>;
+
+/// Pause while a permit or a preparation can expire. All else is watched.
+const MOVING: Duration = Duration::from_secs(30);
+/// Pause otherwise, for a credential that may not watch VMs.
+const SETTLED: Duration = Duration::from_mins(5);
+/// How long a request that the hub has refused is not tried again.
+const AFTER_REJECTION: SignedDuration = SignedDuration::from_mins(5);
+
+/// Everything that the decision about one rule needs.
+#[derive(Clone, Debug)]
+pub struct Observed {
+    /// The group.
+    pub group: Group,
+    /// Its zone.
+    pub zone: ProtectionZone,
+    /// The FailoverRequest that holds its lock. With one, the fields below need not be read.
+    pub locked_by: Option<String>,
+    /// The zone's other groups.
+    pub others: Vec<Arc<Group>>,
+    /// All requests of the zone.
+    pub requests: Vec<Arc<ProtectionRequest>>,
+    /// The VMs of the rule's namespaces, by cluster.
+    pub machines: BTreeMap<String, Seen<Vec<Arc<Machine>>>>,
+    /// The requests that the hub has refused to create, since this process started.
+    pub rejected: BTreeMap<VmRef, Rejection>,
+}
+
+/// The refusal of a request by the hub's API server.
+#[derive(Clone, Debug)]
+pub struct Rejection {
+    /// When it came.
+    pub at: Timestamp,
+    /// What it said.
+    pub message: String,
+}
+
+/// One write.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Sets `spec.members`, provided that the group is as it was read.
+    SetMembers(Vec<GroupMember>),
+    /// Lets a request restart its VM.
+    Permit {
+        /// Its name.
+        request: String,
+        /// When the permit ends.
+        until: Timestamp,
+    },
+    /// Creates the request of a VM.
+    Create {
+        /// The VM.
+        vm: VmRef,
+        /// The object.
+        request: Value,
+    },
+}
+
+/// What to do about a rule.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Decision {
+    /// `status.rule`, written before the steps.
+    pub status: Option<RuleStatus>,
+    /// The writes, in order.
+    pub steps: Vec<Step>,
+    /// What to tell.
+    pub notes: Vec<Note>,
+    /// When to look again.
+    pub requeue: Option<Duration>,
+}
+
+/// A reason of `status.rule`, and its message.
+type State = (&'static str, String);
+
+/// Decides about one group's rule.
+pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
+    let Some(rule) = &seen.group.extension.spec.rule else {
+        return Decision::default();
+    };
+    let old = seen.group.extension.status.rule.clone().unwrap_or_default();
+    let survey = Survey::new(seen);
+    let mut decision = Decision {
+        requeue: Some(SETTLED),
+        ..Decision::default()
+    };
+    let (mut status, (reason, message)) = match preconditions(seen, rule, &survey) {
+        // What could not be counted stays as it was.
+        Err(state) => (old.clone(), state),
+        Ok((settings, source)) => {
+            let entries = survey.entries(&settings.selector, source, &old);
+            let status = report::status(seen, &entries);
+            let round = Round {
+                seen,
+                rule,
+                settings,
+                source,
+                entries,
+                now,
+            };
+            let state = round.advance(&status, &mut decision);
+            (status, state)
+        }
+    };
+    status.observed_generation = seen.group.metadata.generation;
+    (status.reason, status.message) = (reason.into(), message);
+    decision.notes = report::notes(&old, &status);
+    decision.status = Some(status);
+    decision
+}
+
+/// The parsed rule and its cluster, or why no VM can be judged now.
+fn preconditions<'a>(
+    seen: &Observed,
+    rule: &'a Rule,
+    survey: &Survey<'a>,
+) -> Result<(Settings, &'a str), State> {
+    let settings = Settings::parse(rule, Some(&seen.zone))
+        .map_err(|(_, why)| (reasons::INVALID, format!("{why}.")))?;
+    if let Some(failover) = &seen.locked_by {
+        let message = format!("The rule is paused until FailoverRequest {failover} has ended.");
+        return Err((reasons::FAILOVER_IN_PROGRESS, message));
+    }
+    for (cluster, machines) in &seen.machines {
+        if let Some(why) = machines.unknown() {
+            let problem = crate::zone::access::unreadable(&seen.zone, cluster, why)
+                .problem("The rule is paused");
+            return Err((reasons::CLUSTER_UNREACHABLE, problem.to_string()));
+        }
+    }
+    let message =
+        "The rule is paused until all members are on one cluster. See the condition Ready.";
+    let source = survey
+        .source(rule)
+        .ok_or_else(|| (reasons::MEMBERS_DISAGREE, message.into()))?;
+    Ok((settings, source))
+}
+
+/// One look at a rule whose VMs are known.
+struct Round<'a> {
+    seen: &'a Observed,
+    rule: &'a Rule,
+    settings: Settings,
+    source: &'a str,
+    entries: Vec<Entry<'a>>,
+    now: Timestamp,
+}
+
+impl Round<'_> {
+    fn advance(&self, counts: &RuleStatus, decision: &mut Decision) -> State {
+        if self.seen.group.spec.desired_state == DesiredState::Stopped {
+            let message = "The rule is paused while the group is stopped, because a VM that joined would be stopped too.";
+            return (reasons::GROUP_STOPPED, message.into());
+        }
+        decision.steps.extend(self.join());
+        if let Some(why) = crate::protection::zone_refusal(&self.seen.zone) {
+            return (
+                reasons::ZONE_NOT_VALIDATED,
+                format!("The rule is paused: {why}."),
+            );
+        }
+        let load = self.load();
+        let namespace = meta::namespace(&self.seen.group.metadata);
+        if load.rolled_back >= MOST_FAILURES {
+            let message = format!(
+                "The protection of {} was rolled back, so the rule restarts no further VM. Fix the cause, then delete those requests. Run: kubectl -n {namespace} get protectionrequests",
+                words::count(load.rolled_back, "VM")
+            );
+            return (reasons::TOO_MANY_FAILURES, message);
+        }
+        let (most, until) = (
+            self.rule.concurrent_restarts(),
+            self.settings.restarts_until(self.now),
+        );
+        if let Some(until) = until {
+            decision
+                .steps
+                .extend(self.permits(until).take(most.saturating_sub(load.down)));
+        }
+        decision
+            .steps
+            .extend(self.requests(load.room(most, until), until.is_some()));
+        if load.down + load.preparing > 0 {
+            decision.requeue = Some(MOVING);
+        }
+
+        let window = self.settings.next_window(self.now);
+        if let Some(opens) = window {
+            decision.requeue = decision.requeue.min(Some(schedule::until(opens, self.now)));
+        }
+        if counts.joining + counts.waiting == 0 {
+            return (
+                reasons::COMPLETE,
+                "No VM is joining or waiting. VMs that match later are protected too.".into(),
+            );
+        }
+        if counts.joining > 0 || until.is_some() || !decision.steps.is_empty() {
+            let message = format!(
+                "Protecting the VMs on {}. Run: kubectl -n {namespace} get protectionrequests",
+                self.source
+            );
+            return (reasons::PROTECTING, message);
+        }
+        match window {
+            Some(opens) => (
+                reasons::WAITING_FOR_WINDOW,
+                format!("The remaining VMs are restarted in the next window, which opens at {}.", words::moment(opens)),
+            ),
+            None => (
+                reasons::WAITING_FOR_STOP,
+                "Each remaining VM is protected when its owner stops it. To restart them instead, set spec.rule.restart to Now or InWindow.".into(),
+            ),
+        }
+    }
+
+    /// What the rule's requests occupy. It takes over those of a rule that is gone, if their VMs match.
+    fn load(&self) -> Load {
+        let name = meta::name(&self.seen.group.metadata);
+        let begun = BTreeSet::from_iter(self.begun().map(|(_, it)| &it.metadata.name));
+        let mut load = Load::default();
+        for request in &self.seen.requests {
+            let is_own = permit::issuer(request)
+                .is_some_and(|it| it == name || begun.contains(&request.metadata.name));
+            if is_own && request.metadata.deletion_timestamp.is_none() {
+                load.add(request, self.now);
+            }
+        }
+        // A prepared VM that gets no permit must not keep its place in the queue.
+        load.prepared = self.prepared().count();
+        load
+    }
+
+    fn begun(&self) -> impl Iterator<Item = (&Entry<'_>, &ProtectionRequest)> {
+        self.entries
+            .iter()
+            .filter_map(|entry| match entry.standing {
+                Standing::Begun(request) => Some((entry, request)),
+                _ => None,
+            })
+    }
+
+    /// The requests that wait for a permit. A VM that no longer matches gets none.
+    fn prepared(&self) -> impl Iterator<Item = &ProtectionRequest> {
+        let matching = self
+            .begun()
+            .filter(|(entry, _)| entry.matches)
+            .map(|(_, it)| it);
+        matching.filter(|it| Stage::of(it) == Stage::Waiting && !pace::is_down(it, self.now))
+    }
+
+    fn permits(&self, window_end: Timestamp) -> impl Iterator<Item = Step> {
+        let until = meta::time(window_end.min(self.now + PERMIT)).0;
+        self.prepared().map(move |it| Step::Permit {
+            request: meta::name(&it.metadata).into(),
+            until,
+        })
+    }
+
+    /// Only a VM that is in order joins, since any other would keep the group from failing over.
+    fn join(&self) -> Option<Step> {
+        let is_protected = |request: &ProtectionRequest| {
+            Stage::of(request) == Stage::Protected
+                && request
+                    .condition(PROTECTED)
+                    .is_some_and(|it| it.status == "True")
+        };
+        let ready = self
+            .begun()
+            .filter(|(entry, it)| !entry.is_member && is_protected(it));
+        let new = Vec::from_iter(ready.map(|(_, it)| GroupMember {
+            protection_request_ref: it.metadata.name.clone(),
+            ..GroupMember::default()
+        }));
+        (!new.is_empty())
+            .then(|| Step::SetMembers([self.seen.group.spec.members.clone(), new].concat()))
+    }
+
+    fn requests(&self, room: usize, may_restart: bool) -> Vec<Step> {
+        let seen = self.seen;
+        let is_due = |entry: &&Entry| {
+            let rejection = seen.rejected.get(&entry.vm);
+            matches!(entry.standing, Standing::New(machine) if may_restart || machine.is_stopped)
+                && rejection.is_none_or(|it| self.now.duration_since(it.at) >= AFTER_REJECTION)
+        };
+        let mut names: Vec<Value> = Vec::new();
+        let mut steps = Vec::new();
+        for Entry { vm, .. } in self.entries.iter().filter(is_due).take(room) {
+            // A member whose request is missing would get this VM, in whatever group it is.
+            let is_taken = |name: &str| {
+                let groups = seen.others.iter().map(|it| &**it).chain([&seen.group]);
+                let mut members = groups.flat_map(|it| &it.spec.members);
+                names.iter().any(|it| *it == name)
+                    || seen
+                        .requests
+                        .iter()
+                        .any(|it| meta::name(&it.metadata) == name)
+                    || members.any(|it| it.protection_request_ref.as_deref() == Some(name))
+            };
+            let mut metadata = request::naming(vm, is_taken);
+            names.extend(metadata.get("name").cloned());
+            metadata["namespace"] = meta::namespace(&seen.group.metadata).into();
+            let group = meta::name(&seen.group.metadata);
+            let request = request::manifest(metadata, vm, self.source, group, self.rule);
+            steps.push(Step::Create {
+                vm: vm.clone(),
+                request,
+            });
+        }
+        steps
+    }
+}

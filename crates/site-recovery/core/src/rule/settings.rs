@@ -1,0 +1,100 @@
+//! A rule with its fields parsed. Admission, the CLI and the reconciler refuse the same ones.
+
+use farshore_common::schedule::Schedule;
+use farshore_common::{text, time};
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::rule::{Restart, Rule};
+use jiff::{SignedDuration, Timestamp};
+
+use super::selector::Selector;
+
+/// A shorter window could close before a VM is prepared.
+const SHORTEST_WINDOW: SignedDuration = SignedDuration::from_mins(5);
+
+/// A valid rule.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub(super) selector: Selector,
+    restarts: Restarts,
+}
+
+#[derive(Clone, Debug)]
+enum Restarts {
+    Always,
+    During(Schedule, SignedDuration),
+    Never,
+}
+
+/// The path of a field, and a sentence about it.
+pub type Invalid = (&'static str, String);
+
+impl Settings {
+    /// Without a zone, `sourceCluster` is not checked.
+    pub fn parse(rule: &Rule, zone: Option<&ProtectionZone>) -> Result<Self, Invalid> {
+        let invalid = |field: &'static str, why: String| (field, format!("{field} {why}"));
+        let is_namespace = |it: &str| text::is_name(it) && it.len() <= 63 && !it.contains('.');
+        if let Some(wrong) = rule.namespaces.iter().find(|it| !is_namespace(it)) {
+            let why = format!(
+                "has {wrong:?}, which is not the name of a namespace; list each by its name"
+            );
+            return Err(invalid("spec.rule.namespaces", why));
+        }
+        if let (Some(source), Some(zone)) = (&rule.source_cluster, zone)
+            && zone.cluster(source).is_none()
+        {
+            let why = format!(
+                "is {source:?}; set it to {}",
+                zone.cluster_names().join(" or ")
+            );
+            return Err(invalid("spec.rule.sourceCluster", why));
+        }
+        let selector = Selector::parse(rule.selector.as_deref().unwrap_or_default())
+            .map_err(|why| invalid("spec.rule.selector", format!("is invalid: {why}")))?;
+        let restarts = match (rule.restart(), &rule.window) {
+            (Restart::InWindow, Some(window)) => {
+                let schedule = Schedule::parse(&window.schedule, None).map_err(|why| {
+                    invalid("spec.rule.window.schedule", format!("is invalid: {why}"))
+                })?;
+                const FIELD: &str = "spec.rule.window.duration";
+                let length = time::signed_duration(&window.duration)
+                    .map_err(|why| (FIELD, why.in_field(FIELD, &window.duration)))?;
+                if length < SHORTEST_WINDOW {
+                    return Err(invalid(FIELD, "must be at least 5m".into()));
+                }
+                Restarts::During(schedule, length)
+            }
+            (Restart::InWindow, None) => {
+                let why = "is required when spec.rule.restart is InWindow";
+                return Err(invalid("spec.rule.window", why.into()));
+            }
+            (_, Some(_)) => {
+                let why = "has no effect unless spec.rule.restart is InWindow";
+                return Err(invalid("spec.rule.window", why.into()));
+            }
+            (Restart::Now, None) => Restarts::Always,
+            (_, None) => Restarts::Never,
+        };
+        Ok(Self { selector, restarts })
+    }
+
+    /// Until when restarts may begin. None if they may not now.
+    pub(super) fn restarts_until(&self, now: Timestamp) -> Option<Timestamp> {
+        match &self.restarts {
+            Restarts::Always => Some(Timestamp::MAX),
+            Restarts::Never => None,
+            Restarts::During(schedule, length) => {
+                let earliest = now.checked_sub(*length).unwrap_or(Timestamp::MIN);
+                let opened = schedule.due(earliest.max(Timestamp::UNIX_EPOCH), now)?;
+                Some(opened.checked_add(*length).unwrap_or(Timestamp::MAX))
+            }
+        }
+    }
+
+    /// When the window opens next, if there is one.
+    pub fn next_window(&self, now: Timestamp) -> Option<Timestamp> {
+        match &self.restarts {
+            Restarts::During(schedule, _) => schedule.next(now),
+            Restarts::Always | Restarts::Never => None,
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! A group's rule protects the VMs that match it.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use farshore_chart::PROTECTIONZONE_CONTROLLER;
+use farshore_lab::bench::Marks;
+use farshore_lab::objects::{Objects, condition, items};
+use farshore_lab::profile::{GIB, Profile};
+use farshore_site_recovery_api::meta::images::TSR_MANAGER;
+use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::user::{Virtctl, Vm, wait_for_guest};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{
+    assert_no_data_loss, instance_uid, lab_from, lab_with_zone, options, pass, refusal,
+    request_says, user, with_zone,
+};
+
+/// The group `erp` as Git has it, with these further fields in its rule.
+fn manifest(mut rule: Value) -> Value {
+    rule["namespaces"] = json!(["erp"]);
+    if rule["selector"].is_null() {
+        rule["selector"] = json!("tier=gold");
+    }
+    json!({
+        "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "ProtectionGroup",
+        "metadata": {"name": "erp", "namespace": "dr-metro"}, "spec": {"rule": rule},
+    })
+}
+
+fn gold(machine: &mut Value) {
+    machine["metadata"]["labels"] = json!({"tier": "gold"});
+}
+
+async fn create(lab: &SiteRecoveryLab, cluster: &str, namespace: &str, name: &str) -> Result<Vm> {
+    let vm = Vm::new(namespace, name, 1, 32);
+    user(lab).create_vm_with(cluster, &vm, |_| {}, gold).await?;
+    user(lab).vm_runs(cluster, &vm).await?;
+    Ok(vm)
+}
+
+/// Waits until `status.rule` has these fields, and returns the group.
+async fn rule_has(lab: &SiteRecoveryLab, fields: Value) -> Result<Value> {
+    let has = |group: &Value| {
+        let mut all = fields.as_object().unwrap().iter();
+        all.all(|(name, value)| group["status"]["rule"][name] == *value)
+    };
+    let groups = user(lab).hub("ProtectionGroup");
+    groups.until("erp", user(lab).patience(), &has).await
+}
+
+fn refusals(group: &Value) -> Value {
+    let all = items(&group["status"]["rule"]["refusedVMs"]);
+    all.map(|it| json!([it["name"], it["reason"]])).collect()
+}
+
+/// The most VMs that were down together, and the longest downtime.
+fn downtimes(lab: &SiteRecoveryLab, vms: &[Vm]) -> (usize, Duration) {
+    let ledger = lab.guests.ledger();
+    let longest = |vm: &Vm| {
+        ledger
+            .gaps(&vm.key())
+            .into_iter()
+            .max_by_key(|it| it.to - it.from)
+            .unwrap()
+    };
+    let all = Vec::from_iter(vms.iter().map(longest));
+    let down_at = |at: Instant| {
+        all.iter()
+            .filter(|it| (it.from..it.to).contains(&at))
+            .count()
+    };
+    let together = all.iter().map(|it| down_at(it.from)).max().unwrap();
+    (
+        together,
+        all.iter().map(|it| it.to - it.from).max().unwrap(),
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_from_git_protects_vms_in_turn_and_follows_its_group_to_the_other_site() -> Result<()>
+{
+    let lab = &lab_with_zone().await;
+    let mut vms = Vec::new();
+    for name in ["a", "b", "c"] {
+        vms.push(create(lab, "east", "erp", name).await?);
+    }
+    create(lab, "east", "crm", "unlisted").await?;
+    let diskless = Vm::new("erp", "diskless", 0, 0);
+    user(lab)
+        .create_vm_with("east", &diskless, |_| {}, gold)
+        .await?;
+    let said = refusal(
+        user(lab)
+            .apply("hub", &manifest(json!({"selector": "tier: gold"})))
+            .await,
+    );
+    assert!(said.contains("spec.rule.selector"), "{said}");
+    let said = refusal(
+        user(lab)
+            .apply("hub", &user(lab).group_manifest("empty", &[]))
+            .await,
+    );
+    assert!(said.contains("at least 1 item"), "{said}");
+
+    let in_git = manifest(json!({"restart": "Now", "maxConcurrentRestarts": 1}));
+    user(lab).apply("hub", &in_git).await?;
+    rule_has(lab, json!({"protected": 1})).await?;
+    assert!(!lab.processes.restart(TSR_MANAGER).is_empty());
+    let group = rule_has(
+        lab,
+        json!({"matched": 4, "protected": 3, "reason": "Complete"}),
+    )
+    .await?;
+    assert_eq!(refusals(&group), json!([["diskless", "RequestFailed"]]));
+    assert_eq!(downtimes(lab, &vms).0, 1);
+    user(lab).group_ready("erp").await?;
+
+    user(lab).apply("hub", &in_git).await?;
+    assert_eq!(
+        user(lab).hub("ProtectionGroup").get("erp").await?["spec"],
+        group["spec"]
+    );
+    pass(30).await;
+    let marks = Marks::now(lab);
+    pass(90).await;
+    assert_eq!(Vec::from_iter(marks.writes(lab).into_keys()), [""; 0]);
+
+    user(lab).fail_over("there", "erp", "west").await?;
+    vms.push(create(lab, "west", "erp", "later").await?);
+    rule_has(lab, json!({"matched": 5, "protected": 4})).await?;
+    user(lab).group_ready("erp").await?;
+    user(lab).fail_over("back", "erp", "east").await?;
+    assert_no_data_loss(lab, "east", &vms).await;
+    assert_eq!(user(lab).hub("ProtectionRequest").list("").await?.len(), 5);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn by_default_a_rule_restarts_nothing_and_a_joining_vm_blocks_no_failover() -> Result<()> {
+    let lab = &lab_with_zone().await;
+    let (first, hasty) = (
+        create(lab, "east", "erp", "first").await?,
+        create(lab, "east", "erp", "hasty").await?,
+    );
+    user(lab).apply("hub", &manifest(json!({}))).await?;
+    let group = rule_has(lab, json!({"waiting": 2, "reason": "WaitingForStop"})).await?;
+    assert_eq!(condition(&group, "MembersProtected")["reason"], "NoMembers");
+    user(lab).virtctl("east", &first, Virtctl::Stop).await?;
+    rule_has(lab, json!({"protected": 1, "waiting": 1})).await?;
+    user(lab).virtctl("east", &first, Virtctl::Start).await?;
+    user(lab).vm_runs("east", &first).await?;
+
+    // Its owner starts it again before the sites are prepared.
+    user(lab).virtctl("east", &hasty, Virtctl::Stop).await?;
+    let requests = user(lab).hub("ProtectionRequest");
+    let poll = (Duration::from_millis(10), Duration::from_secs(60));
+    requests.until("hasty", poll, &Value::is_object).await?;
+    user(lab).virtctl("east", &hasty, Virtctl::Start).await?;
+    user(lab).vm_runs("east", &hasty).await?;
+    let instance = instance_uid(lab, "east", &hasty).await;
+    request_says(lab, "hasty", ("Protected", "False"), "allows a restart").await;
+    pass(30).await;
+    assert_eq!(instance_uid(lab, "east", &hasty).await, instance);
+
+    user(lab).group_ready("erp").await?;
+    lab.set_site("east", false).await?;
+    user(lab).fail_over_unplanned("lost", "erp", "west").await?;
+    user(lab).vm_runs("west", &first).await?;
+    rule_has(lab, json!({"reason": "ClusterUnreachable", "protected": 1})).await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_undoes_no_unprotection_and_unprotects_nothing() -> Result<()> {
+    let lab = &lab_with_zone().await;
+    create(lab, "east", "erp", "relabelled").await?;
+    let leaving = create(lab, "east", "erp", "leaving").await?;
+    user(lab)
+        .apply("hub", &manifest(json!({"restart": "Now"})))
+        .await?;
+    rule_has(lab, json!({"protected": 2})).await?;
+
+    let (groups, requests) = (
+        user(lab).hub("ProtectionGroup"),
+        user(lab).hub("ProtectionRequest"),
+    );
+    let members = json!([{"protectionRequestRef": "relabelled"}]);
+    groups
+        .patch("erp", json!({"spec": {"members": members}}))
+        .await?;
+    user(lab).unprotect(&leaving).await?;
+    let machines = lab.objects("east", "VirtualMachine", "erp");
+    machines
+        .patch(
+            "relabelled",
+            json!({"metadata": {"labels": {"tier": null}}}),
+        )
+        .await?;
+    assert!(!lab.processes.restart(TSR_MANAGER).is_empty());
+    pass(60).await;
+    let unmatched = json!([{"namespace": "erp", "name": "relabelled"}]);
+    let group = rule_has(
+        lab,
+        json!({"unmatchedVMs": unmatched, "reason": "Complete"}),
+    )
+    .await?;
+    assert_eq!(refusals(&group), json!([["leaving", "Unprotected"]]));
+    assert_eq!(requests.list("").await?.len(), 1);
+
+    groups.patch("erp", json!({"spec": {"rule": null}})).await?;
+    let is_plain = |group: &Value| group["status"]["rule"].is_null();
+    groups.until("erp", user(lab).patience(), &is_plain).await?;
+    user(lab).group_ready("erp").await
+}
+
+/// Its token is one of the embedded server.
+#[tokio::test(start_paused = true)]
+async fn only_a_user_who_may_protect_vms_may_set_a_rule_in_virtual_time() -> Result<()> {
+    let lab = &lab_with_zone().await;
+    let release = ("site-recovery", "site-recovery-system");
+    lab.install_chart("hub", PROTECTIONZONE_CONTROLLER, release, &json!({}))
+        .await?;
+    let rbac = |kind: &str| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": kind, "metadata": {"name": "editor", "namespace": "dr-metro"}});
+    let (mut role, mut binding) = (rbac("Role"), rbac("RoleBinding"));
+    role["rules"] = json!([{"apiGroups": ["siterecovery.trilio.io"], "resources": ["protectiongroups"], "verbs": ["create", "patch"]}]);
+    binding["roleRef"] =
+        json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "editor"});
+    binding["subjects"] =
+        json!([{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "editor"}]);
+    lab.apply_each("hub", &[role, binding]).await?;
+    pass(5).await;
+    let server = lab.cluster("hub").server.embedded().unwrap();
+    let groups = Objects::new(
+        &kube::Client::new(
+            server.service(Some(&server.issue_token("editor", &[]))),
+            "default",
+        ),
+        "ProtectionGroup",
+        "dr-metro",
+    );
+
+    let created = groups.create(manifest(json!({}))).await;
+    user(lab).apply("hub", &manifest(json!({}))).await?;
+    let widened = groups
+        .patch("erp", json!({"spec": {"rule": {"selector": null}}}))
+        .await;
+    for result in [created, widened] {
+        let said = refusal(result.map_err(Into::into));
+        assert!(said.contains("create on protectionrequests"), "{said}");
+    }
+    groups
+        .patch("erp", json!({"spec": {"sla": {"rpoTargetSeconds": 5}}}))
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "a benchmark: see docs/development/benchmarks.md"]
+async fn a_fleet_is_protected_at_the_speed_of_the_link_in_virtual_time() -> Result<()> {
+    let size =
+        |name: &str, default: u32| std::env::var(name).map_or(default, |it| it.parse().unwrap());
+    let (count, gib) = (size("FLEET_VMS", 200), size("FLEET_GIB", 100));
+    let mut options = options().with_profile(Profile::Production);
+    options.nodes = (count as usize).div_ceil(50).max(2);
+    // Hours pass, and each write costs processor time. A downtime is measured to within this.
+    options.timings.guest_write = Duration::from_secs(10);
+    let lab = &with_zone(lab_from(options).await).await;
+    let figures = lab.profile.figures();
+    let vms =
+        Vec::from_iter((0..count).map(|n| Vm::new("erp", &format!("vm-{n:03}"), 1, gib << 10)));
+    let edit = |machine: &mut Value| {
+        gold(machine);
+        wait_for_guest(machine);
+    };
+    for vm in &vms {
+        user(lab).create_vm_with("east", vm, |_| {}, edit).await?;
+    }
+    let unprotected = [Vm::new("erp", "reference", 1, 32)];
+    user(lab)
+        .create_vm_with("east", &unprotected[0], |_| {}, wait_for_guest)
+        .await?;
+    pass(30).await;
+    lab.until_all("east", "VirtualMachineInstance", "Ready")
+        .await?;
+    pass(30).await;
+    user(lab)
+        .virtctl("east", &unprotected[0], Virtctl::Restart)
+        .await?;
+
+    let (began, groups) = (Instant::now(), user(lab).hub("ProtectionGroup"));
+    user(lab)
+        .apply("hub", &manifest(json!({"restart": "Now"})))
+        .await?;
+    let is_done = |group: &Value| group["status"]["rule"]["protected"] == count;
+    let poll = (Duration::from_secs(10), Duration::from_hours(96));
+    groups.until("erp", poll, &is_done).await?;
+    let took = began.elapsed().as_secs();
+
+    // The guests' writes share the link. The VMs begin to replicate one after the other, so half of them do on average.
+    let rate = figures.link_rate.unwrap() - figures.guest_write_rate * u64::from(count) / 2;
+    let needed = u64::from(count * gib) * GIB / rate;
+    let (restart, (together, longest)) = (downtimes(lab, &unprotected).1, downtimes(lab, &vms));
+    println!(
+        "{count} VMs of {gib} GiB: protected after {took} s, {:.2} times the {needed} s that the link needs. At most {together} were down together, the longest for {} s; a restart takes {} s.",
+        took as f64 / needed as f64,
+        longest.as_secs(),
+        restart.as_secs()
+    );
+    assert!(together <= 4 && longest <= restart + Duration::from_secs(60));
+    assert!(took * 10 <= needed * 13);
+    Ok(())
+}
