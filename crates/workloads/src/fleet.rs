@@ -1,95 +1,139 @@
-//! Protecting many VMs. Each is restarted once, so only a few are begun at a time. Their syncs then overlap.
+//! Protecting many VMs: how long it takes, and the rule that a group stores for it.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::conditions::request::VM_STOPPED;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_api::rule::{DEFAULT_CONCURRENT_RESTARTS, Restart, Rule, RuleStatus};
+use farshore_common::words;
+use farshore_site_recovery_core::rule::pace::MOST_FAILURES;
+pub use farshore_site_recovery_core::rule::pace::Stage;
+use farshore_site_recovery_core::rule::settings::Settings;
+use serde_json::{Value, json};
 
-/// The most VMs that are down together.
-pub const AT_A_TIME: usize = 4;
+/// The most VMs that are down together, by default.
+pub const AT_A_TIME: usize = DEFAULT_CONCURRENT_RESTARTS as usize;
 
-/// How far the first protection of a VM has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
-    /// The VM is about to be stopped, or does not run again yet.
-    Restarting,
-    Syncing,
-    Failed,
-    /// It has ended. The VM may have become degraded since.
-    Protected,
-}
-
-impl Stage {
-    pub fn of(request: &ProtectionRequest) -> Self {
-        use ProtectionPhase::{CreatingDRBD, Failed, Pending, Syncing, Validating};
-        let stopped = request.condition(VM_STOPPED);
-        if stopped.is_some_and(|it| it.status == "True") {
-            return Self::Restarting;
-        }
-        // DRBD connects only when it has the disks, and so only after the VM was stopped.
-        match request.status.as_ref().and_then(|it| it.phase) {
-            None | Some(Pending | Validating | CreatingDRBD) => Self::Restarting,
-            Some(Syncing) => Self::Syncing,
-            Some(Failed) => Self::Failed,
-            Some(_) => Self::Protected,
-        }
-    }
-}
-
-/// How many more VMs may be begun beside these. None if no more should be: a cause that has failed several VMs, perhaps after
-/// their stop, would fail the others too.
+/// How many more VMs a command may begin beside these. None if no more should be: a cause that has failed several VMs, perhaps
+/// after their stop, would fail the others too.
 pub fn free_slots(begun: &[Stage]) -> Option<usize> {
     let count = |stage: Stage| begun.iter().filter(|it| **it == stage).count();
-    if count(Stage::Failed) >= AT_A_TIME {
+    if count(Stage::Failed) >= MOST_FAILURES {
         return None;
     }
     Some(AT_A_TIME.saturating_sub(count(Stage::Restarting)))
 }
 
 /// The seconds until all are protected, from those of each restart and of all syncs together.
-pub fn seconds(restarts: &[i64], sync: i64) -> i64 {
+pub fn seconds(restarts: &[i64], sync: i64, at_a_time: usize) -> i64 {
     let longest = restarts.iter().copied().max().unwrap_or(0);
-    let in_turns = restarts.iter().sum::<i64>() / AT_A_TIME as i64;
+    let in_turns = restarts.iter().sum::<i64>() / at_a_time.max(1) as i64;
     in_turns.max(longest.saturating_add(sync))
+}
+
+/// Fails with the sentence by which the hub would refuse the rule.
+pub fn check(rule: &Rule) -> Result<(), String> {
+    Settings::parse(rule, None)
+        .map(drop)
+        .map_err(|(_, why)| why)
+}
+
+/// The spec of a new group with this rule. Merged into a group that has the rule `old`, it replaces that.
+pub fn spec(rule: &Rule, old: Option<&Rule>) -> Value {
+    let (mut new, old) = (json!(rule), json!(old));
+    for field in old.as_object().into_iter().flat_map(|it| it.keys()) {
+        if new.get(field).is_none() {
+            new[field] = Value::Null;
+        }
+    }
+    json!({ "rule": new })
+}
+
+/// The VMs that a rule selects: `the VMs with tier=gold in erp`.
+pub fn selection(rule: &Rule) -> String {
+    let namespaces = words::list(&rule.namespaces);
+    match rule.selector.as_deref().filter(|it| !it.trim().is_empty()) {
+        Some(selector) => format!("the VMs with {selector} in {namespaces}"),
+        None => format!("all VMs in {namespaces}"),
+    }
+}
+
+/// What a rule does to a running VM, as a sentence.
+pub fn restarts(rule: &Rule) -> String {
+    match (rule.restart(), &rule.window) {
+        (Restart::Now, _) => "Each running VM is restarted once.".into(),
+        (Restart::InWindow, Some(window)) => format!(
+            "Each running VM is restarted once, in a window of {} that opens at {:?}.",
+            window.duration, window.schedule
+        ),
+        _ => "No running VM is restarted. Each is protected when its owner stops it.".into(),
+    }
+}
+
+/// The counts of a rule: `37 of 200 VMs protected; 16 joining, 145 waiting, 2 refused`.
+pub fn counts(status: &RuleStatus) -> String {
+    format!(
+        "{} of {} VMs protected; {} joining, {} waiting, {} refused",
+        status.protected, status.matched, status.joining, status.waiting, status.refused
+    )
+}
+
+/// The VMs that a rule leaves out, one line for each cause, and those that no longer match.
+pub fn exceptions(status: &RuleStatus) -> Vec<String> {
+    let mut causes: Vec<(&str, Vec<String>)> = Vec::new();
+    for vm in &status.refused_vms {
+        let name = format!("{}/{}", vm.namespace, vm.name);
+        match causes.iter_mut().find(|(why, _)| *why == vm.message) {
+            Some((_, names)) => names.push(name),
+            None => causes.push((&vm.message, vec![name])),
+        }
+    }
+    let line =
+        |(why, names): &(&str, Vec<String>)| format!("Refused for {}: {why}", names.join(", "));
+    let mut lines = Vec::from_iter(causes.iter().map(line));
+    let unnamed = status.refused - status.refused_vms.len() as i64;
+    if unnamed > 0 {
+        lines.push(format!("Refused for {unnamed} more."));
+    }
+    if status.unmatched > 0 {
+        let names = Vec::from_iter(status.unmatched_vms.iter().map(ToString::to_string));
+        lines.push(format!(
+            "No longer matching, and not unprotected ({}): {}",
+            status.unmatched,
+            names.join(", ")
+        ));
+    }
+    lines
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use farshore_api::rule::Window;
 
     use super::*;
 
     #[test]
-    fn a_vm_holds_its_slot_until_it_runs_again() {
-        let stopped = json!([{ "type": "VMStopped", "status": "True", "reason": "Starting", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" }]);
-        for (status, stage) in [
-            (json!({}), Stage::Restarting),
-            (json!({ "phase": "CreatingDRBD" }), Stage::Restarting),
-            (
-                json!({ "phase": "Syncing", "conditions": stopped }),
-                Stage::Restarting,
-            ),
-            (json!({ "phase": "Syncing" }), Stage::Syncing),
-            (json!({ "phase": "Failed" }), Stage::Failed),
-            (json!({ "phase": "Degraded" }), Stage::Protected),
-        ] {
-            let spec = json!({ "vmName": "db", "vmNamespace": "shop", "sourceCluster": "east" });
-            let request = json!({ "metadata": {}, "spec": spec, "status": status });
-            let request: ProtectionRequest = serde_json::from_value(request).unwrap();
-            assert_eq!(Stage::of(&request), stage, "{status}");
-        }
-    }
-
-    #[test]
     fn only_restarts_take_slots_and_several_failures_end_it() {
-        let mixed = [Stage::Restarting, Stage::Syncing, Stage::Failed];
+        let mixed = [
+            Stage::Restarting,
+            Stage::Syncing,
+            Stage::Waiting,
+            Stage::Failed,
+        ];
         assert_eq!(free_slots(&mixed), Some(AT_A_TIME - 1));
         assert_eq!(free_slots(&[Stage::Restarting; AT_A_TIME + 1]), Some(0));
-        assert_eq!(free_slots(&[Stage::Failed; AT_A_TIME]), None);
+        assert_eq!(free_slots(&[Stage::Failed; MOST_FAILURES]), None);
     }
 
     #[test]
     fn the_slower_of_the_restarts_and_the_link_decides_the_time() {
-        assert_eq!(seconds(&[60; 200], 10), 3000);
-        assert_eq!(seconds(&[60; 200], 9000), 9060);
+        assert_eq!(seconds(&[60; 200], 10, 4), 3000);
+        assert_eq!(seconds(&[60; 200], 9000, 4), 9060);
+    }
+
+    #[test]
+    fn a_rule_replaces_all_fields_of_the_last() {
+        let mut old = Rule::new(vec!["erp".into()], Some("tier=gold".into()));
+        old.window = Some(Window::new("@daily", "1h"));
+        assert_eq!(
+            spec(&Rule::new(vec!["crm".into()], None), Some(&old)),
+            json!({"rule": {"namespaces": ["crm"], "selector": null, "window": null}})
+        );
     }
 }

@@ -34,7 +34,7 @@ const NAMESPACES: &str = "Namespaces (Testudo)";
     mut_arg("source", |arg| arg.help("Cluster that runs the VMs or the Placement's application [default for VMs: the zone's primary]")),
     mut_arg("policy", |arg| arg.help("For a Placement, the DRPolicy [default: the only one]; for VMs, the DRBDReplicationPolicy to record")),
     mut_arg("dry_run", |arg| arg.help("Print the preview and change nothing; exits with 4 if it would be refused")),
-    mut_arg("selector", |arg| arg.help("Protect the VMs of the namespace of -n that have these labels now, such as tier=gold: a few at a time, and online").conflicts_with("reuse_standby")),
+    mut_arg("selector", |arg| arg.help("Protect the VMs of the namespace of -n that have these labels, such as tier=gold: a few at a time, and online").conflicts_with("reuse_standby")),
     mut_args(|arg| match arg.get_id().as_str() {
         "selector" | "online" | "copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
         _ => arg,
@@ -54,6 +54,8 @@ pub struct Protect {
     /// Group to put the VMs in; it is created if it does not exist. A VM fails over only with a group
     #[arg(long, value_name = "NAME", value_parser = name, help_heading = VMS)]
     group: Option<String>,
+    #[command(flatten)]
+    rule: fleet::RuleOptions,
     /// DisasterConfig, which names the two clusters [default: the only one]
     #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
     disaster_config: Option<String>,
@@ -118,7 +120,14 @@ impl Protect {
         self.check_flags(&cx.hub)?;
         if self.all || self.labels.selector.is_some() {
             let (selector, group) = (self.labels.selector.as_deref(), self.group.as_deref());
-            return Box::pin(fleet::protect(cx, selector, group, self.options)).await;
+            return Box::pin(fleet::protect(
+                cx,
+                selector,
+                group,
+                &self.rule,
+                self.options,
+            ))
+            .await;
         }
         if let Target::Vm(_) = self.targets[0] {
             return self.protect_vms(cx).await;
@@ -162,6 +171,7 @@ impl Protect {
             ("--source", options.source.is_some(), is_vm || is_placement),
             ("--policy", options.policy.is_some(), is_vm || is_placement),
             ("--group", self.group.is_some(), is_vm),
+            ("--follow", self.rule.follow, first.is_none()),
             ("--online", options.online, is_vm),
             ("--copy-dependencies", options.copy_dependencies, is_vm),
             ("--reuse-standby", options.reuse_standby, is_vm),

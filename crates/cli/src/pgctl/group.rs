@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use farshore_api::conditions::group::READY;
+use farshore_api::extension::Extended;
 use farshore_api::protection_group::{DesiredState, GroupMember};
 use farshore_api::{ProtectionGroup, ProtectionRequest};
 use farshore_client::dependents;
-use farshore_common::conditions;
-use farshore_common::spelling;
+use farshore_common::{conditions, spelling, text};
 use farshore_workloads::board::is_member;
 use farshore_workloads::board::objects::id_of;
+use farshore_workloads::fleet;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -226,8 +227,10 @@ impl Verb {
 }
 
 async fn show(session: &Session, name: &str) -> anyhow::Result<()> {
-    let (group, requests) =
-        futures::try_join!(session.get::<ProtectionGroup>(name), session.list())?;
+    let (group, requests) = futures::try_join!(
+        session.get::<Extended<ProtectionGroup>>(name),
+        session.list()
+    )?;
     let members = group.spec.members.iter().map(|member| {
         let request = requests.iter().find(|request| is_member(member, request));
         vec![
@@ -244,6 +247,19 @@ async fn show(session: &Session, name: &str) -> anyhow::Result<()> {
         table("VM PROTECTION START-ORDER START-DELAY", members),
     ];
     parts.extend(trouble(&group));
+    if let (Some(rule), Some(status)) = (&group.extension.spec.rule, &group.extension.status.rule) {
+        let first = format!(
+            "Rule for {}: {}.",
+            fleet::selection(rule),
+            fleet::counts(status)
+        );
+        let lines = [
+            vec![first, status.message.clone()],
+            fleet::exceptions(status),
+        ]
+        .concat();
+        parts.push(text::lines(&lines.join("\n")));
+    }
     session.print(&group, &parts.join("\n\n"))
 }
 

@@ -8,13 +8,14 @@ use farshore_api::conditions::request::{
 use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::zone_settings::annotations::VALIDATE;
-use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef, names};
+use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_client::dependents;
 use farshore_common::{conditions, spelling, words};
 use farshore_runtime::dry_run;
 use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::drbd::sync::{self, Link};
 use farshore_site_recovery_core::protection::policy;
+use farshore_site_recovery_core::rule::request::naming;
 use farshore_workloads::board::{Work, is_in};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -508,13 +509,7 @@ impl Protect {
         vm: &VmRef,
         all: &[ProtectionRequest],
     ) -> kube::Result<ProtectionRequest> {
-        let mut wished = [vm.name.clone(), format!("{}-{}", vm.namespace, vm.name)].into_iter();
-        let free = wished
-            .find(|name| names::fits_label(name) && all.iter().all(|r| r.name_any() != *name));
-        let mut metadata = free.map_or(
-            json!({ "generateName": "vm-" }),
-            |name| json!({ "name": name }),
-        );
+        let mut metadata = naming(vm, |name| all.iter().any(|r| r.name_any() == name));
         if self.options.reuse_standby {
             metadata["annotations"] = json!({ annotations::REUSE_STANDBY: "true" });
         }

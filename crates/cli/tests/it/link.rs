@@ -52,14 +52,29 @@ fn protect_by_label(terminal: &Terminal) {
         (2, "-n shop --all db01 --yes"),
         (2, "-n shop -l 'tier in gold' --yes"),
         (1, "-n shop -l tier=none --yes"),
+        (2, "-n shop --all --follow --yes"),
+        (2, "shop/db01 --group shop --follow --yes"),
+        (2, "-n shop --all --restart now --yes"),
+        (
+            2,
+            "-n shop --all --group shop --follow --restart window --yes",
+        ),
     ] {
         terminal.exits(code, &format!("kubectl dr protect {words}"));
     }
-    let protect = page.take("--wait");
+    let protect = page.take("--group shop --wait");
     terminal.does(&protect.replace("--wait", "--target-node west-1 --yes --wait"));
     says(&terminal.does(&protect), &["0 to protect, 1 already"]);
     let modes = "kubectl -n dr-metro get pr -o jsonpath='{.items[*].spec.syncMode}'";
     assert_eq!(terminal.does(modes), "Online");
+    page.confirm("--timeout 96h", &["1 of 1 VMs protected"]);
+    page.follow("group show", &["Rule for the VMs with tier=gold in shop"]);
+    page.confirm("--restart window", &["replaces the rule", "changed"]);
+    page.follow("kind: ProtectionGroup", &[]);
+    page.follow("patch protectiongroup", &[]);
+    let members =
+        "kubectl -n dr-metro get pg shop -o jsonpath='{.spec.members[*].protectionRequestRef}'";
+    assert_eq!(terminal.does(members), "db01");
     page.finish();
 }
 

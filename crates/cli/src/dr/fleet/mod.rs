@@ -1,8 +1,10 @@
 //! `kubectl dr protect -l` and `--all`: protects the VMs of a namespace that match now. It keeps no state, so repeating it
-//! continues.
+//! continues. With `--follow`, it stores a rule on the group instead, and the zone's manager does the work.
 
+mod bar;
 mod pace;
 mod preview;
+mod rule;
 
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use self::preview::Preview;
+pub use self::rule::RuleOptions;
 use super::context::Context;
 use super::object::Kind;
 use super::overlap;
@@ -111,26 +114,27 @@ async fn matching(
         }
     });
     let listed = listed.await.map_err(failed)?;
-    let vms = listed.map_err(|why| Exit::Usage.because(format!("invalid selector: {why}")))?;
-    anyhow::ensure!(
-        !vms.is_empty(),
-        "no VM matches in namespace {namespace} on {source}. Run: {}",
-        words::kubectl(source, namespace, "get vm --show-labels")
-    );
-    Ok(vms)
+    listed.map_err(|why| Exit::Usage.because(format!("invalid selector: {why}")))
 }
 
 pub async fn protect(
     cx: &Context,
     selector: Option<&str>,
     group: Option<&str>,
+    rule: &RuleOptions,
     mut options: ProtectOptions,
 ) -> anyhow::Result<()> {
     let missing = || Exit::Usage.because("-l and --all take the VMs of one namespace; add -n");
     let namespace = cx.scope.namespace().ok_or_else(missing)?;
+    let rule = rule.rule(namespace, selector, &options)?;
     let mut globals = cx.scope.globals(&cx.hub.access());
     globals.namespace = None;
     let session = Hub::connect(globals).await?.session().await?;
+    let requests: Vec<ProtectionRequest> = session.list().await?;
+    let groups: Vec<ProtectionGroup> = session.list().await?;
+    if rule.is_some() {
+        options.source = rule::source(&groups, group, options.source.take())?;
+    }
     options.online = true;
     let mut protect = Protect {
         vms: Vec::new(),
@@ -139,8 +143,15 @@ pub async fn protect(
     };
     let source = protect.source(&session).to_owned();
     let vms = matching(&session, &source, namespace, selector).await?;
-    let requests: Vec<ProtectionRequest> = session.list().await?;
-    let groups: Vec<ProtectionGroup> = session.list().await?;
+    if vms.is_empty() {
+        let why = format!(
+            "no VM matches in namespace {namespace} on {source}. Run: {}",
+            words::kubectl(&source, namespace, "get vm --show-labels")
+        );
+        // A rule may come before its VMs.
+        anyhow::ensure!(rule.is_some(), "{why}");
+        session.warn(&[why]);
+    }
     let zone = Zone {
         requests: &requests,
         groups: &groups,
@@ -154,7 +165,7 @@ pub async fn protect(
         mut preview,
     } = zone.sort(&vms);
 
-    protect.vms = new;
+    (protect.vms, preview.rule) = (new, rule);
     let (mut plans, link) = protect.observe(&session, &requests).await?;
     protect.validate(&session, &requests, &mut plans).await?;
     preview.add(&plans, &link);
@@ -169,6 +180,9 @@ pub async fn protect(
             namespace,
             Kind::ProtectionRequest,
         ));
+    }
+    if let (Some(group), Some(rule)) = (group, &preview.rule) {
+        return rule::store(&session, group, rule, &preview, &protect.options).await;
     }
     let mut exists = false;
     if let Some(group) = group {

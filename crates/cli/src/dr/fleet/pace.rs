@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use farshore_api::{ProtectionRequest, VmRef};
 use farshore_workloads::board::Work;
-use farshore_workloads::fleet::{AT_A_TIME, Stage, free_slots};
-use kube::ResourceExt;
+use farshore_workloads::fleet::{Stage, free_slots};
 
+use super::bar::Bar;
 use crate::exit::Exit;
-use crate::pgctl::protect::{self, Protect};
+use crate::pgctl::protect::Protect;
 use crate::pgctl::session::Session;
 use crate::wait::{self, Line, Progress};
 
@@ -25,7 +25,7 @@ pub async fn run(
     let own = BTreeSet::from_iter(begun.iter().chain(&protect.vms).cloned());
     // A VM gets one request, so that deleting it withdraws the VM.
     let next = Cell::new(0_usize);
-    let waiting = protect.options.waiting;
+    let (waiting, bar) = (protect.options.waiting, Bar::new());
     // One wait covers all writes: between two, Ctrl-C would go unnoticed.
     let poll = async || -> anyhow::Result<Progress<Vec<ProtectionRequest>>> {
         let mut found = session.list_with_work::<ProtectionRequest>().await?;
@@ -49,10 +49,10 @@ pub async fn run(
             }
             next.set(next.get() + 1);
         }
-        let is_open = |stage: &Stage| matches!(stage, Stage::Restarting | Stage::Syncing);
+        let is_open = |stage: &Stage| !matches!(stage, Stage::Failed | Stage::Protected);
         let waits = waiting.wait && stages(&found).iter().any(is_open);
         let has_ended = next.get() == protect.vms.len() && !waits;
-        let lines = progress(&mut found, own.len());
+        let lines = vec![progress(&bar, &found, own.len(), has_ended)];
         let requests = Vec::from_iter(found.into_iter().map(|(request, _)| request));
         Ok(Progress {
             lines,
@@ -69,28 +69,15 @@ fn stages(found: &[(ProtectionRequest, Work)]) -> Vec<Stage> {
         .collect()
 }
 
-/// The totals, and the first few VMs that are not protected yet.
-fn progress(found: &mut [(ProtectionRequest, Work)], total: usize) -> Vec<Line> {
-    // A new request is progress too: small disks are synced before any is reported.
-    for (request, work) in found.iter_mut() {
-        let created = request.creation_timestamp().map(|time| time.0);
-        work.last_progress = work.last_progress.max(created);
-    }
-    found.sort_by_key(|(request, _)| Stage::of(request));
+fn progress(bar: &Bar, found: &[(ProtectionRequest, Work)], total: usize, has_ended: bool) -> Line {
     let all = stages(found);
     let count = |stage: Stage| all.iter().filter(|it| **it == stage).count();
-    let totals = Line::from(format!(
-        "{} of {total} protected; {} restarting, {} syncing, {} failed",
+    let counts = format!(
+        "{} of {total} VMs protected; {} restarting, {} syncing, {} failed",
         count(Stage::Protected),
         count(Stage::Restarting),
         count(Stage::Syncing),
         count(Stage::Failed)
-    ));
-    let mut lines = vec![totals.awaiting(found.iter().map(|(_, work)| work))];
-    for (request, work) in found.iter().take(AT_A_TIME) {
-        if Stage::of(request) != Stage::Protected {
-            lines.push(protect::progress(request).showing(work));
-        }
-    }
-    lines
+    );
+    bar.line(&counts, (count(Stage::Protected), total), found, has_ended)
 }

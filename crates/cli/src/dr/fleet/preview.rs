@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_api::rule::{Restart, Rule};
 use farshore_common::progress::rounded;
 use farshore_common::{text, words};
 use farshore_site_recovery_core::drbd::sync::Link;
@@ -33,9 +34,18 @@ pub struct Preview {
     /// What the time of the syncs rests on.
     #[serde(skip)]
     pub link: String,
+    /// With `--follow`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<Rule>,
 }
 
 impl Preview {
+    fn at_a_time(&self) -> usize {
+        self.rule
+            .as_ref()
+            .map_or(AT_A_TIME, Rule::concurrent_restarts)
+    }
+
     pub fn refuse(&mut self, vm: &str, why: &str) {
         self.refused.entry(why.into()).or_default().push(vm.into());
     }
@@ -68,7 +78,8 @@ impl Preview {
         }
         self.restarts = restarts.len();
         self.longest_downtime_seconds = restarts.iter().copied().max().unwrap_or(0);
-        self.seconds_until_protected = fleet::seconds(&restarts, link.seconds(&disks));
+        self.seconds_until_protected =
+            fleet::seconds(&restarts, link.seconds(&disks), self.at_a_time());
         self.link = link.describe(&disks);
     }
 
@@ -84,10 +95,24 @@ impl Preview {
             self.requested,
             self.exceptions().len()
         )];
-        if self.restarts > 0 {
+        let restart = self.rule.as_ref().map_or(Restart::Now, Rule::restart);
+        if let Some(rule) = &self.rule {
+            lines.push(text::line(&format!(
+                "- The group's rule protects {}, now and later.",
+                fleet::selection(rule)
+            )));
+            lines.push(text::line(&format!("- {}", fleet::restarts(rule))));
+        }
+        if self.restarts > 0 && restart == Restart::AtNextStop {
             lines.push(format!(
-                "- Restart {}, at most {AT_A_TIME} at a time. Each runs while its disks sync.",
+                "- The rule waits for the stop of {}. To restart them instead, add --restart now or --restart window.",
                 words::count(self.restarts, "VM")
+            ));
+        } else if self.restarts > 0 {
+            lines.push(format!(
+                "- Restart {}, at most {} at a time. Each runs while its disks sync.",
+                words::count(self.restarts, "VM"),
+                self.at_a_time()
             ));
             lines.push(format!(
                 "- Longest downtime: about {}, plus the guest's boot.",
@@ -95,8 +120,13 @@ impl Preview {
             ));
         }
         if !self.new.is_empty() {
+            let waits = match restart {
+                Restart::InWindow if self.restarts > 0 => ", plus the wait for the windows",
+                Restart::AtNextStop if self.restarts > 0 => ", plus the wait for the stops",
+                _ => "",
+            };
             lines.push(format!(
-                "- All are protected after about {}; busy guests make it longer. The first sync is {}.",
+                "- All are protected after about {}{waits}; busy guests make it longer. The first sync is {}.",
                 rounded(self.seconds_until_protected),
                 self.link
             ));
