@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_api::meta::annotations;
-use farshore_common::object::{annotation, items, name, namespace, text};
+use farshore_common::object::{annotation, items, labels, name, namespace, text};
 use futures::future::join_all;
 use http::StatusCode;
 use serde_json::Value;
@@ -22,6 +22,7 @@ response_types! {
         name: String,
         /// KubeVirt's printable status.
         state: String,
+        labels: BTreeMap<String, String>,
     }
 
     /// The VMs of all zones that have no ProtectionRequest.
@@ -101,6 +102,7 @@ async fn of_cluster(call: &Call, zone: &str, cluster: &str) -> Result<Vec<Candid
         namespace: namespace(vm).into(),
         name: name(vm).into(),
         state: text(&vm["status"]["printableStatus"]).into(),
+        labels: labels(vm).into_owned(),
     };
     Ok(items(&machines)
         .filter(|vm| !is_ours(vm))

@@ -4,6 +4,7 @@ mod call;
 mod candidates;
 mod endpoints;
 mod failover;
+mod fleet;
 mod git;
 mod instances;
 mod permissions;
@@ -77,6 +78,8 @@ fn table() -> Endpoints {
     api.read("/zones/{zone}/clusters/{cluster}/vms", "List the unprotected VMs of a workload cluster", candidates::list);
     api.read("/zones/{zone}/vms", "List protected VMs", read::vms);
     api.change(Method::POST, "/zones/{zone}/vms", "Protect a VM", protection::protect);
+    api.ask("/zones/{zone}/protections/plan", "Preview the protection of VMs, by name or by rule", fleet::preview::of);
+    api.batch("/zones/{zone}/protections", "Protect a few VMs, and create their group", fleet::protect);
     api.read("/zones/{zone}/vms/{name}/dependents", "List the warnings for unprotecting a VM: the recovery points that have it", protection::dependents_of_vm);
     api.remove("/zones/{zone}/vms/{name}", "Stop protecting a VM", protection::unprotect);
     api.read("/zones/{zone}/split-brains", "List what each cluster wrote to the VMs that are in split brain", split_brain::writes);
@@ -86,6 +89,9 @@ fn table() -> Endpoints {
     api.read("/zones/{zone}/groups/{group}", "Get a group", read::group);
     api.change(Method::PUT, "/zones/{zone}/groups/{group}", "Change the members, order and SLA of a group", protection::change_group);
     api.change(Method::PUT, "/zones/{zone}/groups/{group}/state", "Stop or start the VMs of a group", protection::set_state);
+    api.read("/zones/{zone}/groups/{group}/rule", "Get the rule of a group, with its progress", fleet::rule::get);
+    api.change(Method::PUT, "/zones/{zone}/groups/{group}/rule", "Protect the VMs that match a rule, in a new or existing group", fleet::rule::set);
+    api.remove("/zones/{zone}/groups/{group}/rule", "Stop following the rule of a group", fleet::rule::remove);
     api.read("/zones/{zone}/groups/{group}/dependents", "List the warnings for deleting a group: its plans and recovery points", protection::dependents_of_group);
     api.remove("/zones/{zone}/groups/{group}", "Delete a group", protection::delete_group);
     api.read("/zones/{zone}/groups/{group}/rpo", "Get the RPO history of a group", read::rpo_of_group);

@@ -20,14 +20,23 @@ use crate::error::{ApiError, Result};
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Protection {
-    vm_namespace: String,
-    vm_name: String,
+    pub(super) vm_namespace: String,
+    pub(super) vm_name: String,
     /// The cluster that runs it.
-    source_cluster: String,
-    sync_mode: SyncMode,
+    pub(super) source_cluster: String,
+    pub(super) sync_mode: SyncMode,
     /// Also copies the Secrets, ConfigMaps and instance types that it refers to.
     #[serde(default)]
-    copy_dependencies: bool,
+    pub(super) copy_dependencies: bool,
+}
+
+impl Protection {
+    pub(super) fn spec(&self) -> Value {
+        json!({
+            "vmNamespace": self.vm_namespace, "vmName": self.vm_name, "sourceCluster": self.source_cluster,
+            "syncMode": self.sync_mode, "copyDependencies": self.copy_dependencies,
+        })
+    }
 }
 
 /// A group to create.
@@ -71,13 +80,18 @@ fn spec(members: &[Place], rpo_target_seconds: i64) -> Value {
     json!({"members": Value::from_iter(members.iter().map(member)), "sla": {"rpoTargetSeconds": rpo_target_seconds}})
 }
 
-/// The request is named as pgctl names it.
 pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
-    let (namespace, vm) = (
-        call.namespace(),
-        format!("{}/{}", asked.vm_namespace, asked.vm_name),
-    );
-    let all: Vec<ProtectionRequest> = call.hub().list(Some(&namespace), "").await?;
+    let all: Vec<ProtectionRequest> = call.hub().list(Some(&call.namespace()), "").await?;
+    create_request(&call, &asked, &all).await
+}
+
+/// The request is named as pgctl names it, beside `all` of the zone.
+pub(super) async fn create_request(
+    call: &Call,
+    asked: &Protection,
+    all: &[ProtectionRequest],
+) -> Result<Written> {
+    let vm = format!("{}/{}", asked.vm_namespace, asked.vm_name);
     if let Some(there) = all.iter().find(|request| request.vm().to_string() == vm) {
         return Err(ApiError::conflict(format!(
             "VM {vm} already has ProtectionRequest {}.",
@@ -92,11 +106,8 @@ pub async fn protect(call: Call, asked: Protection) -> Result<Written> {
     if let Some(name) = free {
         (metadata["name"], metadata["generateName"]) = (json!(name), Value::Null);
     }
-    let spec = json!({
-        "vmNamespace": asked.vm_namespace, "vmName": asked.vm_name, "sourceCluster": asked.source_cluster,
-        "syncMode": asked.sync_mode, "copyDependencies": asked.copy_dependencies,
-    });
-    call.create::<ProtectionRequest>(metadata, spec).await
+    call.create::<ProtectionRequest>(metadata, asked.spec())
+        .await
 }
 
 pub async fn dependents_of_vm(call: Call) -> Result<Vec<String>> {

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
+mod editor;
+mod fleet;
 mod live;
 mod login;
 mod operations;

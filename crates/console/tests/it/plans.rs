@@ -226,6 +226,7 @@ async fn a_dry_run_changes_nothing_and_a_failing_check_blocks_all_but_an_unplann
         "If east is only disconnected"
     ));
     assert_eq!(each(&unplanned["dataAtRisk"], "step"), ["db"]);
+    assert!(!mentions(&unplanned["dataAtRisk"], "Run: "));
     let requests = setting.server.request_log().since(mark);
     assert!(requests.iter().all(|request| request.user == "olga"));
     let runs = setting.kube("GET", RUNS, Value::Null).await;

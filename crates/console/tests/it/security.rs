@@ -466,6 +466,10 @@ async fn each_attempt_is_in_the_audit_log_and_each_operation_has_an_event() {
         }
     };
     assert_eq!(event["message"], "Fail a group over: requested by audited.");
+    let plan = json!({"yaml": "password: [hunter2"});
+    setting
+        .ask(&done, "POST", "/api/v1/plans/dr-metro/shop", plan)
+        .await;
     let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
     for (user, outcome) in [("audited", "done"), ("audited-viewer", "refused")] {
         assert!(
@@ -479,5 +483,6 @@ async fn each_attempt_is_in_the_audit_log_and_each_operation_has_an_event() {
         log.contains(r#"object="failoverrequests/dr-metro/shop-planned-"#)
             && log.contains("targetCluster")
     );
+    assert!(log.contains("Create a recovery plan") && !log.contains("hunter2"));
     assert!(!log.contains(done.0[0].1.trim_start_matches("Bearer ")));
 }

@@ -1,0 +1,147 @@
+//! Protecting several VMs. The zone manager is not here; `ui/tests/fleet.spec.ts` has it.
+
+use std::convert::Infallible;
+
+use axum::body::Body;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http::{Request, Response};
+use kube::Client;
+use serde_json::{Value, json};
+
+use crate::support::*;
+
+const PROTECTIONS: &str = "/api/v1/zones/metro/protections";
+const RULE: &str = "/api/v1/zones/metro/groups/erp/rule";
+
+/// A site whose namespace `shop` has db01 and 200 VMs of 1 GiB. All but vm-0 are `tier=gold`; vm-1 is off, and vm-2 lacks its disk.
+fn site(path: &str, query: &str) -> (u16, Value) {
+    let names = (0..200).map(|n| format!("vm-{n}")).chain(["db01".into()]);
+    let vm = |name: String| {
+        let volumes = json!([{"name": "root", "persistentVolumeClaim": {"claimName": name}}]);
+        let guest = json!({"terminationGracePeriodSeconds": 30, "volumes": volumes});
+        let strategy = if name == "vm-1" { "Halted" } else { "Always" };
+        json!({"metadata": {"namespace": "shop", "name": name}, "spec": {"runStrategy": strategy, "template": {"spec": guest}}})
+    };
+    let claim =
+        |name| json!({"metadata": {"name": name}, "status": {"capacity": {"storage": "1Gi"}}});
+    let items: Vec<Value> = match (path.rsplit('/').next().unwrap(), query) {
+        ("virtualmachines", "") => names.map(vm).collect(),
+        ("virtualmachines", "labelSelector=tier%3Dgold") => names.skip(1).map(vm).collect(),
+        ("persistentvolumeclaims", "") => names.filter(|it| it != "vm-2").map(claim).collect(),
+        (_, "") => Vec::new(),
+        _ => return (400, json!({"status": "Failure", "code": 400})),
+    };
+    (200, json!({"items": items}))
+}
+
+async fn with_site() -> (Setting, Who) {
+    let respond = async |request: Request<kube::client::Body>| {
+        let (code, body) = site(request.uri().path(), request.uri().query().unwrap_or(""));
+        let response = Response::builder().status(code);
+        Ok::<_, Infallible>(response.body(Body::from(body.to_string())).unwrap())
+    };
+    let client = move || Client::new(tower::service_fn(respond), "default");
+    let setting = Setting::with(&[], move |_, _| Some(client())).await;
+    let server = json!({"server": "https://east.test"});
+    let kubeconfig = farshore_runtime::frame::kubeconfig(&server, &json!({}));
+    let data = json!({"kubeconfig": BASE64_STANDARD.encode(kubeconfig)});
+    let secret =
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "east"}, "data": data});
+    let secrets = "/api/v1/namespaces/dr-metro/secrets";
+    let secret = setting.put(secrets, secret).await;
+    let used = json!([{"cluster": "east", "secretResourceVersion": secret["metadata"]["resourceVersion"]}]);
+    let status = json!({"observedGeneration": 1, "credentials": used, "conditions": [condition("ClustersValidated", "True")]});
+    let zone = format!("{SITE_RECOVERY}/protectionzones/metro/status");
+    setting
+        .kube("PATCH", &zone, json!({"status": status}))
+        .await;
+    let root = setting.user("root", "cluster-admin").await;
+    (setting, root)
+}
+
+async fn count(setting: &Setting, plural: &str) -> usize {
+    let path = format!("{SITE_RECOVERY}/{plural}");
+    let list = setting.kube("GET", &path, Value::Null).await;
+    list["items"].as_array().unwrap().len()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_preview_of_a_rule_has_totals_and_exceptions_and_changes_nothing() {
+    let (setting, root) = with_site().await;
+    let preview = async |field: &str, value: Value| {
+        let mut asked = json!({"sourceCluster": "east", "namespaces": ["shop"], "selector": "tier=gold", "group": "erp", "restart": "Now", "syncMode": "Online"});
+        asked[field] = value;
+        let path = format!("{PROTECTIONS}/plan");
+        setting.ask(&root, "POST", &path, asked).await
+    };
+    let found = preview("group", json!("erp")).await.json;
+    assert_eq!(found["blockers"], json!([]), "{found}");
+    assert_eq!(
+        found["totals"],
+        json!({
+            "matching": 200, "requested": 1, "restarts": 197, "atATime": 4, "longestDowntimeSeconds": 60,
+            "secondsUntilProtected": 197 * 60 / 4, "syncBytes": 198_i64 << 30, "linkBytesPerSecond": null,
+        })
+    );
+    assert_eq!(found["refused"][0]["vms"], json!(["shop/vm-2"]));
+    let other = json!([{"message": "It stays in group shop.", "vms": ["shop/db01"]}]);
+    assert_eq!(found["warnings"], other);
+    for (field, value, word) in [
+        ("restart", Value::Null, "All 198 VMs would restart at once"),
+        ("selector", json!("tier in ("), "selector: is not"),
+        ("namespaces", json!(["shop", "../x"]), "namespaces[1]: "),
+        ("sourceCluster", json!("north"), "sourceCluster: must be"),
+        ("group", Value::Null, "group: is required"),
+    ] {
+        let answer = preview(field, value).await;
+        assert!(answer.text.contains(word), "{}", answer.text);
+    }
+    assert_eq!(count(&setting, "protectionrequests").await, 1);
+    assert_eq!(count(&setting, "protectiongroups").await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_few_named_vms_restart_at_once_and_none_joins_an_existing_group() {
+    let (setting, root) = with_site().await;
+    for (numbers, group, code, requests) in [
+        (0..5, "erp", 409, 1),
+        (0..2, "shop", 409, 1),
+        (0..3, "erp", 200, 4),
+        (3..5, "crm", 409, 4),
+        (3..4, "crm", 200, 5),
+    ] {
+        let vms = Vec::from_iter(numbers.map(|n| format!("shop/vm-{n}")));
+        let asked =
+            json!({"vms": vms, "sourceCluster": "east", "group": group, "syncMode": "Online"});
+        let answer = setting.ask(&root, "POST", PROTECTIONS, asked).await;
+        assert_eq!(answer.code, code, "{}", answer.text);
+        assert_eq!(count(&setting, "protectionrequests").await, requests);
+    }
+    let path = format!("{SITE_RECOVERY}/protectiongroups/erp");
+    let group = setting.kube("GET", &path, Value::Null).await;
+    assert_eq!(group["spec"]["members"][2]["protectionRequestRef"], "vm-2");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_is_stored_on_its_group_unless_it_is_misspelled_or_git_has_the_group() {
+    let (setting, root) = with_site().await;
+    let put = async |field: &str, value: Value| {
+        let mut rule = json!({"namespaces": ["shop"], "sourceCluster": "east", "restart": "Now"});
+        rule[field] = value;
+        setting.ask(&root, "PUT", RULE, rule).await.code
+    };
+    let selector = async || setting.get(&root, RULE).await.json["rule"]["selector"].take();
+    assert_eq!(put("selecter", json!("tier=gold")).await, 400);
+    assert_eq!(put("selector", json!("tier=gold")).await, 202);
+    assert_eq!(selector().await, "tier=gold");
+    assert_eq!(put("selector", Value::Null).await, 202);
+    assert_eq!(selector().await, Value::Null);
+
+    let mark = json!({"metadata": {"labels": {"kustomize.toolkit.fluxcd.io/name": "apps"}}});
+    let group = format!("{SITE_RECOVERY}/protectiongroups/erp");
+    setting.kube("PATCH", &group, mark).await;
+    assert_eq!(put("selector", json!("tier=gold")).await, 409);
+    let removal = setting.ask(&root, "DELETE", RULE, Value::Null).await;
+    assert_eq!(removal.code, 409);
+    assert_eq!(count(&setting, "protectionrequests").await, 1);
+}
