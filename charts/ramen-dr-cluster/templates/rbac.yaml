@@ -215,7 +215,7 @@ rules:
     verbs: ["get"]
   - apiGroups: ["networking.k8s.io"]
     resources: ["ingressclasses"]
-    verbs: ["get"]
+    verbs: ["get", "list"]
   # A failback deletes the objects that this cluster has captured and the other has deleted since. A restore gives
   # objects their owners back, and updates ServiceAccounts. No Secrets: the response to either verb can have their content.
   - apiGroups: [""]

@@ -54,7 +54,6 @@
     - componentstatuses
     - persistentvolumes
     - customresourcedefinitions.apiextensions.k8s.io
-    - ingressclasses.networking.k8s.io
     - ipaddresses.networking.k8s.io
     - servicecidrs.networking.k8s.io
     - deviceclasses.resource.k8s.io
@@ -93,6 +92,13 @@
     - "*.ramendr.openshift.io"
     - "*.siterecovery.trilio.io"
     - "*.testudo.softcdata.com"
+
+# These fill a new disk once. The other site gets its data.
+- class: local
+  resources:
+    - volumeimportsources.cdi.kubevirt.io
+    - volumeclonesources.cdi.kubevirt.io
+    - volumeuploadsources.cdi.kubevirt.io
 
 # --- Compared
 
@@ -170,6 +176,8 @@
     - secrets
     - serviceaccounts
     - network-attachment-definitions.k8s.cni.cncf.io
+    # Only an ingress controller's own counts here, which its release has installed for others.
+    - ingressclasses.networking.k8s.io
     - gatewayclasses.gateway.networking.k8s.io
     - issuers.cert-manager.io
     - clusterissuers.cert-manager.io
