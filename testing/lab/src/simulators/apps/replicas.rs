@@ -253,7 +253,12 @@ impl Namespace<'_> {
             let claim = json!({ "metadata": { "name": claim, "labels": labels }, "spec": template["spec"] });
             present_is_fine(self.objects("PersistentVolumeClaim").create(claim).await)?;
         }
-        volumes.extend(items(&pod["spec"]["volumes"]).cloned());
+        // A claim template replaces the pod's volume of its name.
+        for volume in items(&pod["spec"]["volumes"]) {
+            if !volumes.iter().any(|it| it["name"] == volume["name"]) {
+                volumes.push(volume.clone());
+            }
+        }
         pod["spec"]["volumes"] = json!(volumes);
         pod["spec"]["hostname"] = json!(name);
         pod["metadata"]["name"] = json!(name);

@@ -127,6 +127,10 @@ pub(super) async fn import(sim: &Sim, vm: &DynamicObject) -> Result<bool, SimErr
         if spec["volumeMode"].is_null() {
             spec["volumeMode"] = json!(mode);
         }
+        // A clone needs no size: it has that of its source.
+        if spec["resources"]["requests"].is_null() && template["spec"]["sourceRef"].is_object() {
+            spec["resources"] = json!({ "requests": { "storage": "10Gi" } });
+        }
         pending |= spec["volumeMode"] == "Filesystem";
         present_is_fine(
             claims

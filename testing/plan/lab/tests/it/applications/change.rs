@@ -8,6 +8,7 @@ use farshore_lab::objects::{annotation, name_of, namespace_of, text};
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, Id};
+use super::ignored;
 use super::install::{Application, VM, WORKLOADS};
 
 /// Without these an application still starts.
@@ -42,7 +43,7 @@ pub async fn change(
     add(lab, site, app, round).await?;
     let mut edited = BTreeSet::new();
     for manifest in app.manifests.iter().filter(|it| is_editable(it)) {
-        if edited.insert(Id::of(manifest).kind) {
+        if !ignored::has_object(manifest, &app.manifests) && edited.insert(Id::of(manifest).kind) {
             let patch = edit(&cluster.get(manifest).await?, round);
             let objects = cluster.beside(manifest)?.managed_by("kubectl-edit");
             objects.patch(name_of(manifest), patch).await?;

@@ -1,5 +1,8 @@
 //! All that the judge ignores, each entry with its reason. `*` at one end of a pattern stands for any text.
 
+use farshore_lab::objects::name_of;
+use serde_json::Value;
+
 pub enum Ignored {
     /// Resources that are neither compared nor watched during a test.
     Records(&'static [&'static str]),
@@ -15,8 +18,12 @@ pub enum Ignored {
     VmKeys(&'static [&'static str]),
     /// Fields of a kind, unless the input sets them.
     Fields(&'static str, &'static [&'static str]),
+    /// Fields of a kind in an input with VMs, also if it sets them.
+    VmFields(&'static str, &'static [&'static str]),
+    /// In an input with VMs, the objects that are named in these fields of a spec, and in no other.
+    OnlyIn(&'static [&'static str]),
 }
-use Ignored::{Derived, Fields, Keys, Namespaces, Records, Storage, VmKeys};
+use Ignored::{Derived, Fields, Keys, Namespaces, OnlyIn, Records, Storage, VmFields, VmKeys};
 
 #[rustfmt::skip]
 pub const IGNORED: &[Ignored] = &[
@@ -40,8 +47,13 @@ pub const IGNORED: &[Ignored] = &[
     VmKeys(&["meta.helm.sh/*", "app.kubernetes.io/managed-by", "app.kubernetes.io/instance", "argocd.argoproj.io/tracking-id"]),
     // A standby VM states the identity that KubeVirt has given the running original.
     Fields("VirtualMachine", &["/spec/template/spec/domain/firmware/uuid", "/spec/template/spec/domain/devices/interfaces/*/macAddress"]),
+    // Each site's KubeVirt sets these.
+    VmKeys(&["kubevirt.io/latest-observed-api-version", "kubevirt.io/storage-observed-api-version"]),
     // A protected VM is pinned to a node of each site.
     Fields("VirtualMachine", &["/spec/template/spec/nodeSelector/kubernetes.io~1hostname"]),
+    // They have filled a new disk. Its replica has the data, and is never imported.
+    OnlyIn(&["dataVolumeTemplates", "dataSourceRef"]),
+    VmFields("PersistentVolumeClaim", &["/spec/dataSource", "/spec/dataSourceRef"]),
 ];
 
 pub fn fits(patterns: &[&str], text: &str) -> bool {
@@ -76,9 +88,22 @@ pub fn has_key(key: &str, has_vms: bool) -> bool {
     })
 }
 
-pub fn fields(kind: &str) -> impl Iterator<Item = &'static str> {
+/// Each with whether it is ignored although the input sets it.
+pub fn fields(kind: &str, has_vms: bool) -> impl Iterator<Item = (&'static str, bool)> {
     IGNORED.iter().flat_map(move |it| match it {
-        Fields(of, all) if *of == kind => all.to_vec(),
+        Fields(of, all) if *of == kind => all.iter().map(|it| (*it, false)).collect(),
+        VmFields(of, all) if *of == kind && has_vms => all.iter().map(|it| (*it, true)).collect(),
         _ => Vec::new(),
     })
+}
+
+pub fn has_object(object: &Value, manifests: &[Value]) -> bool {
+    let name = Value::from(name_of(object)).to_string();
+    let specs = manifests.iter().filter_map(|it| it["spec"].as_object());
+    let naming = (specs.flatten()).filter(|(_, value)| value.to_string().contains(&name));
+    let fields = Vec::from_iter(naming.map(|(field, _)| field));
+    let has_all = |it: &Ignored| matches!(it, OnlyIn(all) if fields.iter().all(|it| fits(all, it)));
+    manifests.iter().any(|it| it["kind"] == "VirtualMachine")
+        && !fields.is_empty()
+        && IGNORED.iter().any(has_all)
 }

@@ -47,7 +47,7 @@ impl Application {
         let mut platform = Vec::from_iter(all.extract_if(.., |it| it["kind"] == CRD));
         provide(lab, "east", &platform).await?;
         let mut east = Cluster::connect(lab, "east").await?;
-        for object in &all {
+        for object in all.iter().chain(&stand_ins::references(&all)) {
             if east.is_namespaced(object).is_none() {
                 let definition = stand_ins::definition(object);
                 let provided = provide(lab, "east", std::slice::from_ref(&definition)).await;

@@ -99,6 +99,11 @@ impl<'a> Judge<'a> {
                     );
                     (!fields.is_empty()).then(|| format!("differs in {}", fields.join(", ")))
                 }
+                (_, Some(one), None) | (_, None, Some(one))
+                    if ignored::has_object(one, &app.manifests) =>
+                {
+                    None
+                }
                 (_, Some(_), None) => Some("is missing".into()),
                 (_, None, _) => Some("is left over".into()),
             };
@@ -274,10 +279,10 @@ fn content(object: &Value, manifest: &Value, has_vms: bool) -> Value {
     });
     content["status"] = Value::Null;
     drop_keys(&mut content, has_vms);
-    for pointer in ignored::fields(text(&object["kind"])) {
+    for (pointer, always) in ignored::fields(text(&object["kind"]), has_vms) {
         drop_field(
             &mut content,
-            manifest,
+            if always { &Value::Null } else { manifest },
             &Vec::from_iter(pointer.split('/').skip(1)),
         );
     }

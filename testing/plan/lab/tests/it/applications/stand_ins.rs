@@ -22,7 +22,12 @@ pub fn definition(object: &Value) -> Value {
     };
     let is_global = kind.starts_with("Cluster") && kind != "Cluster"
         || kind.ends_with("Class")
-        || ["APIService", "SecurityContextConstraints"].contains(&kind);
+        || [
+            "APIService",
+            "NodeNetworkConfigurationPolicy",
+            "SecurityContextConstraints",
+        ]
+        .contains(&kind);
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": { "name": format!("{plural}.{group}"), "annotations": { "api-approved.kubernetes.io": "unapproved" } },
@@ -36,7 +41,7 @@ pub fn definition(object: &Value) -> Value {
     })
 }
 
-/// The classes that the manifests name, and the Secrets and ConfigMaps without which their workloads do not start.
+/// The classes that the manifests name, and the other objects without which their workloads do not start.
 pub fn references(manifests: &[Value]) -> Vec<Value> {
     let mut found = BTreeMap::new();
     for manifest in manifests {
@@ -44,7 +49,8 @@ pub fn references(manifests: &[Value]) -> Vec<Value> {
         walk(&manifest["spec"], &mut |key, value| {
             let needed = match class(key) {
                 Some(class) => Some((class, text(value))),
-                None if has_pods => configuration(key, value, namespace_of(manifest)),
+                None if has_pods => configuration(key, value, namespace_of(manifest))
+                    .or_else(|| of_machine(key, value, namespace_of(manifest))),
                 None => None,
             };
             if let Some((mut object, name)) = needed.filter(|(_, name)| !name.is_empty()) {
@@ -92,4 +98,34 @@ fn configuration<'a>(key: &str, value: &'a Value, namespace: &str) -> Option<(Va
     let object =
         json!({ "apiVersion": "v1", "kind": kind, "metadata": { "namespace": namespace } });
     Some((object, name))
+}
+
+/// A VM's network, or a cluster's instance type or preference.
+fn of_machine<'a>(key: &str, value: &'a Value, namespace: &str) -> Option<(Value, &'a str)> {
+    let (kind, spec) = match key {
+        "multus" => {
+            let network = value["networkName"].as_str()?;
+            let (namespace, name) = network.split_once('/').unwrap_or((namespace, network));
+            let definition = json!({
+                "apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
+                "metadata": { "namespace": namespace }, "spec": { "config": "{}" },
+            });
+            return Some((definition, name));
+        }
+        "instancetype" => (
+            "VirtualMachineClusterInstancetype",
+            json!({ "cpu": { "guest": 1 }, "memory": { "guest": "2Gi" } }),
+        ),
+        "preference" => ("VirtualMachineClusterPreference", json!({})),
+        _ => return None,
+    };
+    let is_of_cluster = value["kind"]
+        .as_str()
+        .is_none_or(|it| it.eq_ignore_ascii_case(kind));
+    let name = value["name"].as_str().filter(|_| is_of_cluster)?;
+    let api = "instancetype.kubevirt.io/v1beta1";
+    Some((
+        json!({ "apiVersion": api, "kind": kind, "spec": spec }),
+        name,
+    ))
 }

@@ -7,15 +7,17 @@ use farshore_lab::scenario::pass;
 use farshore_lab::topology::{SITES, peer_of};
 use serde_json::Value;
 
-use super::change;
 use super::cluster::{Cluster, Id};
 use super::engines::{Engine, Verdict};
 use super::input::Input;
 use super::install::{Application, CRD, provide};
 use super::judge::{Judge, Standby, is_named};
+use super::{change, ignored};
 
 /// Seconds between two looks at the hub.
 const POLL: u64 = 5;
+/// The most looks while it is being protected.
+const MOST_POLLS: u64 = 1000;
 /// Seconds in which Kubernetes deletes the volume of a deleted PVC.
 const RECLAIM: u64 = 35;
 /// Seconds in which Velero learns of a new CRD. Until then its backups lack that kind.
@@ -107,13 +109,17 @@ impl<E: Engine> Story<'_, E> {
     /// Protects the application while the standby is bare. The administrator then installs what the product names.
     async fn protect(&mut self) -> Result<()> {
         self.engine.protect(&self.app).await?;
-        let (mut needed, others): (Vec<_>, Vec<_>) =
+        let mut rounds = 0..MOST_POLLS;
+        let (mut needed, mut others): (Vec<_>, Vec<_>) =
             (self.app.platform.iter().cloned()).partition(|it| is_needed(&self.app, it));
         let mut waited = 0;
         while !needed.is_empty() {
             pass(POLL).await;
-            waited += POLL;
             let said = self.engine.verdict(&self.app).await?.findings.join(" ");
+            // A VM's surroundings are compared once its disks are in sync.
+            if !said.contains("(InitialSync)") {
+                waited += POLL;
+            }
             let west = Cluster::connect(self.lab, "west").await?;
             let (mut named, mut open) = (Vec::new(), Vec::new());
             for object in needed {
@@ -122,6 +128,8 @@ impl<E: Engine> Story<'_, E> {
                     named.push(object);
                 } else if west.get(&object).await?.is_null() {
                     open.push(object);
+                } else {
+                    others.push(object);
                 }
             }
             needed = open;
@@ -129,7 +137,7 @@ impl<E: Engine> Story<'_, E> {
                 self.provide(&named).await?;
                 self.engine.sync(&self.app).await?;
                 waited = 0;
-            } else if waited > E::NOTICE {
+            } else if waited > E::NOTICE || rounds.next().is_none() {
                 let names = Vec::from_iter(needed.iter().map(|it| Id::of(it).to_string()));
                 bail!(
                     "west lacks {}, which is not named. The hub reports: {said}",
@@ -263,13 +271,14 @@ impl<E: Engine> Story<'_, E> {
 }
 
 /// Whether the product must name an administrator's object that the standby lacks. It need not name a CRD that has no
-/// object, a network that nothing uses, or what stands in other namespaces.
+/// object, a network that nothing uses, how the nodes provide a network, or what stands in other namespaces.
 fn is_needed(app: &Application, object: &Value) -> bool {
     let (home, name) = (namespace_of(object), name_of(object));
     match text(&object["kind"]) {
         CRD => (app.manifests.iter().chain(&app.platform))
             .any(|it| defines(object, it) && is_needed(app, it)),
-        "Namespace" => false,
+        "Namespace" | "ClusterUserDefinedNetwork" | "NodeNetworkConfigurationPolicy" => false,
+        _ if ignored::has_object(object, &app.manifests) => false,
         "NetworkAttachmentDefinition" => app.manifests.iter().any(|it| {
             let content = it.to_string();
             content.contains(&format!("{home}/{name}"))

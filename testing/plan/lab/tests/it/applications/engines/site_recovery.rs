@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use farshore_api::test_failover::TestPhase;
 use farshore_lab::objects::{items, name_of, namespace_of};
+use farshore_lab::topology::SITES;
 use farshore_plan_lab::CombinedLab;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
@@ -35,6 +36,15 @@ impl Engine for SiteRecovery {
         let lab = super::start(crate::VMS).await?;
         let user = lab.site_recovery_user()?;
         user.install_instancetypes().await?;
+        // Published VMs are made for servers.
+        let size = json!({ "cpu": "64", "memory": "512Gi" });
+        for site in SITES {
+            let nodes = lab.lab.objects(site, "Node", "");
+            for node in nodes.list("").await? {
+                let status = json!({ "capacity": size, "allocatable": size });
+                nodes.merge_status(name_of(&node), status).await?;
+            }
+        }
         user.create_zone().await?;
         Ok(Self(lab))
     }
