@@ -16,7 +16,6 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::Step;
-use super::manifest::networks::Translation;
 use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, policy, zone_refusal};
 use crate::activity::{Activities, Activity, Running};
 use crate::new_condition::NewCondition;
@@ -133,15 +132,6 @@ impl<'a> RequestContext<'a> {
         match first {
             Which::Source => [(self.source, self.s), (self.target, self.t)],
             Which::Target => [(self.target, self.t), (self.source, self.s)],
-        }
-    }
-
-    /// Makes the standby's manifest from the source's.
-    pub fn translation(&self) -> Translation<'a> {
-        Translation {
-            from: self.source,
-            to: self.target,
-            mappings: &self.seen.network_mappings,
         }
     }
 

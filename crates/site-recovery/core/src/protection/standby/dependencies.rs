@@ -22,7 +22,7 @@ pub(crate) struct Findings {
 /// Reports what the standby lacks or has differently, and copies what the request wants copied. None while that is
 /// not known: what was reported before stays.
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Findings> {
-    let mut all = ctx.translation().needs(ctx.s.vm.present()?);
+    let mut all = super::translation(ctx).needs(ctx.s.vm.present()?);
     let mut found = Findings::default();
     match &ctx.s.services {
         Seen::Unknown(cause) if cause.kind == CauseKind::Forbidden => {

@@ -15,12 +15,22 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use serde_json::Value;
 
 use super::context::RequestContext;
+use super::manifest::networks::Translation;
 use super::manifest::standby_vm::{self, Model};
 use super::manifest::{disk_io, disks, revisions, site_values};
 use super::pair::health;
 use super::{Decision, Step, roles};
 use crate::new_condition::NewCondition;
 use crate::vm;
+
+/// Makes the standby's manifest from the source's.
+fn translation<'a>(ctx: &RequestContext<'a>) -> Translation<'a> {
+    Translation {
+        from: ctx.source,
+        to: ctx.target,
+        mappings: &ctx.seen.network_mappings,
+    }
+}
 
 /// What the standby is made from, once both sides have a node.
 pub(super) fn model<'a>(
@@ -36,7 +46,7 @@ pub(super) fn model<'a>(
     disks::swap(&mut primary, replicated, health::hostname(ctx.s)?);
     disk_io::follow(ctx, &mut primary);
     Some(Model {
-        primary: ctx.translation().apply(&primary),
+        primary: translation(ctx).apply(&primary),
         instance: ctx.s.vmi.present(),
         replicated,
         node: health::hostname(ctx.t)?,
@@ -51,7 +61,7 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
     let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
     let request = &ctx.seen.request;
     let is_planned = !roles::is_forced(request, roles::epoch_with(request, ctx.source));
-    let edited = standby_vm::with_last_edits(last, next, ctx.translation().reversed());
+    let edited = standby_vm::with_last_edits(last, next, translation(ctx).reversed());
     let mut new = edited
         .filter(|_| is_planned)
         .unwrap_or_else(|| next.clone());
@@ -198,7 +208,7 @@ fn invalid_values(ctx: &RequestContext, source: &Value) -> Option<String> {
     if let Err(why) = site_values::check(source, ctx.source, ctx.target) {
         return Some(format!("VM {} on {}: {why}", ctx.vm, ctx.source));
     }
-    let why = ctx.translation().check(source).err()?;
+    let why = translation(ctx).check(source).err()?;
     let policy = meta::name(&ctx.policy?.metadata);
     Some(format!("DRBDReplicationPolicy {policy}: {why}"))
 }
