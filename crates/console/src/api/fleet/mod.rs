@@ -3,15 +3,15 @@
 
 pub mod preview;
 pub mod rule;
+mod selection;
+mod survey;
 
 use farshore_api::protection_request::SyncMode;
-use farshore_api::rule::LABEL;
 use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_common::text::is_name;
 use farshore_common::{object, words};
 use farshore_workloads::fleet::{AT_A_TIME, Stage};
 use http::StatusCode;
-use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -57,10 +57,7 @@ fn too_many(count: usize, requests: &[ProtectionRequest]) -> Option<String> {
             "All {count} VMs would restart at once, and the most is {AT_A_TIME}. Select them by namespace or label and follow the rule, which restarts them in turn."
         ));
     }
-    // A rule's request may wait for days, and the rule has its own limit.
-    let is_restarting = |it: &&ProtectionRequest| {
-        Stage::of(it) == Stage::Restarting && !it.labels().contains_key(LABEL)
-    };
+    let is_restarting = |it: &&ProtectionRequest| Stage::of(it) == Stage::Restarting;
     let restarting = Vec::from_iter(requests.iter().filter(is_restarting));
     (count + restarting.len() > AT_A_TIME).then(|| {
         format!(

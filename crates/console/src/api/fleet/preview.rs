@@ -1,67 +1,18 @@
 //! The preview for any number of VMs: totals, times and exceptions.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-use farshore_api::conditions::zone::{MODULE_MISSING, READY};
 use farshore_api::protection_request::SyncMode;
-use farshore_api::rule::{Restart, Window};
-use farshore_api::zone_settings::annotations::VALIDATE;
-use farshore_api::{
-    DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef,
-};
-use farshore_common::text::is_name;
-use farshore_common::{conditions, words};
-use farshore_runtime::dry_run;
-use farshore_site_recovery_core::drbd::link_test;
-use farshore_site_recovery_core::drbd::sync::{self, Link};
-use farshore_site_recovery_core::protection::{SIDE_EFFECTS, policy};
-use farshore_site_recovery_core::zone::lvms;
-use farshore_workloads::board::{is_in, is_replica};
-use farshore_workloads::fleet::{self, AT_A_TIME, Stage};
-use farshore_workloads::protect_plan::{Objects, Plan};
+use farshore_site_recovery_core::protection::SIDE_EFFECTS;
+use farshore_workloads::fleet::{self, AT_A_TIME};
 use farshore_workloads::response_types;
-use futures::{StreamExt, stream};
 use http::StatusCode;
 use kube::ResourceExt;
-use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use tokio::time::{Instant, timeout_at};
 
 use super::rule::{self, NewRule};
-use super::{find_group, group_exists, too_many, vm_refs};
+use super::selection::VmSelection;
+use super::survey::{ByMessage, Sorted, Zone};
+use super::{find_group, group_exists, too_many};
 use crate::api::Call;
-use crate::api::protection::Protection;
-use crate::api::workload_cluster::{Listed, Site};
 use crate::error::{ApiError, Result};
-use crate::hub;
-
-/// Requests that the hub validates at a time.
-const CONCURRENCY: usize = 8;
-/// For the validation of all requests. The manager validates each again before it stops the VM.
-const VALIDATION_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The VMs to protect: either `vms`, or those of `namespaces` that match `selector`.
-#[derive(Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct VmSelection {
-    source_cluster: String,
-    /// Each as `namespace/name`.
-    #[serde(default)]
-    vms: Vec<String>,
-    #[serde(default)]
-    namespaces: Vec<String>,
-    selector: Option<String>,
-    group: Option<String>,
-    /// Set for a rule, which needs `namespaces` and `group`.
-    restart: Option<Restart>,
-    window: Option<Window>,
-    /// A rule always syncs online.
-    sync_mode: SyncMode,
-    #[serde(default)]
-    copy_dependencies: bool,
-}
 
 response_types! {
     /// What protecting the VMs would do if it started now.
@@ -106,40 +57,6 @@ response_types! {
     }
 }
 
-#[derive(Default)]
-struct ByMessage(BTreeMap<String, Vec<String>>);
-
-impl ByMessage {
-    fn add(&mut self, vm: impl ToString, message: impl Into<String>) {
-        let vms = self.0.entry(message.into()).or_default();
-        vms.push(vm.to_string());
-    }
-
-    fn into_list(self) -> Vec<VmException> {
-        let exception = |(message, vms)| VmException { message, vms };
-        self.0.into_iter().map(exception).collect()
-    }
-}
-
-/// The zone's objects on the hub.
-struct Zone {
-    object: ProtectionZone,
-    requests: Vec<ProtectionRequest>,
-    groups: Vec<ProtectionGroup>,
-    policies: Vec<DRBDReplicationPolicy>,
-}
-
-/// The VMs that match, by what would be done for them.
-#[derive(Default)]
-struct Sorted {
-    matching: usize,
-    requested: usize,
-    /// The request that each other VM would get, with its plan.
-    new: Vec<(ProtectionRequest, Plan)>,
-    refused: ByMessage,
-    warnings: ByMessage,
-}
-
 pub async fn of(call: Call, asked: VmSelection) -> Result<ProtectionPreview> {
     let named = asked.named()?;
     let zone = Zone::read(&call).await?;
@@ -169,193 +86,6 @@ pub async fn of(call: Call, asked: VmSelection) -> Result<ProtectionPreview> {
         preview.blockers.extend(why);
     }
     Ok(preview)
-}
-
-impl VmSelection {
-    /// The VMs that it names; none if it selects by namespace.
-    fn named(&self) -> Result<Vec<VmRef>> {
-        if self.vms.is_empty() == self.namespaces.is_empty() {
-            return Err(ApiError::invalid("Set exactly one of vms and namespaces."));
-        }
-        if let Some(index) = self.namespaces.iter().position(|it| !is_name(it)) {
-            return Err(ApiError::invalid(format!(
-                "namespaces[{index}]: {:?} is not the name of a namespace.",
-                self.namespaces[index]
-            )));
-        }
-        if self.vms.is_empty() {
-            return Ok(Vec::new());
-        }
-        if self.restart.is_some() || self.selector.is_some() {
-            return Err(ApiError::invalid("restart and selector need namespaces."));
-        }
-        vm_refs(&self.vms)
-    }
-
-    fn mode(&self) -> SyncMode {
-        match self.restart {
-            Some(_) => SyncMode::Online,
-            None => self.sync_mode,
-        }
-    }
-
-    fn request(&self, vm: &VmRef) -> Result<ProtectionRequest> {
-        let one = Protection {
-            vm_namespace: vm.namespace.clone(),
-            vm_name: vm.name.clone(),
-            source_cluster: self.source_cluster.clone(),
-            sync_mode: self.mode(),
-            copy_dependencies: self.copy_dependencies,
-        };
-        let metadata = json!({"generateName": "vm-", "annotations": {VALIDATE: "true"}});
-        hub::parse(json!({"metadata": metadata, "spec": one.spec()}))
-    }
-}
-
-impl Zone {
-    async fn read(call: &Call) -> Result<Self> {
-        let (hub, namespace) = (call.hub(), call.namespace());
-        Ok(Self {
-            object: hub.get(&namespace, call.name("zone")).await?,
-            requests: hub.list(Some(&namespace), "").await?,
-            groups: hub.list(Some(&namespace), "").await?,
-            policies: hub.list(Some(&namespace), "").await?,
-        })
-    }
-
-    fn missing_module(&self) -> Option<String> {
-        let ready = conditions::get(&self.object.status.as_ref()?.conditions, READY)?;
-        (ready.reason == MODULE_MISSING).then(|| ready.message.clone())
-    }
-
-    async fn sort(&self, call: &Call, asked: &VmSelection, named: &[VmRef]) -> Result<Sorted> {
-        let (source, clusters) = (&asked.source_cluster, self.object.cluster_names());
-        let target = clusters.iter().find(|it| *it != source);
-        let (Some(target), Some(_)) = (target, self.object.cluster(source)) else {
-            return Err(ApiError::invalid(format!(
-                "sourceCluster: must be one of {}.",
-                words::list(&clusters)
-            )));
-        };
-        let site = Site::open(call, call.name("zone"), source).await?;
-        let namespaces = named.iter().map(|vm| &vm.namespace);
-        let namespaces = BTreeSet::from_iter(namespaces.chain(&asked.namespaces).cloned());
-        let mut sorted = Sorted::default();
-        for namespace in &namespaces {
-            let all = site
-                .list_in(Listed::VirtualMachines, namespace, None)
-                .await?;
-            let matching = match &asked.selector {
-                Some(selector) => {
-                    let listed = site.list_in(Listed::VirtualMachines, namespace, Some(selector));
-                    Vec::from_iter(listed.await?.iter().map(|vm| VmRef::of(vm)))
-                }
-                None if named.is_empty() => all.iter().map(|vm| VmRef::of(vm)).collect(),
-                None => {
-                    let here = named.iter().filter(|vm| vm.namespace == *namespace);
-                    here.cloned().collect()
-                }
-            };
-            let replicas = all.iter().filter(|vm| is_replica(vm));
-            let replicas = BTreeSet::from_iter(replicas.map(|vm| VmRef::of(vm)));
-            let instances = site.list_in(Listed::Instances, namespace, None).await;
-            let claims = site.list_in(Listed::Claims, namespace, None).await?;
-            let objects = Objects::new(all, instances.unwrap_or_default(), claims);
-            sorted.matching += matching.len();
-            for vm in matching {
-                if let Some(request) = self.requests.iter().find(|it| it.vm() == vm) {
-                    self.add_requested(&mut sorted, asked, request);
-                } else if replicas.contains(&vm) {
-                    let why = "It is a test VM, or a standby that was kept.";
-                    sorted.refused.add(vm, why);
-                } else {
-                    let request = asked.request(&vm)?;
-                    let obstacle = lvms::obstacle(&self.object).map(String::from);
-                    let plan = Plan::of(&request.spec, target, &objects, obstacle);
-                    sorted.new.push((request, plan));
-                }
-            }
-        }
-        Ok(sorted)
-    }
-
-    fn add_requested(&self, sorted: &mut Sorted, asked: &VmSelection, request: &ProtectionRequest) {
-        let vm = request.vm();
-        if request.metadata.deletion_timestamp.is_some() {
-            return sorted.refused.add(vm, "It is being unprotected.");
-        }
-        if Stage::of(request) == Stage::Failed {
-            return sorted.refused.add(vm, "Its protection has failed.");
-        }
-        sorted.requested += 1;
-        let Some(group) = &asked.group else { return };
-        let source = &request.spec.source_cluster;
-        let why = match self.groups.iter().find(|it| is_in(it, request)) {
-            Some(own) if own.name_any() == *group => return,
-            Some(other) => format!("It stays in group {}.", other.name_any()),
-            None if *source != asked.source_cluster => {
-                format!("It is active on {source}, so it does not join the group.")
-            }
-            None if asked.restart.is_some() => return,
-            None => "It is protected already. Add it to the group afterwards.".into(),
-        };
-        sorted.warnings.add(vm, why);
-    }
-
-    fn link(&self, source: &str, example: Option<&ProtectionRequest>) -> Link {
-        let policy = example.and_then(|it| policy::governing(&self.policies, &self.object, it));
-        let others = self.requests.iter();
-        Link {
-            max_kibps: policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
-            min_kibps: policy.map_or(0, |it| it.spec.resync_rate.min_kibps),
-            measured: link_test::throughputs(&self.object).remove(source),
-            others: others.flat_map(|it| sync::backlog(it, source)).collect(),
-        }
-    }
-}
-
-impl Sorted {
-    /// Adds to each plan what the hub responds to a dry run of its request. Returns a caution if some were not checked.
-    async fn validate(&mut self, call: &Call) -> Option<String> {
-        let deadline = Instant::now() + VALIDATION_TIMEOUT;
-        let mut checks = Vec::new();
-        for (request, plan) in &mut self.new {
-            if plan.refused.is_empty() {
-                checks.push(validate(call, json!(request), plan, deadline));
-            }
-        }
-        let checked: Vec<bool> = stream::iter(checks).buffered(CONCURRENCY).collect().await;
-        let unchecked = checked.iter().filter(|it| !**it).count();
-        (unchecked > 0).then(|| {
-            format!(
-                "The hub has not checked {}. The zone manager checks each before it stops it.",
-                words::count(unchecked, "VM")
-            )
-        })
-    }
-}
-
-/// Returns whether the hub has judged the request.
-async fn validate(call: &Call, request: Value, plan: &mut Plan, deadline: Instant) -> bool {
-    let dry_run = async {
-        let path = hub::collection::<ProtectionRequest>(Some(&call.namespace()))?;
-        Ok::<_, ApiError>(dry_run::warnings(&call.hub().client, &path, &request).await?)
-    };
-    if Instant::now() >= deadline {
-        return false;
-    }
-    match timeout_at(deadline, dry_run).await {
-        Ok(Ok(warnings)) => {
-            let mut new = Vec::from_iter(warnings.iter().map(|why| format!("Warning: {why}")));
-            new.retain(|line| !plan.plan.contains(line));
-            plan.plan.extend(new);
-        }
-        Ok(Err(refusal)) if refusal.is(StatusCode::UNPROCESSABLE_ENTITY) => {
-            plan.refused.push(refusal.message);
-        }
-        Ok(Err(_)) | Err(_) => return false,
-    }
-    true
 }
 
 impl ProtectionPreview {
@@ -405,9 +135,8 @@ impl ProtectionPreview {
         };
         if (&old.namespaces, &old.selector) != (&new.namespaces, &new.selector) {
             self.cautions.push(format!(
-                "This replaces the rule of group {name}, for {} in {}. Its members stay.",
-                old.selector.as_deref().unwrap_or("all VMs"),
-                words::list(&old.namespaces)
+                "This replaces the rule of group {name}, for {}. Its members stay.",
+                fleet::selection(&old)
             ));
         }
         Ok(old.concurrent_restarts())
@@ -447,7 +176,12 @@ impl ProtectionPreview {
             sync_bytes: disks.iter().copied().fold(0, i64::saturating_add),
             link_bytes_per_second: link.measured.map(|it| it.bytes_per_second),
         });
-        self.refused = sorted.refused.into_list();
-        self.warnings = sorted.warnings.into_list();
+        self.refused = exceptions(sorted.refused);
+        self.warnings = exceptions(sorted.warnings);
     }
+}
+
+fn exceptions(all: ByMessage) -> Vec<VmException> {
+    let exception = |(message, vms)| VmException { message, vms };
+    all.0.into_iter().map(exception).collect()
 }

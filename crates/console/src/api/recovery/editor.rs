@@ -143,8 +143,12 @@ pub async fn draft(call: Call, asked: PlanSites) -> Result<PlanManifest> {
     for gap in &board.gaps {
         warnings.push(format!("Workloads may be left out. {}", gap.message));
     }
+    let title = |id: &String| match board.vms.iter().find(|vm| vm.subject.id == *id) {
+        Some(row) => format!("VM {}", row.vm),
+        None => path_in(id).to_owned(),
+    };
     for (why, ids) in &draft.warnings {
-        let names = words::list_by(ids, |id| path_in(id).to_owned());
+        let names = words::list_by(ids, title);
         warnings.push(format!("{names}: {why}"));
     }
     Ok(PlanManifest {
