@@ -5,13 +5,16 @@ import { Login } from "./Login";
 import { Events } from "./pages/Events";
 import { GroupPage, Groups } from "./pages/Groups";
 import { Health } from "./pages/Health";
+import { NewPlan } from "./pages/NewPlan";
 import { OperationPage } from "./pages/Operation";
 import { Operations, Tests } from "./pages/Operations";
 import { OutagePage } from "./pages/Outage";
 import { Overview } from "./pages/Overview";
+import { PlanEditor } from "./pages/PlanEditor";
 import { PlanPage, Plans } from "./pages/Plans";
 import { ApplicationPage, Ramen } from "./pages/Ramen";
 import { Replication } from "./pages/Replication";
+import { Reports } from "./pages/Reports";
 import { RunPage } from "./pages/Run";
 import { InstancePage, Testudo } from "./pages/Testudo";
 import { VmPage, Vms } from "./pages/Vms";
@@ -62,6 +65,10 @@ export function App() {
         <Route path="ramen/:namespace/:name" element={<ApplicationPage />} />
         <Route path="plans" element={<Plans />} />
         <Route path="plans/:namespace/:name" element={<PlanPage />} />
+        <Route path="plans/new" element={<NewPlan />} />
+        <Route path="plans/:namespace/:name/new" element={<PlanEditor isNew />} />
+        <Route path="plans/:namespace/:name/edit" element={<PlanEditor />} />
+        <Route path="reports" element={<Reports />} />
         <Route path="runs/:namespace/:name" element={<RunPage />} />
         <Route path="events" element={<Events />} />
         <Route path="health" element={<Health />} />

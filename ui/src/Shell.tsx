@@ -37,6 +37,7 @@ const SECTIONS: { title: string; engine?: Schema["Engine"]; pages: Record<string
       operations: "Operations",
       tests: "Test failovers",
       replication: "Replication",
+      reports: "Reports",
       events: "Events",
       health: "Health",
     },

@@ -59,6 +59,7 @@ export function ofTest(board: Board, subject: Schema["Group"] | Schema["Instance
     const canDrill = subject.operations.includes("pause") || subject.operations.includes("undo");
     return canDrill ? undefined : `A drill is not possible in the state ${subject.verdict.state}.`;
   }
+  if (subject.members.length === 0) return "The group has no member yet.";
   if (splitVms(board, subject).length > 0) return "Resolve the split brain first.";
   return subject.exposure.lost === "everything" ? "The standby has no usable replica." : undefined;
 }

@@ -35,3 +35,9 @@ export function stepTime(milliseconds: number | null) {
   if (milliseconds === null) return null;
   return milliseconds < 10_000 ? `${Math.floor(milliseconds / 100) / 10}\u00a0s` : duration(milliseconds / 1000);
 }
+
+/** Why a text cannot be the name of an object. An empty field has no problem yet. */
+export const nameProblem = (text: string) =>
+  /^([a-z0-9]([-.a-z0-9]*[a-z0-9])?)?$/.test(text)
+    ? undefined
+    : "Use lower-case letters and digits, with - or . between them.";

@@ -99,7 +99,7 @@ export async function confirm(page: Page, verb: string, name?: string) {
 /** Nothing that would change something can be clicked, and there are so many such buttons at least. */
 export async function isReadOnly(page: Page, buttons = 0) {
   const all = page.getByRole("button", {
-    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve|Restore|Keep|Take|Change the schedule)/,
+    name: /^(Fail|Test|Protect\b|Create|Edit|Delete|Stop|Clean|Abort|Drill|Pause|Sync|Relocate|Request|Start|Approve|Resume|Resolve|Restore|Keep|Take|Change the)/,
   });
   await expect.poll(() => all.count()).toBeGreaterThanOrEqual(buttons);
   for (const button of await all.all()) await expect(button).toBeDisabled();
@@ -127,6 +127,8 @@ const IN_DOCS = [
   "plan-light",
   "failover-dark",
   "ramen-waiting-dark",
+  "wizard-preview-light",
+  "plan-editor-light",
 ];
 
 /** Judges what is shown, and keeps pictures of it: light and dark at 1280 pixels, and at 390. */
@@ -153,6 +155,10 @@ export async function look(page: Page, name: string) {
     );
     expect.soft(tooWide, `${picture} scrolls sideways`).toBe(0);
   };
+  // A dialog gives the answer, never a command to run.
+  expect
+    .soft(await page.getByRole("dialog").allTextContents(), name)
+    .not.toContainEqual(expect.stringMatching(/kubectl|pgctl|tsrctl/));
   await page.mouse.move(0, 0);
   await keep("light");
   await page.emulateMedia({ colorScheme: "dark" });

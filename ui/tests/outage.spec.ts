@@ -148,6 +148,7 @@ test("one banner, by keyboard, fails over all engines in the order of a plan, an
   await press(page, banner.getByRole("button"));
   await expect(dialog).toContainText("The source may still be running.");
   await expect(row(page, "failovers", "Recovery plan: shop, database")).toContainText("web: The writes after");
+  await expect(row(page, "failovers", "Recovery plan: shop, database")).toContainText("db: Any writes after");
   await expect(row(page, "failovers", "Global group")).toContainText("app-1, app-2");
   await expect(row(page, "failovers", "web01").first()).toContainText("The VM is in no group.");
   const start = dialog.getByRole("button", { name: "Fail over 5 workloads" });

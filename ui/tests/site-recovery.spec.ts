@@ -55,11 +55,12 @@ test("VMs are protected with the wizard and put into a group", SMOKE, async ({ p
   await logIn(page, lab);
   await go(page, "Virtual machines");
   await page.getByRole("button", { name: "Protect VMs in metro" }).click();
+  await page.getByRole("radio", { name: "By name" }).check();
   for (const vm of ["shop/db01", "shop/web01"]) await page.getByRole("checkbox", { name: vm }).check();
   await look(page, "wizard");
-  await page.getByRole("button", { name: "Next" }).click();
-  await page.getByRole("button", { name: "Next" }).click();
-  await expect(page.getByText("Protecting a VM restarts it")).toBeVisible();
+  await page.getByRole("button", { name: "Next", exact: true }).click();
+  await page.getByRole("button", { name: "Next", exact: true }).click();
+  await expect(page.getByText("2 VMs, now")).toBeVisible();
   await confirm(page, "Protect 2 VMs");
   await expect(row(page, "protected VMs", "No group")).toHaveCount(2);
 

@@ -612,6 +612,146 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/plans/{namespace}/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /** Change a recovery plan */
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["PlanChange"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        /** Create a recovery plan */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["PlanCreation"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                201: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/plans/{namespace}/{name}/draft": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Write the manifest of a recovery plan for all that is protected on a cluster */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["PlanSites"];
+                };
+            };
+            responses: {
+                /** @description Write the manifest of a recovery plan for all that is protected on a cluster */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PlanManifest"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/plans/{namespace}/{name}/dry-run": {
         parameters: {
             query?: never;
@@ -645,6 +785,106 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["DryRun"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/plans/{namespace}/{name}/manifest": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the manifest of a recovery plan, to edit it */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get the manifest of a recovery plan, to edit it */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PlanManifest"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/plans/{namespace}/{name}/preview": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Check the manifest of a recovery plan, and list its steps */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    namespace: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["PlanText"];
+                };
+            };
+            responses: {
+                /** @description Check the manifest of a recovery plan, and list its steps */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PlanPreview"];
                     };
                 };
                 /** @description Error */
@@ -1184,6 +1424,57 @@ export interface paths {
                     };
                     content: {
                         "application/json": components["schemas"]["GlobalGroup"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/report": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the report of all workloads for a period */
+        get: {
+            parameters: {
+                query?: {
+                    /** @description The start of the period: an age such as 90d, or a time with its zone. */
+                    since?: string;
+                    format?: "html" | "json" | "csv";
+                };
+                header?: never;
+                path?: never;
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get the report of all workloads for a period */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["PeriodReport"];
+                        "text/csv": unknown;
+                        "text/html": unknown;
                     };
                 };
                 /** @description Error */
@@ -2717,6 +3008,54 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/groups/{group}/dependents": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the warnings for deleting a group: its plans and recovery points */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    group: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the warnings for deleting a group: its plans and recovery points */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": string[];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/zones/{zone}/groups/{group}/failover": {
         parameters: {
             query?: never;
@@ -2864,6 +3203,122 @@ export interface paths {
         put?: never;
         post?: never;
         delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/zones/{zone}/groups/{group}/rule": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Get the rule of a group, with its progress */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    group: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Get the rule of a group, with its progress */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["GroupRule"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        /** Protect the VMs that match a rule, in a new or existing group */
+        put: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    group: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NewRule"];
+                };
+            };
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        post?: never;
+        /** Stop following the rule of a group */
+        delete: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    group: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description Accepted by the hub */
+                202: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Accepted"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
         options?: never;
         head?: never;
         patch?: never;
@@ -3152,6 +3607,108 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/protections": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Protect a few VMs, and create their group */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["NamedVms"];
+                };
+            };
+            responses: {
+                /** @description The result for each entry */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Outcome"][];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/zones/{zone}/protections/plan": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Preview the protection of VMs, by name or by rule */
+        post: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                };
+                cookie?: never;
+            };
+            requestBody: {
+                content: {
+                    "application/json": components["schemas"]["VmSelection"];
+                };
+            };
+            responses: {
+                /** @description Preview the protection of VMs, by name or by rule */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["ProtectionPreview"];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/zones/{zone}/split-brains": {
         parameters: {
             query?: never;
@@ -3364,6 +3921,54 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/zones/{zone}/vms/{name}/dependents": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the warnings for unprotecting a VM: the recovery points that have it */
+        get: {
+            parameters: {
+                query?: never;
+                header?: never;
+                path: {
+                    zone: string;
+                    name: string;
+                };
+                cookie?: never;
+            };
+            requestBody?: never;
+            responses: {
+                /** @description List the warnings for unprotecting a VM: the recovery points that have it */
+                200: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": string[];
+                    };
+                };
+                /** @description Error */
+                default: {
+                    headers: {
+                        [name: string]: unknown;
+                    };
+                    content: {
+                        "application/json": components["schemas"]["Problem"];
+                    };
+                };
+            };
+        };
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
 }
 export type webhooks = Record<string, never>;
 export interface components {
@@ -3450,6 +4055,9 @@ export interface components {
         };
         /** @description A VirtualMachine of a workload cluster. */
         Candidate: {
+            labels: {
+                [key: string]: string;
+            };
             name: string;
             namespace: string;
             /** @description KubeVirt's printable status. */
@@ -3772,6 +4380,13 @@ export interface components {
             /** Format: int64 */
             rpoTargetSeconds: number;
         };
+        /** @description A group's rule, and how far it has come. */
+        GroupRule: {
+            /** @description Null if it has none. */
+            rule: components["schemas"]["Rule"] | null;
+            /** @description Null until the zone manager has reported on it. */
+            status: components["schemas"]["RuleStatus"] | null;
+        };
         /** @description Whether the VMs of a group should run. */
         GroupState: {
             desiredState: components["schemas"]["DesiredState"];
@@ -3867,6 +4482,18 @@ export interface components {
             applications: string[];
             targetCluster: string;
         };
+        /** @description A few VMs to protect at once. */
+        NamedVms: {
+            /** @default false */
+            copyDependencies: boolean;
+            /** @description A new group for them. */
+            group?: string | null;
+            /** @description The cluster that runs them. */
+            sourceCluster: string;
+            syncMode: components["schemas"]["SyncMode"];
+            /** @description Each as `namespace/name`. */
+            vms: string[];
+        };
         /** @description The namespaces to show to a user who may not list across namespaces. */
         Namespaces: {
             namespaces: string[];
@@ -3933,6 +4560,19 @@ export interface components {
              * @default []
              */
             vms: string[];
+        };
+        /** @description The fields of `spec.rule` that the console sets. It refuses others: a misspelled selector would match every VM. */
+        NewRule: {
+            /** @default false */
+            copyDependencies: boolean;
+            namespaces: string[];
+            restart: components["schemas"]["Restart"];
+            /** @description A label selector. Without it, all VMs of the namespaces match. */
+            selector?: string | null;
+            /** @description The cluster that runs the VMs. */
+            sourceCluster: string;
+            /** @description Required with InWindow. */
+            window?: components["schemas"]["Window"] | null;
         };
         /** @description A run to start. */
         NewRun: {
@@ -4045,6 +4685,30 @@ export interface components {
         };
         /** @description An empty object. */
         Pause: Record<string, never>;
+        /** @description Every workload as it is now, and what was done in a period. */
+        PeriodReport: {
+            /** @description The workload clusters. */
+            clusters: string[];
+            /** @description How far back the records reach. */
+            coverage: components["schemas"]["ReportCoverage"][];
+            /** @description Its end. */
+            generatedAt: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+            /** @description The user whose permissions it was read with; null if the hub does not report that. */
+            generatedFor: string | null;
+            /** @description The operations and runs that have not ended, or have ended in the period, newest first. */
+            operations: components["schemas"]["ReportOperation"][];
+            plans: components["schemas"]["ReportPlan"][];
+            /** @description The start of the period. */
+            since: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+            summary: components["schemas"]["ReportSummary"];
+            /** @description What could not be read, so that the lists and numbers may be incomplete. Empty if everything was read. */
+            unknown: string[];
+            unprotectedVms: components["schemas"]["ReportUnprotectedVm"][];
+            /** @description The VMs of Site Recovery. */
+            vms: components["schemas"]["ReportVm"][];
+            /** @description The groups of VMs, the VMs in no group, the instances and the applications, worst first. */
+            workloads: components["schemas"]["ReportWorkload"][];
+        };
         /** @description A member of a group, with its start order. */
         Place: {
             /** @description Name of its ProtectionRequest. */
@@ -4069,6 +4733,63 @@ export interface components {
             /** @description What happens to each VM or application. */
             workloads: components["schemas"]["Planned"][];
         };
+        /** @description The new spec of a plan. */
+        PlanChange: {
+            /** @description Of the manifest that you edited. The change is refused if the plan was changed or recreated since. */
+            version: string;
+            yaml: string;
+        };
+        /** @description A plan to create. */
+        PlanCreation: {
+            yaml: string;
+        };
+        /** @description One change of a plan's steps. */
+        PlanEdit: {
+            /** @constant */
+            action: "order";
+            after: string[];
+            step: string;
+        } | {
+            /** @constant */
+            action: "remove";
+            step: string;
+        } | {
+            /** @constant */
+            action: "add";
+            step: string;
+        } | {
+            /** @constant */
+            action: "addApproval";
+        };
+        /** @description The manifest that an edit begins with. */
+        PlanManifest: {
+            /** @description The tool that deploys the plan. The console then does not write it. */
+            managedBy: string | null;
+            /** @description Identifies the stored spec; null for a new plan. */
+            version: string | null;
+            /** @description For a new plan: the workloads that are left out, in another plan or not healthy. */
+            warnings: string[];
+            yaml: string;
+        };
+        /** @description What the text in the editor means. The plan operator checks the workloads after it is saved. */
+        PlanPreview: {
+            /** @description A step for each workload between the plan's sites that it does not have. */
+            missing: components["schemas"]["PlanStep"][];
+            /** @description Why it would be refused, beginning with the field. */
+            problem: string | null;
+            steps: components["schemas"]["PlanStep"][];
+            warnings: string[];
+            /** @description As it would be stored, with the edit; null if the text cannot be read. */
+            yaml: string | null;
+        };
+        /** @description The sites of a new plan. */
+        PlanSites: {
+            /** @description Keeps a copy on each site, with the Secret of the site's name. Without it, the plan is lost with the hub. */
+            copied: boolean;
+            /** @description The cluster that runs the workloads. */
+            from: string;
+            to: string;
+        };
         /** @description A step of a recovery plan. */
         PlanStep: {
             /** @description Null unless it is an approval. */
@@ -4081,6 +4802,12 @@ export interface components {
             name: string;
             /** @description The ids of the workloads that it fails over. */
             workloads: string[];
+        };
+        /** @description The text in the editor. */
+        PlanText: {
+            /** @description Made before the plan is judged. */
+            edit?: components["schemas"]["PlanEdit"] | null;
+            yaml: string;
         };
         /** @description The steps of a preview for one VM or application. */
         Planned: {
@@ -4198,6 +4925,55 @@ export interface components {
             vmName: string;
             vmNamespace: string;
         };
+        /** @description What protecting the VMs would do if it started now. */
+        ProtectionPreview: {
+            /** @description Why it would be refused as a whole. */
+            blockers: string[];
+            cautions: string[];
+            /** @description The VMs that are left out. */
+            refused: components["schemas"]["VmException"][];
+            /** @description What holds for every protected VM. */
+            sideEffects: string[];
+            /** @description Null if the cluster cannot be read. */
+            totals: components["schemas"]["ProtectionTotals"] | null;
+            /** @description The VMs that get a request, as `namespace/name`. */
+            vms: string[];
+            warnings: components["schemas"]["VmException"][];
+        };
+        /** @description The numbers of a preview. */
+        ProtectionTotals: {
+            /** Format: uint */
+            atATime: number;
+            /**
+             * Format: int64
+             * @description Null if the link has not been measured; the times then assume one.
+             */
+            linkBytesPerSecond: number | null;
+            /**
+             * Format: int64
+             * @description Without the guest's boot.
+             */
+            longestDowntimeSeconds: number;
+            /** Format: uint */
+            matching: number;
+            /**
+             * Format: uint
+             * @description Those that are protected already, or have begun.
+             */
+            requested: number;
+            /**
+             * Format: uint
+             * @description Those that get a request and run.
+             */
+            restarts: number;
+            /**
+             * Format: int64
+             * @description Without any wait for a window or a stop.
+             */
+            secondsUntilProtected: number;
+            /** Format: int64 */
+            syncBytes: number;
+        };
         /** @description One request that fails workloads over: the run of a recovery plan, or the failover of a group, instance or application. */
         Recovery: {
             /** @description Why it cannot be requested. */
@@ -4261,6 +5037,29 @@ export interface components {
             /** @description Why fewer points may be kept than you asked for. */
             warnings: string[];
         };
+        /** @description A VM that matches a rule, and that the rule does not protect. */
+        RefusedVm: {
+            /**
+             * @description The cause, and what to do.
+             * @default
+             */
+            message: string;
+            /**
+             * @description Its name.
+             * @default
+             */
+            name: string;
+            /**
+             * @description Its namespace.
+             * @default
+             */
+            namespace: string;
+            /**
+             * @description The kind of cause, such as RequestFailed or InOtherGroup.
+             * @default
+             */
+            reason: string;
+        };
         /** @description The audit report of an operation: what was done, by whom, when, and with what result. */
         Report: {
             /** @description Its conditions. */
@@ -4314,6 +5113,240 @@ export interface components {
              */
             writtenWith: string[];
         };
+        /** @description An approval that was given in a run. */
+        ReportApproval: {
+            /** @description The user, as the hub has authenticated it. */
+            by: string | null;
+            step: string;
+        };
+        /** @description How far back one kind of record reaches. */
+        ReportCoverage: {
+            /** @description What limits them. */
+            limit: string;
+            /** @description The oldest that was found, also before the period. */
+            oldest: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Such as `Runs of plans`. */
+            records: string;
+        };
+        /** @description What was measured of a workload. Null means that it was not measured. */
+        ReportMeasurements: {
+            /** @description What would be lost now. */
+            exposure: components["schemas"]["Exposure"];
+            /** @description From when the history of its RPO covers the period. */
+            historySince: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /**
+             * Format: int64
+             * @description The same in seconds.
+             */
+            rpoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description The RTO of its last completed failover in the period.
+             */
+            rtoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description For how long since then the RPO was not known.
+             */
+            unknownRpoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description For how long in total.
+             */
+            violationSeconds: number | null;
+            /**
+             * Format: uint
+             * @description How often it has violated its RPO target since then.
+             */
+            violations: number | null;
+            /**
+             * Format: int64
+             * @description An upper bound of the RPO since then, where it was known.
+             */
+            worstRpoSeconds: number | null;
+        };
+        /** @description An operation or a run: who has asked for what, and with which result. */
+        ReportOperation: {
+            abortedBy: string | null;
+            approvals: components["schemas"]["ReportApproval"][];
+            creationTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            endTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            ended: boolean;
+            engine: components["schemas"]["Engine"];
+            /** @description Whether it tests or restores a recovery point. */
+            fromPoint: boolean;
+            /** @description `<plural>/<namespace>/<name>`. */
+            id: string;
+            reason: string | null;
+            /** @description Null if it was not recorded. Only a run's is authenticated; the others come from an annotation or a label. */
+            requestedBy: string | null;
+            /**
+             * Format: int64
+             * @description Seconds of lost or discarded writes, of the workload that lost the most; null unless it was measured for all.
+             */
+            rpoSeconds: number | null;
+            /**
+             * Format: int64
+             * @description Of the slowest workload; null unless it was measured for all.
+             */
+            rtoSeconds: number | null;
+            /** @description The id of the run that it is a step of. */
+            run: string | null;
+            sort: components["schemas"]["Sort"];
+            sourceCluster: string | null;
+            startTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description The id of its workload or plan, which may have been deleted since. */
+            subject: string;
+            targetCluster: string | null;
+            /** @description `Planned failover`, `Drill`. */
+            title: string;
+            verdict: components["schemas"]["Verdict"];
+        };
+        /** @description A recovery plan in a report. */
+        ReportPlan: {
+            /** @description `recoveryplans/<namespace>/<name>`. */
+            id: string;
+            /** @description Its last test that passed. */
+            lastPassedTest: components["schemas"]["ReportTest"] | null;
+            /**
+             * Format: int64
+             * @description For an unplanned run.
+             */
+            predictedRtoSeconds: number | null;
+            primaryCluster: string;
+            recoveryCluster: string;
+            /**
+             * Format: int64
+             * @description Of its last completed failover in the period.
+             */
+            rtoSeconds: number | null;
+            /** @description Its readiness. */
+            verdict: components["schemas"]["Verdict"];
+            /** @description The result of its last test, and whether that still applies. */
+            verification: components["schemas"]["Verdict"];
+            /** @description The ids of its workloads. */
+            workloads: string[];
+        };
+        /** @description The totals of a report. They count only what could be read. */
+        ReportSummary: {
+            /** Format: uint */
+            atRisk: number;
+            /** Format: uint */
+            inOperation: number;
+            /** Format: uint */
+            notProtected: number;
+            /** Format: uint */
+            notVerified: number;
+            /** Format: uint */
+            operations: number;
+            /**
+             * Format: uint
+             * @description The workloads that have violated their RPO target in the period.
+             */
+            overRpoTarget: number;
+            /** Format: uint */
+            plans: number;
+            /**
+             * Format: uint
+             * @description The workloads whose last test is in the period, and has passed.
+             */
+            tested: number;
+            /** Format: uint */
+            unprotectedVms: number;
+            /**
+             * Format: uint
+             * @description The operations that have failed, or were aborted or rolled back.
+             */
+            unsuccessfulOperations: number;
+            /** Format: uint */
+            verified: number;
+            /** Format: uint */
+            vms: number;
+            /**
+             * Format: uint
+             * @description The workloads that have no recovery point.
+             */
+            withoutPoints: number;
+            /**
+             * Format: uint
+             * @description The sum of the next five, which are the overview's categories.
+             */
+            workloads: number;
+        };
+        /** @description What is configured for a workload. No engine has a field for an RTO target. */
+        ReportTargets: {
+            /**
+             * Format: int64
+             * @description The zone's timeout for a failover of a group of VMs.
+             */
+            failoverTimeoutSeconds: number | null;
+            /**
+             * Format: int64
+             * @description Only a group of VMs has one.
+             */
+            rpoSeconds: number | null;
+            /** @description How often Testudo or Ramen copies the data; null if no schedule is known. */
+            syncSchedule: string | null;
+        };
+        /** @description The last test of a workload or plan. For Ramen, the last completed failover or relocation. */
+        ReportTest: {
+            /** @description Why it no longer applies; empty if it does. */
+            changes: string[];
+            /** @description The id of its operation or run, which may have been deleted since. */
+            id: string;
+            passed: boolean;
+            /**
+             * Format: int64
+             * @description Seconds until everything in that test was running.
+             */
+            rtoSeconds: number | null;
+            time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
+        };
+        /** @description A VM that no engine protects. */
+        ReportUnprotectedVm: {
+            cluster: string;
+            /** @description KubeVirt's printable status. */
+            state: string;
+            /** @description `namespace/name`. */
+            vm: string;
+        };
+        /** @description A VM of Site Recovery. Its group has its targets, points and last test. */
+        ReportVm: {
+            activeCluster: string | null;
+            category: components["schemas"]["Category"];
+            /** @description What would be lost now. */
+            exposure: components["schemas"]["Exposure"];
+            /** @description The id of its group. */
+            group: string | null;
+            /**
+             * Format: int64
+             * @description The same in seconds.
+             */
+            rpoSeconds: number | null;
+            verdict: components["schemas"]["Verdict"];
+            /** @description `namespace/name` on the workload clusters. */
+            vm: string;
+            zone: string;
+        };
+        /** @description A workload with its targets and results. */
+        ReportWorkload: {
+            activeCluster: string | null;
+            category: components["schemas"]["Category"];
+            /** @description What it contains, such as `2 VMs`. */
+            contents: string;
+            engine: components["schemas"]["Engine"];
+            /** @description `<plural>/<namespace>/<name>`. */
+            id: string;
+            /** @description It may be older than the period. */
+            lastTest: components["schemas"]["ReportTest"] | null;
+            measured: components["schemas"]["ReportMeasurements"];
+            /** @description The ids of the plans that have it. */
+            plans: string[];
+            points: components["schemas"]["RecoveryPoints"];
+            standbyCluster: string | null;
+            targets: components["schemas"]["ReportTargets"];
+            verdict: components["schemas"]["Verdict"];
+        };
         /** @description The side to keep. What the other side wrote since the split is discarded. */
         Resolution: {
             /** @description The cluster whose data is kept. */
@@ -4321,9 +5354,17 @@ export interface components {
             /** @description Names of ProtectionRequests. */
             vms: string[];
         };
+        /**
+         * @description When a rule may restart a running VM: now, in the window, or never. With AtNextStop, the VM is protected when its
+         *     owner has stopped it.
+         * @enum {string}
+         */
+        Restart: "Now" | "InWindow" | "AtNextStop";
         /** @description Your permissions in a namespace. Each is null if granted; otherwise it names the missing permission. */
         Rights: {
+            changePlan: string | null;
             changeRun: string | null;
+            createPlan: string | null;
             drill: string | null;
             failOver: string | null;
             force: string | null;
@@ -4335,6 +5376,85 @@ export interface components {
             resolve: string | null;
             startRun: string | null;
             test: string | null;
+        };
+        /** @description Which VMs a group protects by itself, and adds to `spec.members`. A VM that stops matching stays protected, and stays a member. */
+        Rule: {
+            /** @description The `spec.copyDependencies` of the ProtectionRequests that the rule creates. */
+            copyDependencies?: boolean | null;
+            /**
+             * Format: int32
+             * @description The most VMs that are restarted at a time. The default is 4.
+             */
+            maxConcurrentRestarts?: number | null;
+            /** @description The namespaces of the VMs. The rule reaches no others. */
+            namespaces: string[];
+            /** @description When a running VM may be restarted, which its protection needs once. The default is AtNextStop. */
+            restart?: components["schemas"]["Restart"] | null;
+            /** @description Selects VMs by their labels, as `kubectl get vm -l` does. Without it, all VMs of the namespaces match. */
+            selector?: string | null;
+            /**
+             * @description The cluster that runs the VMs until the group has a member. The default is the zone's first cluster. From then on
+             *     the rule follows the group's active cluster.
+             */
+            sourceCluster?: string | null;
+            /** @description When restarts may begin. Required with InWindow. */
+            window?: components["schemas"]["Window"] | null;
+        };
+        /** @description How far a rule has come. Each VM that matches is counted as protected, joining, waiting or refused. */
+        RuleStatus: {
+            /** @description The same for those that have been members. The rule does not add them again. */
+            joinedVMs?: string[];
+            /**
+             * Format: int64
+             * @description Those that restart or sync. They become members when their first sync has ended.
+             * @default 0
+             */
+            joining: number;
+            /**
+             * Format: int64
+             * @description The VMs that match.
+             * @default 0
+             */
+            matched: number;
+            /** @description The same as a sentence, with the next step. */
+            message?: string;
+            /**
+             * Format: int64
+             * @description The generation of the group that these counts are for.
+             */
+            observedGeneration?: number | null;
+            /**
+             * Format: int64
+             * @description Those that are protected, and members.
+             * @default 0
+             */
+            protected: number;
+            /** @description What the rule does or waits for, such as Complete, Protecting or WaitingForWindow. */
+            reason?: string;
+            /**
+             * Format: int64
+             * @description Those that the rule cannot protect, or leaves out.
+             * @default 0
+             */
+            refused: number;
+            /** @description The first refused VMs, each with its cause. */
+            refusedVMs?: components["schemas"]["RefusedVm"][];
+            /** @description The VMs that have had a request while they matched, as NAMESPACE/NAME. The rule creates no second one. */
+            requestedVMs?: string[];
+            /**
+             * Format: int64
+             * @description The VMs that have matched, and no longer do. They stay protected.
+             * @default 0
+             */
+            unmatched: number;
+            /** @description The first VMs that no longer match. */
+            unmatchedVMs?: components["schemas"]["VmRef"][];
+            /**
+             * Format: int64
+             * @description Those that wait for their turn, for the window, or for their next stop.
+             * @default 0
+             */
+            waiting: number;
         };
         /** @description A run of a recovery plan. */
         Run: {
@@ -4670,6 +5790,9 @@ export interface components {
         /** @description A VM without a ProtectionRequest, and where it is. */
         UnprotectedVm: {
             cluster: string;
+            labels: {
+                [key: string]: string;
+            };
             name: string;
             namespace: string;
             /** @description KubeVirt's printable status. */
@@ -4714,6 +5837,45 @@ export interface components {
             /** @description `namespace/name` on the workload clusters. */
             vm: string;
             zone: string;
+        };
+        /** @description A message, with the VMs that it is about. */
+        VmException: {
+            message: string;
+            vms: string[];
+        };
+        /** @description A virtual machine by namespace and name. */
+        VmRef: {
+            /** @description Name of the VirtualMachine. */
+            name: string;
+            /** @description Namespace of the VirtualMachine. */
+            namespace: string;
+        };
+        /** @description The VMs to protect: either `vms`, or those of `namespaces` that match `selector`. */
+        VmSelection: {
+            /** @default false */
+            copyDependencies: boolean;
+            group?: string | null;
+            /** @default [] */
+            namespaces: string[];
+            /** @description Set for a rule, which needs `namespaces` and `group`. */
+            restart?: components["schemas"]["Restart"] | null;
+            selector?: string | null;
+            sourceCluster: string;
+            /** @description A rule always syncs online. */
+            syncMode: components["schemas"]["SyncMode"];
+            /**
+             * @description Each as `namespace/name`.
+             * @default []
+             */
+            vms: string[];
+            window?: components["schemas"]["Window"] | null;
+        };
+        /** @description A recurring maintenance window. */
+        Window: {
+            /** @description How long it stays open, such as `4h`. */
+            duration: string;
+            /** @description When it opens: a cron expression in UTC, such as `0 22 * * 6`, or with `CRON_TZ=` in front. */
+            schedule: string;
         };
         /** @description The result of an operation for one VM or application. */
         Workload: {

@@ -17,7 +17,7 @@ import { useBoard } from "../api/board";
 import type { Schema } from "../api/client";
 import { type Permission, useMissingPermission } from "../api/session";
 import { Field } from "../parts/Field";
-import { Failure } from "../parts/Message";
+import { Failure, ShowsCommands } from "../parts/Message";
 import { operatorOf, pageOfOperation } from "../subjects";
 
 const Show = createContext<(dialog: ReactNode) => void>(() => {});
@@ -27,7 +27,7 @@ export function Dialogs({ children }: { children: ReactNode }) {
   return (
     <Show value={show}>
       {children}
-      {dialog}
+      <ShowsCommands value={false}>{dialog}</ShowsCommands>
     </Show>
   );
 }
@@ -74,6 +74,8 @@ const ACTORS: Record<Permission, Schema["Engine"]> = {
   place: "ramen",
   startRun: "plans",
   changeRun: "plans",
+  createPlan: "plans",
+  changePlan: "plans",
 };
 
 interface OpenerProps extends DialogButtonProps {

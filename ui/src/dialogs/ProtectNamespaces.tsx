@@ -99,8 +99,7 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
         </div>
       )}
       <Alert isInline variant="warning" component="p" title={`Each sync overwrites these namespaces on ${target}`}>
-        The application keeps running on {source}. A database needs backup hooks, which you add to the instance with
-        kubectl.
+        The application keeps running on {source}. A database needs backup hooks in the instance's spec.
       </Alert>
     </Dialog>
   );

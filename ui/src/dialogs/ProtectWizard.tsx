@@ -1,23 +1,24 @@
-import { Alert, Checkbox, Modal, Spinner, Wizard, WizardHeader, WizardStep } from "@patternfly/react-core";
+// Protects VMs: a few by name, or any number by a rule on their group. The zone manager carries a rule out, so the page may close.
+
+import { Modal, Wizard, WizardHeader, WizardStep } from "@patternfly/react-core";
 import { useMutation, useQuery } from "@tanstack/react-query";
-import { useEffect, useState } from "react";
+import { useState } from "react";
+import { useNavigate } from "react-router";
 import { useBoard } from "../api/board";
 import { answer, api, queries, type Schema } from "../api/client";
 import { ofProtection } from "../obstacles";
-import { Choice, Field, Select, Tick } from "../parts/Field";
-import { Listing } from "../parts/Listing";
+import { Choice, Field, Tick } from "../parts/Field";
 import { Failure } from "../parts/Message";
-import { Facts } from "../parts/Screen";
-import { count, few } from "../units";
+import { count, few, nameProblem } from "../units";
 import { Opener, useClose } from "./Dialog";
+import { ProtectReview } from "./ProtectReview";
+import { ProtectSelection } from "./ProtectSelection";
+import { EMPTY, type Form, follows, hasVms, RESTARTS, selection } from "./protectForm";
 
 const MODES: Record<Schema["SyncMode"], [string, string]> = {
-  Offline: ["Offline", "Each VM is stopped until its first sync ends."],
   Online: ["Online", "Each VM keeps running during its first sync, and stops only to swap its disks."],
+  Offline: ["Offline", "Each VM is stopped until its first sync ends."],
 };
-
-/** The back end takes 30 operations in a row. */
-const MOST = 25;
 
 interface Props {
   zone: Schema["Zone"];
@@ -27,13 +28,14 @@ interface Props {
 
 export function ProtectButton({ zone, first }: Props) {
   const pair = useBoard().pairs.find(({ id }) => id === zone.id);
+  const given: Partial<Form> = first ? { sourceCluster: first.cluster, by: "name", names: first.vm } : {};
   return (
     <Opener
       isSmall={!!first}
       variant={first ? "secondary" : "primary"}
       needs={["protect", zone.namespace]}
       unavailable={ofProtection(pair)}
-      dialog={<ProtectWizard zone={zone} first={first} />}
+      dialog={<ProtectWizard zone={zone} given={given} />}
       aria-label={first && `Protect: ${first.vm}`}
     >
       {first ? "Protect" : `Protect VMs in ${zone.name}`}
@@ -41,36 +43,57 @@ export function ProtectButton({ zone, first }: Props) {
   );
 }
 
-function ProtectWizard({ zone, first }: Props) {
-  const close = useClose();
-  const [sourceCluster, setCluster] = useState(first?.cluster ?? zone.clusters[0] ?? "");
-  const [names, setNames] = useState(first?.vm ?? "");
-  const [syncMode, setMode] = useState<Schema["SyncMode"]>("Online");
-  const [copyDependencies, setCopy] = useState(false);
-  const vms = [...new Set(names.split(/[ ,]+/).filter(Boolean))];
-  const [open] = useState(() => new AbortController());
-  useEffect(() => () => open.abort(), [open]);
-  const protect = useMutation({
-    async mutationFn() {
-      for (const [done, vm] of vms.entries()) {
-        if (open.signal.aborted) return;
-        const [vmNamespace = "", vmName = ""] = vm.split("/");
-        const body = { vmNamespace, vmName, sourceCluster, syncMode, copyDependencies };
-        await answer(api.POST("/zones/{zone}/vms", { params: { path: { zone: zone.name } }, body }));
-        // After a refusal, only those are left that have no request yet.
-        setNames(vms.slice(done + 1).join(", "));
-      }
-    },
-    onSettled: () => void queries.invalidateQueries({ queryKey: ["unprotected"] }),
+/** Returns the page of the group, which has the progress. */
+async function submit(zone: Schema["Zone"], asked: Schema["VmSelection"], vms: string[]) {
+  const { sourceCluster, namespaces = [], selector, group, restart, window, syncMode, copyDependencies } = asked;
+  if (group && restart) {
+    const body = { namespaces, selector, sourceCluster, restart, window, copyDependencies };
+    await answer(api.PUT("/zones/{zone}/groups/{group}/rule", { params: { path: { zone: zone.name, group } }, body }));
+  } else {
+    const body = { vms, sourceCluster, group, syncMode, copyDependencies };
+    const outcomes = await answer(
+      api.POST("/zones/{zone}/protections", { params: { path: { zone: zone.name } }, body }),
+    );
+    const refusals = outcomes.flatMap(({ entry, error }) => (error ? `${entry}: ${error.message}` : []));
+    const begun = outcomes.flatMap(({ entry, error }) => (error ? [] : entry));
+    if (refusals.length > 0) throw new Error([...refusals, begun.length ? `Begun: ${few(begun)}.` : ""].join("\n"));
+  }
+  return group && `/groups/${zone.namespace}/${group}`;
+}
+
+export function ProtectWizard({ zone, given }: { zone: Schema["Zone"]; given: Partial<Form> }) {
+  const [close, navigate] = [useClose(), useNavigate()];
+  const [form, setForm] = useState<Form>({ ...EMPTY, sourceCluster: zone.clusters[0] ?? "", ...given });
+  const set = (change: Partial<Form>) => setForm({ ...form, ...change });
+  const [isReview, setReview] = useState(false);
+  const body = selection(form);
+  const preview = useQuery({
+    queryKey: ["protection-preview", zone.name, body],
+    queryFn: () => answer(api.POST("/zones/{zone}/protections/plan", { params: { path: { zone: zone.name } }, body })),
+    enabled: isReview,
+    gcTime: 0,
   });
-  const isValid = vms.length > 0 && vms.length <= MOST && vms.every((vm) => /^[^/]+\/[^/]+$/.test(vm));
+  const plan = preview.isFetching || preview.error ? undefined : preview.data;
+  const protect = useMutation({
+    mutationFn: () => submit(zone, body, plan?.vms ?? []),
+    onError: () => void preview.refetch(),
+    onSettled() {
+      for (const key of ["unprotected", "rule"]) void queries.invalidateQueries({ queryKey: [key] });
+    },
+  });
+  const onSuccess = (page?: string | null) => {
+    close();
+    if (page) navigate(page);
+  };
+  const hasGroup = !nameProblem(form.group) && (!!form.group || !follows(form));
   return (
-    <Modal isOpen variant="medium" aria-labelledby="protect" onEscapePress={close}>
+    <Modal isOpen variant="large" aria-labelledby="protect" onEscapePress={close}>
       <Wizard
-        height={560}
+        height={680}
         isVisitRequired
         onClose={close}
-        onSave={() => protect.mutate(undefined, { onSuccess: close })}
+        onStepChange={(_, step) => setReview(step.id === "review")}
+        onSave={() => protect.mutate(undefined, { onSuccess })}
         header={
           <WizardHeader
             titleId="protect"
@@ -80,57 +103,23 @@ function ProtectWizard({ zone, first }: Props) {
           />
         }
       >
-        <WizardStep id="vms" name="VMs" footer={{ isNextDisabled: !isValid }}>
-          <div className="pf-v6-c-form">
-            <Select
-              label="Source cluster"
-              value={sourceCluster}
-              options={zone.clusters.map((name) => [name, name])}
-              onChange={(name) => {
-                setCluster(name);
-                setNames("");
-              }}
-            />
-            <Candidates
-              zone={zone.name}
-              cluster={sourceCluster}
-              chosen={vms}
-              choose={(all) => setNames(all.join(", "))}
-            />
-            <Field label="VMs" value={names} onChange={setNames} help={`Each as namespace/name, up to ${MOST}.`} />
-          </div>
+        <WizardStep id="vms" name="VMs" footer={{ isNextDisabled: !hasVms(form) }}>
+          <ProtectSelection zone={zone} form={form} set={set} />
         </WizardStep>
-        <WizardStep id="copy" name="First sync">
-          <div className="pf-v6-c-form">
-            <Choice label="Mode" value={syncMode} onChange={setMode} options={MODES} />
-            <Tick
-              label="Copy dependencies"
-              help="Secrets, ConfigMaps and instance types that a VM refers to."
-              value={copyDependencies}
-              onChange={setCopy}
-            />
-          </div>
+        <WizardStep id="group" name="Group and restarts" footer={{ isNextDisabled: !hasGroup }}>
+          <Terms zone={zone.name} form={form} set={set} />
         </WizardStep>
         <WizardStep
           id="review"
           name="Review"
           footer={{
-            nextButtonText: `Protect ${count(vms.length, "VM")}`,
-            isNextDisabled: !isValid || protect.isPending,
+            nextButtonText: verb(form, plan),
+            isNextDisabled: !plan || plan.blockers.length > 0 || protect.isPending,
           }}
         >
-          <div className="pf-v6-c-form">
-            <Alert isInline variant="warning" component="p" title="Protecting a VM restarts it">
-              {MODES[syncMode][1]} It can fail over once it is in a group.
-            </Alert>
-            <Facts
-              of={{
-                VMs: few(vms),
-                Primary: sourceCluster,
-                Standby: zone.clusters.find((name) => name !== sourceCluster),
-              }}
-            />
-            <Failure error={protect.error} />
+          <div className="plan" aria-live="polite" aria-busy={preview.isFetching}>
+            <Failure error={protect.error ?? preview.error} />
+            {!preview.error && <ProtectReview zone={zone} form={form} plan={plan} />}
           </div>
         </WizardStep>
       </Wizard>
@@ -138,51 +127,56 @@ function ProtectWizard({ zone, first }: Props) {
   );
 }
 
-function Candidates({
-  zone,
-  cluster,
-  chosen,
-  choose,
-}: {
-  zone: string;
-  cluster: string;
-  chosen: string[];
-  choose: (vms: string[]) => void;
-}) {
-  const { data, error } = useQuery({
-    queryKey: ["candidates", zone, cluster],
-    queryFn: () => answer(api.GET("/zones/{zone}/clusters/{cluster}/vms", { params: { path: { zone, cluster } } })),
-    gcTime: 0,
-  });
-  if (error) {
-    return (
-      <Alert isInline variant="info" component="p" title={`Cannot list the VMs of ${cluster}. Type their names.`}>
-        {error.message}
-      </Alert>
-    );
-  }
-  if (!data) return <Spinner size="lg" aria-label="Listing the VMs" />;
-  const path = (vm: Schema["Candidate"]) => `${vm.namespace}/${vm.name}`;
+function verb(form: Form, plan?: Schema["ProtectionPreview"]) {
+  if (plan?.vms.length) return `Protect ${count(plan.vms.length, "VM")}`;
+  return follows(form) ? "Save the rule" : "Protect";
+}
+
+function Terms({ zone, form, set }: { zone: string; form: Form; set: (change: Partial<Form>) => void }) {
+  const exists = useBoard().groups.some((group) => group.zone === zone && group.name === form.group);
   return (
-    <div>
-      <Listing
-        of="unprotected VMs"
-        perPage={5}
-        rows={data}
-        id={path}
-        columns={{
-          VM: (vm) => (
-            <Checkbox
-              id={path(vm)}
-              label={path(vm)}
-              isChecked={chosen.includes(path(vm))}
-              onChange={(_, ticked) =>
-                choose(ticked ? [...chosen, path(vm)] : chosen.filter((other) => other !== path(vm)))
-              }
-            />
-          ),
-          State: (vm) => vm.state,
-        }}
+    <div className="pf-v6-c-form">
+      <Field
+        label={follows(form) ? "Group" : "Group (optional)"}
+        help={exists ? "This group exists." : "The VMs of a group fail over together. A new group is created."}
+        problem={nameProblem(form.group)}
+        value={form.group}
+        onChange={(group) => set({ group })}
+      />
+      {form.by !== "name" && (
+        <Tick
+          label="Follow the rule"
+          help="The group keeps the rule, so VMs that match later join it too. Without a rule, you can protect only a few VMs at once."
+          value={form.follow}
+          onChange={(follow) => set({ follow })}
+        />
+      )}
+      {follows(form) ? (
+        <Choice
+          label="Protecting a running VM restarts it once. Restart it"
+          value={form.restart}
+          onChange={(restart) => set({ restart })}
+          options={RESTARTS}
+        />
+      ) : (
+        <Choice label="First sync" value={form.syncMode} onChange={(syncMode) => set({ syncMode })} options={MODES} />
+      )}
+      {follows(form) && form.restart === "InWindow" && (
+        <div className="pair">
+          <Field
+            label="The window opens"
+            help="A cron expression in UTC. 0 22 * * 6 is Saturday at 22:00."
+            value={form.schedule}
+            onChange={(schedule) => set({ schedule })}
+          />
+          <Field label="It stays open for" value={form.duration} onChange={(duration) => set({ duration })} />
+        </div>
+      )}
+      <Tick
+        label="Copy dependencies"
+        help="Secrets, ConfigMaps and instance types that a VM refers to."
+        value={form.copyDependencies}
+        onChange={(copyDependencies) => set({ copyDependencies })}
       />
     </div>
   );

@@ -1,7 +1,7 @@
 // Approves, pauses, resumes and aborts the run of a recovery plan.
 
 import { answer, api, type Schema } from "../api/client";
-import { Message } from "../parts/Message";
+import { Message, ShowsCommands } from "../parts/Message";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
 type Run = Schema["RunProgress"];
@@ -64,7 +64,10 @@ export function ApproveButton({ run, approval }: { run: Run; approval: Schema["O
     >
       {message && (
         <p>
-          <Message text={message} />
+          {/* The plan's author wrote it, so it is shown as it is. */}
+          <ShowsCommands value>
+            <Message text={message} />
+          </ShowsCommands>
         </p>
       )}
       <p>The approval is recorded with your name, and cannot be taken back.</p>

@@ -1,8 +1,9 @@
 import { useBoard } from "../api/board";
-import { answer, api, type Schema } from "../api/client";
-import { Dialog, Opener } from "../dialogs/Dialog";
+import type { Schema } from "../api/client";
+import { Opener } from "../dialogs/Dialog";
 import { FailoverButton } from "../dialogs/FailoverButton";
 import { GroupEditor } from "../dialogs/GroupEditor";
+import { DeleteGroup } from "../dialogs/Removal";
 import { StartButton } from "../dialogs/SplitBrain";
 import { TestButton } from "../dialogs/TestButton";
 import { LastTest } from "../parts/LastTest";
@@ -13,6 +14,7 @@ import { Verdict } from "../parts/Verdict";
 import { OperationsOf } from "../tables/OperationList";
 import { Points, PointsOfDeletedGroups } from "../tables/Points";
 import { Readiness } from "../tables/Readiness";
+import { Rule } from "../tables/Rule";
 import { Named, Subjects, Summary } from "../tables/Subjects";
 import { bytes, duration } from "../units";
 import { NO_ZONE } from "./Zones";
@@ -44,20 +46,6 @@ export function Groups() {
 export function GroupPage() {
   const group = useNamed(useBoard().groups);
   if (!group) return <Missing what="group" />;
-  const params = { path: { zone: group.zone, group: group.name } };
-  const deletion = (
-    <Dialog
-      title={`Delete group ${group.name}`}
-      verb="Delete"
-      confirm={group.name}
-      submit={() => answer(api.DELETE("/zones/{zone}/groups/{group}", { params })).then(() => "/groups")}
-    >
-      <p>
-        Replication of its {group.contents} continues, but a VM cannot fail over until it is in a group again. The start
-        order and the hooks are lost.
-      </p>
-    </Dialog>
-  );
   const actions = (
     <>
       <StartButton group={group} />
@@ -66,7 +54,7 @@ export function GroupPage() {
       <Opener needs={["group", group.namespace]} dialog={<GroupEditor zone={group.zone} group={group} />}>
         Edit
       </Opener>
-      <Opener needs={["group", group.namespace]} dialog={deletion} variant="link">
+      <Opener needs={["group", group.namespace]} dialog={<DeleteGroup group={group} />} variant="link">
         Delete
       </Opener>
     </>
@@ -89,6 +77,7 @@ export function GroupPage() {
           "Out of sync": bytes(group.outOfSyncBytes),
         }}
       />
+      <Rule key={group.id} of={group} />
       <Section title="Members in start order">
         <Members of={group} />
       </Section>

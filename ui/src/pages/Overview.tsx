@@ -15,7 +15,7 @@ import { Subjects } from "../tables/Subjects";
 type Category = Schema["Category"];
 
 /** The label and the colour of each number. */
-const TILES: Record<Category, [string, Schema["Health"]]> = {
+export const TILES: Record<Category, [string, Schema["Health"]]> = {
   verified: ["Protected and verified", "ok"],
   notVerified: ["Protected, not verified", "unknown"],
   atRisk: ["At risk", "warning"],

@@ -8,6 +8,7 @@ import { label, PointRunButton, StartRunButton } from "../dialogs/StartRun";
 import { ApprovalTerms } from "../parts/Approval";
 import { Select } from "../parts/Field";
 import { Graph } from "../parts/Graph";
+import { LinkButton } from "../parts/LinkButton";
 import { byId, Listing } from "../parts/Listing";
 import { Failure } from "../parts/Message";
 import { Prediction, predicted } from "../parts/Prediction";
@@ -25,11 +26,19 @@ export function Plans() {
   const { plans, runs } = useBoard();
   const isInstalled = useLive().engines.includes("plans");
   return (
-    <Screen title="Recovery plans" about="A plan recovers a service or a site in order, across the engines.">
+    <Screen
+      title="Recovery plans"
+      about="A plan recovers a service or a site in order, across the engines."
+      actions={isInstalled && <LinkButton to="/plans/new">Create a plan</LinkButton>}
+    >
       <div>
         <Listing
           of="plans"
-          hint={isInstalled ? "Create a RecoveryPlan with kubectl." : "Install the chart plan-operator on the hub."}
+          hint={
+            isInstalled
+              ? "Use the button above to create one from what is protected."
+              : "Install the chart plan-operator on the hub."
+          }
           rows={worstFirst(plans)}
           id={byId}
           text={(plan) => [plan.verdict.state, plan.verification.state]}
@@ -77,6 +86,9 @@ export function PlanPage() {
     <>
       <StartRunButton plan={plan} />
       <PointRunButton plan={plan} />
+      <LinkButton variant="secondary" to={`/plans/${plan.namespace}/${plan.name}/edit`}>
+        Edit
+      </LinkButton>
     </>
   );
   return (

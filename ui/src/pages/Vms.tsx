@@ -1,7 +1,8 @@
 import { useBoard } from "../api/board";
-import { answer, api, type Schema } from "../api/client";
-import { Dialog, Opener } from "../dialogs/Dialog";
+import type { Schema } from "../api/client";
+import { Opener } from "../dialogs/Dialog";
 import { ProtectButton } from "../dialogs/ProtectWizard";
+import { Unprotect } from "../dialogs/Removal";
 import { ResolveButton } from "../dialogs/SplitBrain";
 import { ofUnprotection } from "../obstacles";
 import { Disks, Synced } from "../parts/Disks";
@@ -43,16 +44,6 @@ export function Vms() {
 export function VmPage() {
   const vm = useNamed(useBoard().vms);
   if (!vm) return <Missing what="protected VM" />;
-  const unprotect = (
-    <Dialog
-      title={`Stop protecting ${vm.vm}`}
-      verb="Stop protecting"
-      confirm={vm.name}
-      submit={() => answer(api.DELETE("/zones/{zone}/vms/{name}", { params: { path: vm } })).then(() => "/vms")}
-    >
-      <p>The VM restarts, and its replica on {vm.standbyCluster} is deleted. Protecting it again needs a full sync.</p>
-    </Dialog>
-  );
   return (
     <Screen
       title={vm.vm}
@@ -60,7 +51,7 @@ export function VmPage() {
       actions={
         <>
           {vm.splitBrain && <ResolveButton subject={vm} />}
-          <Opener needs={["protect", vm.namespace]} unavailable={ofUnprotection(vm)} dialog={unprotect}>
+          <Opener needs={["protect", vm.namespace]} unavailable={ofUnprotection(vm)} dialog={<Unprotect vm={vm} />}>
             Stop protecting
           </Opener>
         </>

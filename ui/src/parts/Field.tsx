@@ -23,10 +23,14 @@ interface Control<T> {
 export function Field({
   label,
   help,
+  problem,
   onChange,
   ...input
-}: Control<string> & { help?: string } & Pick<TextInputProps, "type" | "placeholder" | "min" | "max">) {
-  const id = useId();
+}: Control<string> & { help?: string; problem?: string } & Pick<
+    TextInputProps,
+    "type" | "placeholder" | "min" | "max"
+  >) {
+  const [id, note] = [useId(), problem ?? help];
   return (
     <FormGroup label={label} fieldId={id}>
       <TextInput
@@ -34,14 +38,15 @@ export function Field({
         autoComplete="off"
         autoCapitalize="off"
         spellCheck={false}
-        aria-describedby={help && `${id}-help`}
+        validated={problem ? "error" : "default"}
+        aria-describedby={note && `${id}-help`}
         onChange={(_, text) => onChange(text)}
         {...input}
       />
-      {help && (
+      {note && (
         <FormHelperText>
           <HelperText id={`${id}-help`}>
-            <HelperTextItem>{help}</HelperTextItem>
+            <HelperTextItem variant={problem ? "error" : "default"}>{note}</HelperTextItem>
           </HelperText>
         </FormHelperText>
       )}

@@ -20,6 +20,8 @@ export function Graph<T extends Dependent>({ label, steps, tone, state, details 
   const id = useId();
   const rows = layOut(steps);
   const width = Math.max(1, ...rows.map((row) => row.length));
+  // Steps without any order need no lines, so they can wrap.
+  const isParallel = rows.length === 1;
   // A slot spans two columns, so that every row can be centred.
   const centre = (row: Slot<T>[], index: number) => width - row.length + 2 * index + 1;
   const lines = (row: Slot<T>[], above: Slot<T>[]) =>
@@ -30,7 +32,7 @@ export function Graph<T extends Dependent>({ label, steps, tone, state, details 
       }),
     );
   const item = ({ name, step, after }: Slot<T>, column: number) => {
-    const style = { gridColumn: `${column} / span 2` };
+    const style = isParallel ? undefined : { gridColumn: `${column} / span 2` };
     if (!step) return <li key={`line ${name}`} className="passing" style={style} aria-hidden />;
     return (
       <li key={name} id={`${id}-${name}`} tabIndex={-1} className={`step ${tone(step) ?? ""}`} style={style}>
@@ -55,8 +57,13 @@ export function Graph<T extends Dependent>({ label, steps, tone, state, details 
     );
   };
   return (
-    // biome-ignore lint/a11y/noNoninteractiveTabindex: a wide graph scrolls, also by keyboard
-    <ol className="graph" aria-label={label} tabIndex={0} style={{ "--columns": 2 * width } as React.CSSProperties}>
+    <ol
+      className={isParallel ? "graph parallel" : "graph"}
+      aria-label={label}
+      // biome-ignore lint/a11y/noNoninteractiveTabindex: a wide graph scrolls, also by keyboard
+      tabIndex={0}
+      style={{ "--columns": 2 * width } as React.CSSProperties}
+    >
       {rows.map((row, depth) => (
         <Fragment key={depth}>
           {depth > 0 && (

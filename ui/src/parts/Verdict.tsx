@@ -48,7 +48,9 @@ const LOSSES = {
 };
 
 /** What a loss of the active cluster would cost. */
-export function Exposure({ of: { exposure, verdict } }: { of: Schema["Subject"] }) {
+export function Exposure({ of }: { of: Schema["Subject"] | Schema["Group"] }) {
+  const { exposure, verdict } = of;
+  if ("members" in of && of.members.length === 0) return "No VM is protected yet";
   if (exposure.lost !== "since") return LOSSES[exposure.lost];
   // What is down may have stopped writing, so an age that goes on rising would say too much.
   return verdict.health === "critical" ? (

@@ -1,0 +1,216 @@
+// From an installed zone to a report, without a terminal. The commands here only stand for the VMs' owners, a colleague and Git.
+
+import { readFileSync } from "node:fs";
+import { expect, type Page } from "@playwright/test";
+import { confirm, go, logIn, look, row, state, test } from "./browser";
+import { apply, Lab } from "./lab";
+
+const lab = new Lab();
+
+/** The command that creates these VMs in the namespace erp, each with one disk. */
+function vms(tier: string, names: string[], disk: object = { disk: { bus: "virtio" } }) {
+  const items = names.flatMap((name) => {
+    const metadata = { name, namespace: "erp", labels: { tier } };
+    const resources = { requests: { storage: "64Mi" } };
+    const claim = { storageClassName: "lab-block", accessModes: ["ReadWriteOnce"], volumeMode: "Block", resources };
+    const guest = {
+      domain: { devices: { disks: [{ name: "root", ...disk }] }, resources: { requests: { memory: "128Mi" } } },
+      volumes: [{ name: "root", persistentVolumeClaim: { claimName: name } }],
+    };
+    const spec = { runStrategy: "Always", template: { spec: guest } };
+    return [
+      { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec: claim },
+      { apiVersion: "kubevirt.io/v1", kind: "VirtualMachine", metadata, spec },
+    ];
+  });
+  return `${apply({ apiVersion: "v1", kind: "List", items })} --context east`;
+}
+
+const next = (page: Page) => page.getByRole("button", { name: "Next", exact: true }).click();
+const planOnHub = (field: string) => lab.run(`kubectl -n dr-plans get rplan erp -o jsonpath='{${field}}'`);
+
+async function open(page: Page, list: string, table: string) {
+  await logIn(page, lab);
+  await go(page, list);
+  await row(page, table, "erp").getByRole("link", { name: "erp", exact: true }).click();
+}
+
+async function download(page: Page, link: string) {
+  const started = page.waitForEvent("download");
+  await page.getByRole("link", { name: link }).click();
+  const file = await started;
+  return { name: file.suggestedFilename(), text: readFileSync(await file.path(), "utf8") };
+}
+
+test.describe.configure({ mode: "serial" });
+test.beforeAll(async () => {
+  test.setTimeout(600_000);
+  await lab.start("--all");
+  await lab.run(`
+    kubectl create namespace dr-metro
+    for site in east west; do
+      kubectl -n dr-metro create secret generic $site-kubeconfig --from-file=kubeconfig=$LAB/zone-$site.kubeconfig
+      kubectl --context $site apply -f charts/zone-points-access.yaml
+    done
+    kubectl apply -f examples/site-recovery/1-zone.yaml
+    kubectl --context east create namespace erp
+    ${vms("gold", ["app-1", "app-2", "app-3", "app-4", "app-5", "app-6"])}
+    ${vms("gold", ["legacy"], { lun: {} })}
+    ${vms("test", ["sandbox"])}
+    kubectl --context east -n erp wait --for=condition=Ready vm --all --timeout=3m
+    kubectl -n dr-metro wait --for=condition=Ready pz/metro --timeout=3m`);
+});
+test.afterAll(() => lab.stop());
+
+test("VMs are protected by label into a group, and the page need not stay open", async ({ page, context }) => {
+  await logIn(page, lab);
+  await go(page, "Virtual machines");
+  await page.getByRole("button", { name: "Protect VMs in metro" }).click();
+  await page.getByRole("button", { name: "erp (8 VMs)" }).click();
+  await page.getByRole("button", { name: "tier=gold (7 VMs)" }).click();
+  await look(page, "wizard-by-label");
+  await next(page);
+  await page.getByRole("textbox", { name: "Group" }).fill("erp");
+  await page.getByLabel("Follow the rule").uncheck();
+  await next(page);
+  const dialog = page.getByRole("dialog");
+  await expect(dialog).toContainText("All 6 VMs would restart at once");
+  await expect(dialog.getByRole("button", { name: "Protect 6 VMs" })).toBeDisabled();
+
+  await page.getByRole("button", { name: "Back" }).click();
+  await page.getByLabel("Follow the rule").check();
+  await page.getByRole("radio", { name: "In a window" }).check();
+  await look(page, "wizard-restarts");
+  await page.getByLabel("The window opens").fill("on Saturday");
+  await next(page);
+  await expect(dialog).toContainText("spec.rule.window.schedule");
+
+  await page.getByRole("button", { name: "Back" }).click();
+  await page.getByRole("radio", { name: "Now", exact: true }).check();
+  await next(page);
+  await expect(dialog).toContainText("7 VMs selected: 6 to protect, 0 already protected or begun, 1 left out.");
+  await expect(dialog).toContainText("6 VMs, 4 at a time, now");
+  await expect(dialog).toContainText(/erp\/legacy: .*LUN/);
+  await look(page, "wizard-preview");
+  await confirm(page, "Protect 6 VMs");
+  await expect(page.getByRole("progressbar", { name: /of 7 VMs protected/ })).toBeVisible();
+  await look(page, "rule-begun");
+  const address = page.url();
+  await page.close();
+
+  await lab.run("kubectl -n dr-metro wait pg/erp --for=jsonpath='{.status.rule.protected}'=6 --timeout=5m");
+  const later = await context.newPage();
+  await later.goto(address);
+  await expect(later.getByRole("progressbar", { name: "6 of 7 VMs protected, 1 left out" })).toBeVisible();
+  await expect(state(later)).toHaveText("Protected");
+  await look(later, "rule");
+  await lab.run(`kubectl --context east -n erp delete vm legacy; ${vms("gold", ["app-7"])}`);
+  await expect(later.getByRole("progressbar", { name: "7 of 7 VMs protected" })).toBeVisible();
+});
+
+test("points are turned on", async ({ page }) => {
+  await open(page, "Protection groups", "groups");
+  await page.getByRole("button", { name: "Keep points" }).click();
+  await page.getByLabel("Take a point every").fill("4h");
+  await page.getByLabel("Keep points for").fill("1d");
+  await confirm(page, "Save");
+  await expect(row(page, "recovery points", "Restore").first()).toBeVisible();
+});
+
+test("a plan is created from what is protected, and tested", async ({ page }) => {
+  await logIn(page, lab);
+  await go(page, "Plans and runs");
+  await page.getByRole("link", { name: "Create a plan" }).click();
+  await page.getByLabel("Name", { exact: true }).fill("erp");
+  await look(page, "plan-new");
+  await page.getByRole("button", { name: "Continue" }).click();
+  await page.getByRole("button", { name: "Add an approval" }).click();
+  await page.getByRole("button", { name: "Change step approval" }).click();
+  await page.getByRole("checkbox", { name: "erp" }).click();
+  await expect(page.getByRole("list", { name: "Steps" })).toContainText("After erp");
+  await expect(page.getByRole("textbox", { name: "YAML" })).toHaveValue(/dependsOn:\s+- erp/);
+  await look(page, "plan-editor");
+  await page.getByRole("button", { name: "Create", exact: true }).click();
+  await expect(state(page)).toHaveText("Ready");
+  expect(await planOnHub(".spec.recovery.kubeconfigSecretRef.name")).toBe("west");
+
+  await page.getByRole("button", { name: "Start a run: erp" }).click();
+  await expect(page.getByRole("radio", { name: "Test on west" })).toBeChecked();
+  await confirm(page, "Start the test");
+  await expect(state(page)).toHaveText("Completed");
+});
+
+test("the report has the group with its points and its test, and the VM that is not protected", async ({ page }) => {
+  await logIn(page, lab);
+  await go(page, "Reports");
+  await expect(row(page, "workloads", "7 VMs")).toContainText(/erp.*1 point.*Passed/);
+  await expect(row(page, "unprotected VMs", "erp/sandbox")).toBeVisible();
+  await look(page, "reports");
+  for (const format of ["html", "csv", "json"]) {
+    const { name, text } = await download(page, `Download ${format.toUpperCase()}`);
+    expect(name).toMatch(new RegExp(`^dr-report-.*\\.${format}$`));
+    expect(text).toContain("erp/sandbox");
+  }
+});
+
+test("deleting the group first names its plan and its points, and no command", async ({ page }) => {
+  await open(page, "Protection groups", "groups");
+  await page.getByRole("button", { name: "Delete" }).click();
+  await expect(page.getByRole("dialog")).toContainText(/plan\/dr-plans\/erp has it in step erp.*1 recovery point/);
+  await look(page, "group-delete");
+});
+
+test("the rule is changed, and then removed without its members", async ({ page }) => {
+  const ofGroup = (field: string) => lab.run(`kubectl -n dr-metro get pg erp -o jsonpath='{${field}}'`);
+  await open(page, "Protection groups", "groups");
+  await page.getByRole("button", { name: "Change the rule" }).click();
+  await page.getByRole("radio", { name: "All", exact: true }).check();
+  await next(page);
+  await page.getByRole("radio", { name: "At its next stop" }).check();
+  await next(page);
+  await expect(page.getByRole("dialog")).toContainText("This replaces the rule of group erp");
+  await look(page, "wizard-changed-rule");
+  await confirm(page, "Protect 1 VM");
+  await expect(page.getByRole("progressbar", { name: "7 of 8 VMs protected, 1 waiting" })).toBeVisible();
+  await page.getByRole("button", { name: "Stop following" }).click();
+  await confirm(page, "Stop following");
+  await expect(page.getByRole("heading", { name: "Rule" })).toBeHidden();
+  expect(await ofGroup(".spec.rule")).toBe("");
+  expect((await ofGroup(".spec.members[*].protectionRequestRef")).split(" ")).toHaveLength(7);
+});
+
+test.describe(() => {
+  // Chromium logs the refusal.
+  test.use({ cutsTheWire: true });
+  test("an edit names its mistake, overwrites no other, and is left to Git if that has the plan", async ({ page }) => {
+    await open(page, "Plans and runs", "plans");
+    await page.getByRole("link", { name: "Edit" }).click();
+    const [yaml, save] = [page.getByRole("textbox", { name: "YAML" }), page.getByRole("button", { name: "Save" })];
+    const replace = async (old: string, text: string) => yaml.fill((await yaml.inputValue()).replace(old, text));
+    await replace("dependsOn", "dependOn");
+    await expect(page.getByRole("main")).toContainText("spec.steps[1].dependOn: unknown field");
+    await expect(save).toBeDisabled();
+    await look(page, "plan-mistake");
+    await replace("dependOn", "dependsOn");
+    await replace("900", "600");
+    await lab.run(`kubectl -n dr-plans patch rplan erp --type merge -p '{"spec":{"test":{"schedule":"@yearly"}}}'`);
+    await save.click();
+    await expect(page.getByRole("main")).toContainText("was changed in the meantime");
+    await look(page, "plan-conflict");
+    await page.getByRole("button", { name: "Discard my changes and reload" }).click();
+    await expect(yaml).toHaveValue(/@yearly/);
+    await replace("900", "600");
+    await save.click();
+    await expect(state(page)).toHaveText("Ready");
+    expect(await planOnHub(".spec.steps[0].timeoutSeconds")).toBe("600");
+
+    await lab.run("kubectl -n dr-plans label rplan erp kustomize.toolkit.fluxcd.io/name=recovery");
+    await page.getByRole("link", { name: "Edit" }).click();
+    await replace("600", "300");
+    await expect(page.locator(".diff")).toContainText(/- +timeoutSeconds: 600\s+\+ +timeoutSeconds: 300/);
+    await expect(save).toHaveCount(0);
+    await look(page, "plan-from-git");
+    expect((await download(page, "Download the YAML")).text).toContain("timeoutSeconds: 300");
+    expect(await planOnHub(".spec.steps[0].timeoutSeconds")).toBe("600");
+  });
+});
