@@ -35,7 +35,7 @@ rules:
       - replicationgroupstatuses/status
     verbs: ["patch"]
   {{- if not .Values.withoutRestoreRequests }}
-  # A restore protects the VMs that it has recreated. The zone's status lists the points of deleted groups.
+  # A restore and a group's rule create ProtectionRequests. The zone's status lists the points of deleted groups.
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["restorerequests"]
     verbs: ["get", "list", "watch", "patch"]

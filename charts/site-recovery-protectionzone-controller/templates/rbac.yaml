@@ -64,7 +64,7 @@ rules:
     resourceNames: ["farshore-kinds"]
     verbs: ["get"]
   # What else it does in a zone's namespace: the default policy. The manager creates the groups that it adopts,
-  # and the requests of restored VMs.
+  # and the requests of restored VMs and of the groups' rules.
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["drbdreplicationpolicies", "protectiongroups", "protectionrequests"]
     verbs: ["create"]

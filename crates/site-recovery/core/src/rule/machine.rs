@@ -15,6 +15,7 @@ pub const FIELDS: &[&str] = &[
     "/metadata/deletionTimestamp",
     "/metadata/labels",
     "/status/printableStatus",
+    "/status/ready",
 ];
 
 /// A VirtualMachine on one cluster.
@@ -25,6 +26,8 @@ pub struct Machine {
     pub(super) labels: BTreeMap<String, String>,
     /// Only a hint: the request checks for itself that the VM is at rest.
     pub(super) is_stopped: bool,
+    /// With a readiness probe, whether its guest has booted.
+    pub(super) is_ready: bool,
     pub(super) is_deleted: bool,
     pub(super) is_replica: bool,
     /// Whether a request, of any zone, has marked it.
@@ -50,6 +53,7 @@ struct Spec {
 #[serde(default, rename_all = "camelCase")]
 struct Status {
     printable_status: Value,
+    ready: Value,
 }
 
 impl From<Stored> for Machine {
@@ -63,6 +67,7 @@ impl From<Stored> for Machine {
         Self {
             vm: VmRef::of(&metadata),
             is_stopped: status.printable_status == "Stopped",
+            is_ready: status.ready == true,
             is_deleted: metadata.deletion_timestamp.is_some(),
             is_replica: crate::vm::is_replica(&json!({"metadata": metadata, "spec": spec})),
             is_marked: !meta::annotation(&metadata, PROTECTED_BY).is_empty(),

@@ -255,12 +255,18 @@ impl Round<'_> {
     fn load(&self) -> Load {
         let name = meta::name(&self.seen.group.metadata);
         let begun = BTreeSet::from_iter(self.begun().map(|(_, it)| &it.metadata.name));
+        let machines = self.seen.machines.get(self.source).and_then(Seen::present);
+        let booting = machines
+            .into_iter()
+            .flatten()
+            .filter(|it| !it.is_ready && !it.is_stopped);
+        let booting = BTreeSet::from_iter(booting.map(|it| &it.vm));
         let mut load = Load::default();
         for request in &self.seen.requests {
             let is_own = permit::issuer(request)
                 .is_some_and(|it| it == name || begun.contains(&request.metadata.name));
             if is_own && request.metadata.deletion_timestamp.is_none() {
-                load.add(request, self.now);
+                load.add(request, booting.contains(&request.vm()), self.now);
             }
         }
         // A prepared VM that gets no permit must not keep its place in the queue.

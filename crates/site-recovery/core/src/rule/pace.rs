@@ -14,6 +14,8 @@ pub const MOST_FAILURES: usize = 4;
 pub(super) const PERMIT: SignedDuration = SignedDuration::from_mins(2);
 /// A request that has stopped its VM at the end of its permit has reported that within this time.
 const REPORTED_WITHIN: SignedDuration = SignedDuration::from_secs(30);
+/// A guest that is not ready this long after its permit no longer holds up the others.
+const READY_WITHIN: SignedDuration = SignedDuration::from_mins(10);
 /// A request that is not prepared after this time, such as that of a paused VM, no longer holds up the others.
 const PREPARED_WITHIN: SignedDuration = SignedDuration::from_mins(10);
 /// Where restarts may come at any time, at most so many VMs are under way for each that may be down. That fills the link.
@@ -78,12 +80,16 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub fn add(&mut self, request: &ProtectionRequest, now: Timestamp) {
+    /// A request reports its VM as started once the instance runs. While the guest boots, it still counts as down.
+    pub fn add(&mut self, request: &ProtectionRequest, is_booting: bool, now: Timestamp) {
+        let was_restarted =
+            permit::expiry(request).is_some_and(|end| now.duration_since(end) < READY_WITHIN);
         let created = request.metadata.creation_timestamp.as_ref();
         let is_recent = created.is_none_or(|at| now.duration_since(at.0) < PREPARED_WITHIN);
         self.rolled_back += usize::from(crate::protection::is_rolled_back(request));
         match Stage::of(request) {
             _ if is_down(request, now) => self.down += 1,
+            Stage::Syncing | Stage::Protected if was_restarted && is_booting => self.down += 1,
             Stage::Restarting => self.preparing += usize::from(is_recent),
             Stage::Waiting => self.prepared += 1,
             Stage::Syncing => self.syncing += 1,

@@ -47,7 +47,7 @@ fn at_once() -> Observed {
 fn put_vm(seen: &mut Observed, cluster: &str, name: &str, edit: impl Fn(&mut Value)) {
     let mut vm = json!({
         "metadata": {"namespace": "erp", "name": name, "labels": {"tier": "gold"}},
-        "spec": {"runStrategy": "Always"}, "status": {"printableStatus": "Running"},
+        "spec": {"runStrategy": "Always"}, "status": {"printableStatus": "Running", "ready": true},
     });
     edit(&mut vm);
     let Some(Seen::Present(all)) = seen.machines.get_mut(cluster) else {
@@ -164,6 +164,22 @@ fn the_next_vms_are_prepared_while_the_last_ones_restart() {
     put_request(&mut seen, "b", "Syncing");
     assert_eq!(round(&mut seen), "permit c until 12:02");
     assert_eq!(seen.group.spec.members, []);
+}
+
+#[test]
+fn a_guest_keeps_its_place_while_it_boots_but_not_for_ever() {
+    let mut seen = world(json!({"restart": "Now", "maxConcurrentRestarts": 1}));
+    add_vms(&mut seen, "next");
+    put_request(&mut seen, "next", "prepared");
+    put_vm(&mut seen, "east", "slow", |vm| {
+        vm["status"]["ready"] = json!(false)
+    });
+    let permit = [(RESTART_UNTIL.into(), NOON.into())];
+    put_request(&mut seen, "slow", "Syncing")
+        .metadata
+        .annotations = Some(permit.into());
+    assert_eq!(round_at(&mut seen, 9), "");
+    assert_eq!(round_at(&mut seen, 10), "permit next until 12:12");
 }
 
 #[test]

@@ -1,15 +1,17 @@
 //! A group's rule protects the VMs that match it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
 use farshore_chart::PROTECTIONZONE_CONTROLLER;
 use farshore_lab::bench::Marks;
-use farshore_lab::objects::{Objects, condition, items};
+use farshore_lab::objects::{Objects, condition, is_deleting, items, name_of};
 use farshore_lab::profile::{GIB, Profile};
 use farshore_site_recovery_api::meta::images::TSR_MANAGER;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::{Virtctl, Vm, wait_for_guest};
+use futures::StreamExt;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -56,27 +58,35 @@ fn refusals(group: &Value) -> Value {
     all.map(|it| json!([it["name"], it["reason"]])).collect()
 }
 
-/// The most VMs that were down together, and the longest downtime.
-fn downtimes(lab: &SiteRecoveryLab, vms: &[Vm]) -> (usize, Duration) {
-    let ledger = lab.guests.ledger();
-    let longest = |vm: &Vm| {
-        ledger
-            .gaps(&vm.key())
-            .into_iter()
-            .max_by_key(|it| it.to - it.from)
-            .unwrap()
-    };
-    let all = Vec::from_iter(vms.iter().map(longest));
-    let down_at = |at: Instant| {
-        all.iter()
-            .filter(|it| (it.from..it.to).contains(&at))
-            .count()
-    };
-    let together = all.iter().map(|it| down_at(it.from)).max().unwrap();
-    (
-        together,
-        all.iter().map(|it| it.to - it.from).max().unwrap(),
-    )
+/// Does the work. Returns the most VMs that were down together on east meanwhile, and the longest downtime: from the order to
+/// stop until the next instance is Ready.
+async fn downtimes(
+    lab: &SiteRecoveryLab,
+    work: impl Future<Output = Result<()>>,
+) -> Result<(usize, Duration)> {
+    let mut changes = lab.objects("east", "VirtualMachineInstance", "").changes();
+    let (mut down, mut together, mut longest) = (BTreeMap::new(), 0, Duration::ZERO);
+    let (mut work, mut has_ended) = (Box::pin(work), false);
+    while !has_ended || !down.is_empty() {
+        tokio::select! {
+            biased;
+            Some((instance, gone)) = changes.next() => {
+                let name = name_of(&instance).to_owned();
+                if gone || is_deleting(&instance) {
+                    down.entry(name).or_insert_with(Instant::now);
+                } else if condition(&instance, "Ready")["status"] == "True" && let Some(since) = down.remove(&name) {
+                    longest = longest.max(since.elapsed());
+                }
+                together = together.max(down.len());
+            }
+            result = &mut work, if !has_ended => {
+                result?;
+                has_ended = true;
+            }
+            () = pass(600), if has_ended => anyhow::bail!("still down: {down:?}"),
+        }
+    }
+    Ok((together, longest))
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,16 +116,15 @@ async fn a_rule_from_git_protects_vms_in_turn_and_follows_its_group_to_the_other
     assert!(said.contains("at least 1 item"), "{said}");
 
     let in_git = manifest(json!({"restart": "Now", "maxConcurrentRestarts": 1}));
-    user(lab).apply("hub", &in_git).await?;
-    rule_has(lab, json!({"protected": 1})).await?;
-    assert!(!lab.processes.restart(TSR_MANAGER).is_empty());
-    let group = rule_has(
-        lab,
-        json!({"matched": 4, "protected": 3, "reason": "Complete"}),
-    )
-    .await?;
+    let protect = async {
+        user(lab).apply("hub", &in_git).await?;
+        rule_has(lab, json!({"protected": 1})).await?;
+        assert!(!lab.processes.restart(TSR_MANAGER).is_empty());
+        rule_has(lab, json!({"protected": 3})).await.map(drop)
+    };
+    assert_eq!(downtimes(lab, protect).await?.0, 1);
+    let group = rule_has(lab, json!({"matched": 4, "reason": "Complete"})).await?;
     assert_eq!(refusals(&group), json!([["diskless", "RequestFailed"]]));
-    assert_eq!(downtimes(lab, &vms).0, 1);
     user(lab).group_ready("erp").await?;
 
     user(lab).apply("hub", &in_git).await?;
@@ -265,7 +274,7 @@ async fn a_fleet_is_protected_at_the_speed_of_the_link_in_virtual_time() -> Resu
     let (count, gib) = (size("FLEET_VMS", 200), size("FLEET_GIB", 100));
     let mut options = options().with_profile(Profile::Production);
     options.nodes = (count as usize).div_ceil(50).max(2);
-    // Hours pass, and each write costs processor time. A downtime is measured to within this.
+    // Hours pass, and each write costs processor time.
     options.timings.guest_write = Duration::from_secs(10);
     let lab = &with_zone(lab_from(options).await).await;
     let figures = lab.profile.figures();
@@ -278,31 +287,31 @@ async fn a_fleet_is_protected_at_the_speed_of_the_link_in_virtual_time() -> Resu
     for vm in &vms {
         user(lab).create_vm_with("east", vm, |_| {}, edit).await?;
     }
-    let unprotected = [Vm::new("erp", "reference", 1, 32)];
-    user(lab)
-        .create_vm_with("east", &unprotected[0], |_| {}, wait_for_guest)
-        .await?;
     pass(30).await;
     lab.until_all("east", "VirtualMachineInstance", "Ready")
         .await?;
-    pass(30).await;
-    user(lab)
-        .virtctl("east", &unprotected[0], Virtctl::Restart)
-        .await?;
+    let by_hand = async {
+        user(lab).virtctl("east", &vms[0], Virtctl::Restart).await?;
+        pass(10).await;
+        Ok(())
+    };
+    let (_, restart) = downtimes(lab, by_hand).await?;
 
     let (began, groups) = (Instant::now(), user(lab).hub("ProtectionGroup"));
-    user(lab)
-        .apply("hub", &manifest(json!({"restart": "Now"})))
-        .await?;
-    let is_done = |group: &Value| group["status"]["rule"]["protected"] == count;
-    let poll = (Duration::from_secs(10), Duration::from_hours(96));
-    groups.until("erp", poll, &is_done).await?;
+    let protect = async {
+        user(lab)
+            .apply("hub", &manifest(json!({"restart": "Now"})))
+            .await?;
+        let is_done = |group: &Value| group["status"]["rule"]["protected"] == count;
+        let poll = (Duration::from_secs(10), Duration::from_hours(96));
+        groups.until("erp", poll, &is_done).await.map(drop)
+    };
+    let (together, longest) = downtimes(lab, protect).await?;
     let took = began.elapsed().as_secs();
 
     // The guests' writes share the link. The VMs begin to replicate one after the other, so half of them do on average.
     let rate = figures.link_rate.unwrap() - figures.guest_write_rate * u64::from(count) / 2;
     let needed = u64::from(count * gib) * GIB / rate;
-    let (restart, (together, longest)) = (downtimes(lab, &unprotected).1, downtimes(lab, &vms));
     println!(
         "{count} VMs of {gib} GiB: protected after {took} s, {:.2} times the {needed} s that the link needs. At most {together} were down together, the longest for {} s; a restart takes {} s.",
         took as f64 / needed as f64,
