@@ -61,6 +61,9 @@ fn describe(path: &str, schema: &Value, optional: bool, lines: &mut Lines) {
 /// Adds for each line of a field the weaker ones that it implies, so that a field may become optional or free.
 fn with_weaker(lines: &Lines) -> Lines {
     let mut all = lines.clone();
+    // A default changes nothing for a field that was required, because every object has set it.
+    let defaulted = lines.iter().filter_map(|line| line.split_once(" default="));
+    all.extend(defaulted.map(|(field, _)| field.replacen(" optional", "", 1)));
     for word in [" optional", " free", " open"] {
         all.extend(Vec::from_iter(
             all.iter().map(|line| line.replacen(word, "", 1)),
