@@ -199,7 +199,9 @@ mod tests {
         let mut all = group("shop", 1);
         all.extend([config(), instance("shop"), instance("a"), instance("b")]);
         all.push(disaster_group("both", &["a", "b"]));
-        all.extend([policy(), member("pay"), member("tax"), drpc("solo.v2")]);
+        let mut solo = drpc("solo");
+        solo["metadata"]["name"] = "solo.v2".into();
+        all.extend([policy(), member("pay"), member("tax"), solo]);
         let spec = drafted(&all, "east", None).unwrap().spec;
         let steps = spec.steps.iter();
         let steps = Vec::from_iter(steps.map(|it| format!("{} {}", it.name, named(it).len())));
