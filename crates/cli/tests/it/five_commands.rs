@@ -39,12 +39,12 @@ fn five_commands_lead_from_labelled_vms_to_the_report_that_the_console_has_too()
     let report = page.follow("-o json", &[]);
     has_what_was_done(&serde_json::from_str(&report).unwrap());
     page.follow("-o csv", &[]);
-    page.finish();
 
     for flags in ["--since soon", "--since 2999-01-01T00:00:00Z", "-o yaml"] {
         t.exits(2, &format!("kubectl dr report {flags}"));
     }
     the_console_has_the_same(&t);
+    page.finish();
     assert!(t.close());
 }
 
@@ -79,15 +79,15 @@ fn has_what_was_done(report: &Value) {
 fn lasting(report: &str) -> Value {
     let report: Value = serde_json::from_str(report).unwrap();
     let of_workloads = ["/id", "/targets", "/lastTest", "/points/schedule", "/plans"];
+    let fields = [
+        "since",
+        "generatedFor",
+        "clusters",
+        "unknown",
+        "unprotectedVms",
+    ];
     json!([
-        [
-            "since",
-            "generatedFor",
-            "clusters",
-            "unknown",
-            "unprotectedVms"
-        ]
-        .map(|it| &report[it]),
+        fields.map(|it| &report[it]),
         of_workloads.map(|it| each(&report["workloads"], it)),
         each(&report["vms"], "/vm"),
         each(&report["plans"], "/lastPassedTest"),

@@ -8,7 +8,7 @@ use super::labels::{self, reference, references};
 use super::model::{
     PeriodReport, ReportOperation, ReportPlan, ReportTest, ReportVm, ReportWorkload,
 };
-use crate::board::Verdict;
+use crate::board::{Health, Verdict};
 
 /// Declares the columns once, so that the header and the rows cannot differ.
 macro_rules! columns {
@@ -155,8 +155,13 @@ fn plan(own: &ReportPlan) -> Row {
         predicted_rto_seconds: given(own.predicted_rto_seconds),
         ..Row::new("plan", reference(&own.id))
     };
-    row.with_verdict(&own.verdict)
-        .with_test(own.last_passed_test.as_ref())
+    let mut row = row.with_verdict(&own.verdict);
+    // A later test has failed, so the one that passed is not the last.
+    if own.verification.health == Health::Critical {
+        row.last_test = "Failed".into();
+        return row;
+    }
+    row.with_test(own.last_passed_test.as_ref())
 }
 
 fn vm(own: &ReportVm) -> Row {

@@ -1,5 +1,6 @@
 //! The report of a period, from manifests in place of a hub.
 
+use farshore_api::restore::POINT_RESTORED;
 use farshore_workloads::board::operations::with_requester;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::report::{Format, PeriodReport, Records};
@@ -194,6 +195,7 @@ fn operations_have_their_requester_approver_and_result() {
     step["metadata"]["labels"] = json!({farshore_plan_api::RUN: "run"});
     restore["metadata"]["annotations"] =
         json!({farshore_api::restore::POINT: "early", "farshore/requested-by": "rita"});
+    restore["status"]["conditions"] = json!([condition(POINT_RESTORED, "True")]);
     let report = json_of(&[zone(1), vec![failover("old", "08"), restore, step, run("")]].concat());
     let all = report["operations"].as_array().unwrap();
     let rows = Value::from_iter(

@@ -229,7 +229,7 @@ fn workloads(page: &mut Document, report: &PeriodReport) {
         ],
         report.workloads.iter().map(row),
     );
-    page.note("Farshore has no setting for an RTO target, so compare the measured RTO with your own. The worst RPO is an upper bound. A first sync counts as a violation, and so can the seconds for which a test or a recovery point holds replication.");
+    page.note("Farshore has no setting for an RTO target, so compare the measured RTO with your own. The worst RPO is an upper bound. A first sync can count as a violation, and so can the seconds for which a test or a recovery point holds replication.");
 }
 
 fn workload(own: &ReportWorkload) -> [Cell; 6] {
@@ -263,11 +263,9 @@ fn test(test: Option<&ReportTest>) -> Cell {
 fn points(workload: &ReportWorkload) -> Cell {
     let own = &workload.points;
     let mut cell = match own.points.last().zip(own.points.first()) {
-        Some((oldest, newest)) => Cell::new(count(own.points.len(), "point")).detail(format!(
-            "From {} to {}",
-            moment(oldest.time.0),
-            moment(newest.time.0)
-        )),
+        Some((oldest, newest)) => Cell::new(count(own.points.len(), "point"))
+            .detail(format!("Oldest: {}", moment(oldest.time.0)))
+            .detail(format!("Newest: {}", moment(newest.time.0))),
         None => Cell::new("None"),
     };
     let verified = own
