@@ -334,7 +334,7 @@ fn an_original_is_deleted_after_a_failover_only_if_it_is_the_one_that_was_copied
             original(p)["labels"]["velero.io/exclude-from-backup"] = "true".into()
         }),
         ("is accepted", |p| {
-            p.seen.instance = typed(&json!({"annotations": {"farshore.io/accept": "Widget/a"}}))
+            p.seen.instance = typed(json!({"annotations": {"farshore.io/accept": "Widget/a"}}))
         }),
     ];
     for (why, change) in cases {
