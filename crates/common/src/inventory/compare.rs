@@ -1,6 +1,6 @@
 //! The differences between what a workload has and what its other site has.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use schemars::JsonSchema;
@@ -46,6 +46,9 @@ pub struct Entry {
     /// Of a binding: its role with each subject. Any binding on the other site may grant these.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub grants: Vec<String>,
+    /// Of a CRD: the fields of the application's objects that it lacks on the other site.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dropped_fields: Vec<String>,
 }
 
 impl Entry {
@@ -59,6 +62,13 @@ impl Entry {
             kind: self.kind.clone(),
             plural: self.plural.clone(),
             is_namespaced: !self.namespace.is_empty(),
+        }
+    }
+
+    fn describe(&self) -> String {
+        match self.dropped_fields.join(", ") {
+            fields if fields.is_empty() => self.id().to_string(),
+            fields => format!("{} (it would drop {fields})", self.id()),
         }
     }
 
@@ -112,6 +122,7 @@ impl Inventory {
             plural: item.resource.plural.clone(),
             digest: item.digest.clone().unwrap_or_default(),
             grants: item.grants.iter().filter(is_ours).cloned().collect(),
+            dropped_fields: Vec::new(),
         }
     }
 
@@ -197,14 +208,14 @@ pub fn problem(
     resource: &str,
     workload: &ObjectMeta,
 ) -> Option<Problem> {
-    let all = differences.iter().map(|it| (it.state, it.entry.id()));
-    let open = BTreeSet::from_iter(all.filter(|(_, id)| !is_accepted(workload, id)));
+    let all = (differences.iter()).map(|it| ((it.state, it.entry.id()), &it.entry));
+    let open = BTreeMap::from_iter(all.filter(|((_, id), _)| !is_accepted(workload, id)));
     if open.is_empty() {
         return None;
     }
-    let shown = Vec::from_iter(open.iter().take(MOST_NAMES));
+    let shown = Vec::from_iter(open.keys().take(MOST_NAMES));
     let clauses = shown.chunk_by(|a, b| a.0 == b.0).map(|same| {
-        let names = Vec::from_iter(same.iter().map(|(_, id)| id.to_string())).join(", ");
+        let names = Vec::from_iter(same.iter().map(|key| open[*key].describe())).join(", ");
         match same[0].0 {
             State::Missing => format!("cluster {target} lacks {names}"),
             State::Unserved => format!("cluster {target} lacks the CRD of {names}"),

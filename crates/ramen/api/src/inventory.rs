@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::inventory::{Entry, Id, Resource};
+use farshore_common::needs::UsedFields;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,9 @@ pub struct ObjectList {
     /// The types that its cluster neither captures nor restores.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<String>,
+    /// For each `plural.group/version` of a captured custom resource, the paths of the fields that its objects set.
+    #[serde(skip_serializing_if = "UsedFields::is_empty")]
+    pub fields: UsedFields,
     /// The objects that neither a restore nor GitOps creates.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub required: Vec<Entry>,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use farshore_common::inventory::{Class, Id, Inventory, Item, Resource, Rule, Rules, content};
+use farshore_common::needs::UsedFields;
 use farshore_common::object::{
     controller, finalizers, has_finished, items, name, namespace, text, uid,
 };
@@ -49,6 +50,7 @@ pub struct Contents {
     kept: BTreeSet<String>,
     /// The [`content_digest`] of each of their objects, other than volumes, and of each ServiceAccount.
     digests: BTreeMap<Id, String>,
+    fields: UsedFields,
     /// The objects with a finalizer.
     finalized: BTreeSet<Id>,
     /// The SealedSecrets, by their UID.
@@ -93,6 +95,7 @@ impl Contents {
         if !rule.class.is_compared() {
             return;
         }
+        self.fields.add(resource, object);
         if keeps_content(resource, rule) {
             self.kept.insert(resource.into());
             if rule.class != Class::Volume {
@@ -136,6 +139,11 @@ impl Contents {
     /// The [`content_digest`] of an object of a per-site kind.
     pub(super) fn kept_digest(&self, id: &Id) -> Option<&String> {
         self.digests.get(id)
+    }
+
+    /// The fields that its custom resources use.
+    pub(super) fn fields(&self) -> UsedFields {
+        self.fields.clone().shortened()
     }
 
     pub(super) fn has_finalizer(&self, id: &Id) -> bool {

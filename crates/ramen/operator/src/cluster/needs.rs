@@ -9,7 +9,7 @@ use farshore_common::inventory::{Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::added::Capture;
-use farshore_ramen_core::kinds::{POD, SELF_ACCESS_REVIEW, VRG};
+use farshore_ramen_core::kinds::{DEFINITION, POD, SELF_ACCESS_REVIEW, VRG};
 use farshore_ramen_core::permission::Permission;
 use farshore_ramen_core::vrg::Observed;
 use farshore_ramen_core::vrg::needs::{Captured, reference};
@@ -126,6 +126,10 @@ async fn read_details(frame: &Frame, o: &mut Observed) -> Result<(), Cause> {
         let objects = frame.home().of_kind(&entry.resource(), &entry.namespace);
         let copy = objects.get_if_served(&entry.name).await?;
         o.inventory.copies.insert(entry.id(), copy);
+    }
+    for name in o.definitions_to_read() {
+        let definition = frame.local::<Value>(DEFINITION, "").get(&name).await?;
+        o.inventory.definitions.extend(definition);
     }
     for permission in o.permissions_to_review() {
         if may(frame, &permission).await? {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::helm::Releases;
-use farshore_common::needs::{Api, problems, role_of};
+use farshore_common::needs::{Api, UsedFields, problems, role_of};
 use farshore_common::object::{
     Object, find, items, label, matches, name, namespace, owners, path, text,
 };
@@ -99,6 +99,9 @@ pub struct BackupNeeds {
     /// Its AppRestore.
     pub restore: String,
     pub apis: BTreeSet<Api>,
+    /// The fields that its custom resources use.
+    #[serde(skip_serializing_if = "UsedFields::is_empty")]
+    pub fields: UsedFields,
     /// The resources of which it takes any object. Empty in the record of release 0.2.0.
     pub resources: BTreeSet<String>,
     /// The Helm releases whose records it lacks.
@@ -254,9 +257,13 @@ impl BackupNeeds {
             apis.extend(own.filter_map(|object| Api::of(plural, object)));
         }
         let (mut releases, mut resources) = (Releases::default(), BTreeSet::new());
+        let mut fields = UsedFields::default();
         for (resource, object) in plan.contents.all() {
             if takes_resource(&spec.template, &resource, object) {
                 releases.add(object);
+                if owners(object).is_empty() {
+                    fields.add(&resource, object);
+                }
                 resources.insert(resource);
             }
         }
@@ -267,6 +274,7 @@ impl BackupNeeds {
         Self {
             restore: restore.into(),
             apis,
+            fields: fields.shortened(),
             resources,
             unrecorded: releases.unrecorded(),
             services: services.map(|s| (path(s), chosen_ports(s))).collect(),

@@ -384,8 +384,7 @@ fn a_custom_resource_is_needed_unless_it_is_generated() {
         ("widgets", json!([])),
         ("reports", json!([{"kind": "Pod"}])),
     ] {
-        let object =
-            json!({"apiVersion": "example.com/v2", "metadata": {"ownerReferences": owners}});
+        let object = json!({"apiVersion": "example.com/v2", "metadata": {"ownerReferences": owners}, "spec": {"size": 1}});
         let file = format!("resources/{plural}.example.com/namespaces/shop/a.json");
         contents.add(&file, object.to_string().as_bytes()).unwrap();
     }
@@ -394,6 +393,10 @@ fn a_custom_resource_is_needed_unless_it_is_generated() {
     assert_eq!(
         json!(needs.apis),
         json!([{"group": "example.com", "version": "v2", "plural": "widgets"}])
+    );
+    assert_eq!(
+        json!(needs.fields),
+        json!({"widgets.example.com/v2": ["/spec/size"]})
     );
 }
 

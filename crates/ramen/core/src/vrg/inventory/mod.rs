@@ -42,6 +42,8 @@ pub struct Check {
     pub objects: Option<Arc<Inventory>>,
     /// The objects of [`Observed::copies_to_read`], or None for one that is absent. One that could not be read is left out.
     pub copies: BTreeMap<Id, Option<Value>>,
+    /// Those of [`Observed::definitions_to_read`] that exist.
+    pub definitions: Vec<Value>,
     /// Those of [`Observed::permissions_to_review`] that the operator has.
     pub permissions: BTreeSet<Permission>,
     /// What is left of [`Observed::differences`] after each was read again.

@@ -48,6 +48,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
         list_captured(o, contents, &captured, &mut status.objects);
         status.objects.secrets = restored_secrets(o, contents);
         status.objects.deleted = restored::deleted(o, here, contents);
+        status.objects.fields = contents.fields();
         status.objects.excluded = o.excluded_types();
         status.removable = removable(o, contents, &captured);
         truncate(&mut status.removable, |it| json!(it).to_string().len());

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::inventory::{Class, Difference, Entry, Inventory, Item, State};
+use farshore_common::inventory::{Class, Difference, Entry, Id, Inventory, Item, State};
 use farshore_ramen_api::inventory::{Comparison, ObjectList, RemovableObject};
 
 use super::super::contents::{content_digest, keeps_content};
 use super::super::{Observed, POLL, Pass};
 use super::{entry, is_active, is_ramens};
-use crate::kinds::SERVICE_ACCOUNT;
+use crate::kinds::{DEFINITION, SERVICE_ACCOUNT};
 use crate::permission::Permission;
 
 /// The most differences in a status.
@@ -24,6 +24,16 @@ impl Observed {
     /// What a failback to this standby needs, once its inventory is read.
     pub fn permissions_to_review(&self) -> BTreeSet<Permission> {
         self.deleted_leftovers().into_iter().map(deletion).collect()
+    }
+
+    /// The CRDs that decide which fields a restore on this standby keeps, once its inventory is read.
+    pub fn definitions_to_read(&self) -> Vec<String> {
+        let Some((_, asked)) = self.both_sites() else {
+            return Vec::new();
+        };
+        let all = asked.fields.definitions().into_iter();
+        let open = all.filter(|it| !self.accepts(&Id::new(DEFINITION.kind, "", it)));
+        open.map(String::from).collect()
     }
 
     /// Those of [`Self::removable_leftovers`] that the primary has deleted or recreated.
@@ -170,7 +180,10 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     if !found.undeletable.is_empty() {
         found.operator_namespace.clone_from(&o.operator_namespace);
     }
-    for Difference { state, entry } in &o.inventory.differences {
+    let definitions = o.inventory.definitions.iter();
+    let mut differences = Vec::from_iter(definitions.filter_map(|it| asked.fields.dropped_by(it)));
+    differences.extend(o.inventory.differences.iter().cloned());
+    for Difference { state, entry } in &differences {
         if found.undeletable.iter().any(|it| it.id() == entry.id()) {
             continue;
         }
@@ -186,7 +199,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     }
     found.leftover.extend(o.unread_leftovers());
     // No watch reports that these are fixed.
-    if !o.inventory.differences.is_empty() || !found.undeletable.is_empty() {
+    if !differences.is_empty() || !found.undeletable.is_empty() {
         pass.requeue = pass.requeue.min(POLL);
     }
     pass.added.comparison = Some(found);

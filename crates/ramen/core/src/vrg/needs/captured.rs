@@ -15,15 +15,6 @@ use serde_json::Value;
 use super::super::contents::Contents;
 use crate::kinds::{DEFINITION, PERSISTENT_VOLUME_CLAIM};
 
-/// The API groups with a dot that every cluster of Ramen serves.
-const ALWAYS_SERVED: [&str; 6] = [
-    "coordination.k8s.io",
-    "discovery.k8s.io",
-    "events.k8s.io",
-    "networking.k8s.io",
-    "rbac.authorization.k8s.io",
-    farshore_ramen_api::GROUP,
-];
 /// The versions of Kubernetes' own workloads. An operator may complete the template of its kind in any way.
 const WORKLOAD_VERSIONS: [&str; 3] = ["v1", "apps/v1", "batch/v1"];
 
@@ -45,11 +36,12 @@ impl Captured {
         self.objects
             .insert(ObjectRef::new(kind, namespace(object), name(object)));
         self.releases.add(object);
-        if let Some((plural, group)) = resource.split_once('.')
-            && group.contains('.')
-            && !ALWAYS_SERVED.contains(&group)
+        if let Some((plural, _)) = resource.split_once('.')
+            && let Some(api) = Api::of(plural, object)
+            && !api.is_built_in()
+            && api.group != farshore_ramen_api::GROUP
         {
-            self.apis.extend(Api::of(plural, object));
+            self.apis.insert(api);
         }
         // These refuse any other kind.
         if let Ok(ingress) = Ingress::deserialize(object) {

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use farshore_lab::lab::documents;
 use farshore_lab::objects::{Objects, condition};
-use farshore_ramen_lab::{App, Options, PVC, SITES, Transport};
+use farshore_ramen_lab::{App, Options, PVC, Transport};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
@@ -120,8 +120,12 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
         namespace: "ramen-ops".into(),
         ..App::of("shop", "sc-volume")
     };
-    for site in SITES {
-        user.apply_all(site, CRD).await?;
+    let upgraded = CRD.replace(
+        "{type: object}",
+        "{type: object, properties: {spec: {type: object, properties: {key: {type: string}}}}}",
+    );
+    for (site, definition) in [("east", upgraded.as_str()), ("west", CRD)] {
+        user.apply_all(site, definition).await?;
         user.until_all(site, "CustomResourceDefinition", "Established")
             .await?;
     }
@@ -137,7 +141,7 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
             "shop",
         )
     };
-    let sealed = json!({"metadata": {"name": "password"}});
+    let sealed = json!({"metadata": {"name": "password"}, "spec": {"key": "a"}});
     let sealed = sealed_on("east").create(sealed).await?;
     let owner = json!({"apiVersion": sealed["apiVersion"], "kind": "SealedSecret", "name": "password", "uid": uid(&sealed), "controller": true});
     let secret = json!({"metadata": {"name": "password", "ownerReferences": [owner]}, "data": {"a": "Yg=="}});
@@ -151,10 +155,15 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     hub[2]["spec"]["kubeObjectProtection"] = json!({"captureInterval": "1m"});
     user.apply_each("hub", &hub).await?;
 
-    let lacks = "cluster west lacks ClusterRole reader, ClusterRoleBinding reader";
-    let drpc = user.hears(&app, "Recoverable", "False", &[lacks]).await?;
+    let named = [
+        "cluster west lacks ClusterRole reader, ClusterRoleBinding reader",
+        "CustomResourceDefinition sealedsecrets.bitnami.com (it would drop spec)",
+    ];
+    let drpc = user.hears(&app, "Recoverable", "False", &named).await?;
     assert_eq!(said(&drpc, "Recoverable")[1], "ObjectsNotCarried");
-    user.apply_all("west", RBAC).await?;
+    for manifests in [RBAC, &upgraded] {
+        user.apply_all("west", manifests).await?;
+    }
     has_nothing_to_accept(&user, &app).await?;
 
     user.settled(std::slice::from_ref(&app), "Deployed").await?;
@@ -163,6 +172,7 @@ async fn cluster_roles_are_named_owners_return_and_a_failback_has_the_present_ob
     let bindings = user.objects("east", "ClusterRoleBinding", "");
     bindings.delete("reader").await?;
     let sealed = sealed_on("west").get("password").await?;
+    assert_eq!(sealed["spec"]["key"], "a");
     let secret = on("west", "Secret").get("password").await?;
     assert_eq!(
         secret["metadata"]["ownerReferences"][0]["uid"],

@@ -163,6 +163,37 @@ async fn a_cluster_object_that_the_standby_lacks_is_named_until_accepted_and_blo
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_field_that_the_standbys_crd_drops_is_named_until_that_is_upgraded() -> Result<()> {
+    const API: &str = "shop.test/v1";
+    let user = lab().await?;
+    define(&user, API, "Queue").await?;
+    let spec = json!({"type": "object", "properties": {"size": {"type": "integer"}}});
+    let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}});
+    let older = json!([{"name": "v1", "served": true, "storage": true, "schema": schema}]);
+    let definitions = user.objects("west", "CustomResourceDefinition", "");
+    let newer = definitions.get("queues.shop.test").await?["spec"]["versions"].take();
+    let install = async |versions: Value| {
+        let patch = json!({"spec": {"versions": versions}});
+        definitions.patch("queues.shop.test", patch).await
+    };
+    install(older).await?;
+    let spec = json!({"size": 1, "durable": true});
+    let app = App::new("shop").with(object(API, "Queue", "orders", spec.clone()));
+    user.protect(&app, json!({})).await?;
+    let on_west = async || custom(&user, "west", API, "shop/queues/orders").await;
+    assert_eq!(on_west().await?["spec"], json!({"size": 1}));
+    let message = recoverable(&user, "ObjectsNotCarried").await?;
+    let named = "CustomResourceDefinition queues.shop.test (it would drop spec.durable)";
+    assert!(message.contains(named), "{message}");
+
+    install(newer).await?;
+    user.operate("shop", "syncresource", json!({})).await?;
+    recoverable(&user, "ChecksPassed").await?;
+    assert_eq!(on_west().await?["spec"], spec);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_sync_copies_an_unmounted_pvc_and_no_volume_of_secrets_or_memory() -> Result<()> {
     let user = lab().await?;
     let mut app = small_shop().deployment("export");
