@@ -482,6 +482,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -522,6 +527,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -558,6 +568,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -597,6 +612,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -633,6 +653,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -669,6 +694,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -765,6 +795,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -823,6 +858,15 @@ spec:
                         items:
                           type: string
                         type: array
+                      fields:
+                        additionalProperties:
+                          items:
+                            type: string
+                          type: array
+                        description: >-
+                          For each `plural.group/version` of a captured custom resource, the paths of the
+                          fields that its objects set.
+                        type: object
                       required:
                         description: The objects that neither a restore nor GitOps creates.
                         items:
@@ -837,6 +881,11 @@ spec:
                             digest:
                               description: A hash of its content. Empty if only its existence is compared.
                               type: string
+                            droppedFields:
+                              description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                              items:
+                                type: string
+                              type: array
                             grants:
                               description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                               items:
@@ -925,6 +974,11 @@ spec:
                         digest:
                           description: A hash of its content. Empty if only its existence is compared.
                           type: string
+                        droppedFields:
+                          description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                          items:
+                            type: string
+                          type: array
                         grants:
                           description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                           items:
@@ -1416,6 +1470,11 @@ spec:
                     digest:
                       description: A hash of its content. Empty if only its existence is compared.
                       type: string
+                    droppedFields:
+                      description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                      items:
+                        type: string
+                      type: array
                     grants:
                       description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
                       items:
