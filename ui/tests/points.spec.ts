@@ -105,7 +105,11 @@ test("a copy of a VM needs no typed name", async ({ page }) => {
   await page.getByLabel("As a copy").check();
   await confirm(page, "Create the copy");
   await expect(state(page)).toHaveText("Completed");
-  await lab.run("kubectl --context west -n database delete vm db01-copy");
+  // The copy is on its point's site. After the restore, the new standby may have taken a point already.
+  const deleted = await lab.run(
+    "for site in east west; do kubectl --context $site -n database delete vm db01-copy --ignore-not-found -o name; done",
+  );
+  expect(deleted).toBe("virtualmachine.kubevirt.io/db01-copy");
 });
 
 test("a deleted group comes back after its namespace was deleted on both sites", async ({ page }) => {
