@@ -13,13 +13,13 @@ fn group<'a>(board: &'a Board, plan: &RecoveryPlan, step: &str) -> Option<&'a Su
     all.find(|it| named.contains(&it.id))
 }
 
-/// Replaces a message about a step's data at risk, if that only refers to a command.
+/// Replaces a message about a step's data at risk. The board also knows of a lost site before the group's status does.
 pub fn data_at_risk(board: &Board, plan: &RecoveryPlan, step: &str, message: &mut String) {
-    let ((_, Some(_)), Some(group)) = (split_command(message), group(board, plan, step)) else {
+    let Some(group) = group(board, plan, step) else {
         return;
     };
     *message = match &group.exposure {
-        Exposure::Nothing => "None: the standby has every acknowledged write.".into(),
+        Exposure::Nothing => "None, while the sites stay connected.".into(),
         Exposure::Moments => "The writes in flight.".into(),
         Exposure::Since { time } => format!(
             "Any writes after {}, when the sites were last in sync.",
