@@ -12,7 +12,7 @@ use farshore_common::text::fits;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::kube_objects::account_settings;
+use super::accounts;
 use crate::kinds::{SECRET, SERVICE_ACCOUNT};
 
 /// Derived kinds that only report on their cluster, and OpenShift's second names for other kinds. Any other may have an
@@ -219,7 +219,7 @@ pub(super) fn keeps_content(resource: &str, rule: &Rule) -> bool {
 /// A hash by which two objects of a per-site kind are compared. An inventory has none for these.
 pub(super) fn content_digest(rule: &Rule, object: &Value) -> String {
     let compared = match object["kind"] == SERVICE_ACCOUNT.kind {
-        true => account_settings(object),
+        true => accounts::settings(object),
         false => content(rule, object),
     };
     farshore_common::digest::of(&compared)

@@ -6,6 +6,7 @@
 //!
 //! The status says what was observed, and is written before the steps. What these bring about is seen by the next decision.
 
+mod accounts;
 mod classify;
 mod cleanup;
 pub mod contents;

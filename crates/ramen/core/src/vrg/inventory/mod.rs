@@ -32,6 +32,8 @@ use crate::permission::{Permission, is_grant};
 
 /// How long GitOps is given to deploy after a promotion. An earlier inventory would lack the application.
 const DEPLOYMENT_TIME: SignedDuration = SignedDuration::from_mins(1);
+/// The most bytes of each list. The hub passes both in one annotation, and Kubernetes refuses more than 256 KiB.
+const MOST_BYTES: usize = 64 << 10;
 
 /// What was read for the comparison.
 #[derive(Clone, Debug, Default)]
@@ -183,4 +185,14 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Probl
     }
     all.extend((o.inventory.rules.fault.clone()).map(|fault| ("CheckFailed", fault)));
     all
+}
+
+/// Cuts a list to [`MOST_BYTES`], and returns whether it had to.
+fn truncate<T>(all: &mut Vec<T>, size: impl Fn(&T) -> usize) -> bool {
+    let mut total = 0;
+    all.retain(|it| {
+        total += size(it);
+        total <= MOST_BYTES
+    });
+    total > MOST_BYTES
 }

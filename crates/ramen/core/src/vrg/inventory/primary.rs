@@ -10,12 +10,10 @@ use serde_json::json;
 use super::super::contents::Contents;
 use super::super::kube_objects::{has_lost_labels, is_custom};
 use super::super::{Observed, Pass};
-use super::{entry, is_active, is_ramens, restored};
+use super::{entry, is_active, is_ramens, restored, truncate};
 use crate::epoch;
 use crate::kinds::{CRON_JOB, DAEMON_SET, DEPLOYMENT, PERSISTENT_VOLUME_CLAIM};
 
-/// The most bytes of each list. The hub passes both in one annotation, and Kubernetes refuses more than 256 KiB.
-const MOST_BYTES: usize = 64 << 10;
 /// The most Secrets whose origin is remembered. They share that annotation, and a name has up to 253 characters.
 const MOST_SECRETS: usize = 150;
 /// The most names in a list that only messages show.
@@ -60,16 +58,6 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
     }
     pass.added.inventory = Some(status);
     true
-}
-
-/// Cuts a list to [`MOST_BYTES`], and returns whether it had to.
-pub(super) fn truncate<T>(all: &mut Vec<T>, size: impl Fn(&T) -> usize) -> bool {
-    let mut total = 0;
-    all.retain(|it| {
-        total += size(it);
-        total <= MOST_BYTES
-    });
-    total > MOST_BYTES
 }
 
 /// The application's objects that nothing creates on the other cluster.

@@ -9,8 +9,7 @@ use serde_json::json;
 
 use super::super::contents::Contents;
 use super::super::{Observed, Pass};
-use super::primary::truncate;
-use super::{entry, is_ramens};
+use super::{entry, is_ramens, truncate};
 
 /// The most deletions that are reported. They share an annotation with the other lists.
 const MOST_DELETED: usize = 100;

@@ -5,7 +5,6 @@
 //!
 //! Nothing here holds up the volumes: every failure ends in a condition.
 
-mod accounts;
 mod archives;
 mod jobs;
 mod leftovers;
@@ -23,8 +22,7 @@ mod workflow;
 
 use std::time::Duration;
 
-pub use accounts::Account;
-pub(super) use accounts::settings as account_settings;
+pub use super::accounts::Account;
 use farshore_common::conditions::{self, whole_second};
 use farshore_common::{Problem, meta};
 use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status};

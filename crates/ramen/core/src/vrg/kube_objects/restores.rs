@@ -9,8 +9,8 @@ use farshore_velero::{COMPLETED, label_value};
 use serde_json::{Value, json};
 
 use super::super::Observed;
+use super::super::accounts::Account;
 use super::super::contents::{Contents, OwnedSecret, content_digest, keeps_content};
-use super::accounts::Account;
 use super::leftovers::{Deletion, deletions};
 use super::velero;
 use crate::recipe::{Action, Group};

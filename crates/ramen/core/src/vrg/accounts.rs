@@ -52,7 +52,7 @@ impl Account {
 }
 
 /// What is compared of a ServiceAccount that is not overwritten.
-pub(in crate::vrg) fn settings(account: &Value) -> Value {
+pub(super) fn settings(account: &Value) -> Value {
     let all = account["metadata"]["annotations"]
         .as_object()
         .into_iter()
