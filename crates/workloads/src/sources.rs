@@ -26,7 +26,10 @@ use crate::board::objects::{Object, WithWork, id_of};
 use crate::board::rows::{self, Engine};
 use crate::board::{LEASES, Work};
 
-pub(crate) trait Kind: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static {}
+pub(crate) trait Kind:
+    Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static
+{
+}
 impl<K: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static> Kind for K {}
 
 /// One kind, or a part of its objects.
