@@ -1,10 +1,10 @@
 //! Which VMs and namespaces of a workload cluster no engine protects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ProtectionRequest;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance};
+use farshore_api::{ProtectionRequest, ProtectionZone};
 use farshore_common::object;
 use serde_json::Value;
 
@@ -12,8 +12,10 @@ use crate::board::{HubObjects, is_replica};
 
 /// What the hub's objects protect.
 pub struct Protected {
-    /// As `namespace/name`.
-    vms: BTreeSet<String>,
+    /// By `namespace/name`, the namespaces of the zones that protect a VM of that name.
+    vms: BTreeMap<String, BTreeSet<String>>,
+    /// The same by cluster, for the zones that it is in.
+    zones: BTreeMap<String, BTreeSet<String>>,
     /// The namespaces whose VMs need nothing more. Ramen replicates a VM's disks like any others, and a drill's are copies.
     with_vms: BTreeSet<String>,
     /// Testudo cannot copy a VM's disks.
@@ -22,12 +24,24 @@ pub struct Protected {
 
 impl Protected {
     pub fn of(objects: &HubObjects) -> Self {
-        let requests = objects.all::<ProtectionRequest>();
+        let mut vms = BTreeMap::<_, BTreeSet<_>>::new();
+        for request in objects.all::<ProtectionRequest>() {
+            let zones = vms.entry(request.vm().to_string()).or_default();
+            zones.extend(request.metadata.namespace.clone());
+        }
+        let mut zones = BTreeMap::<_, BTreeSet<_>>::new();
+        for zone in objects.all::<ProtectionZone>() {
+            for cluster in &zone.spec.clusters {
+                let own = zones.entry(cluster.name.clone()).or_default();
+                own.extend(zone.metadata.namespace.clone());
+            }
+        }
         let drills = objects.all::<DisasterDrill>();
         let copies = drills.flat_map(|drill| drill.spec.namespace_mapping.values().cloned());
         let instances = objects.all::<DisasterInstance>();
         Self {
-            vms: requests.map(|it| it.vm().to_string()).collect(),
+            vms,
+            zones,
             with_vms: objects
                 .all()
                 .flat_map(namespaces_of)
@@ -39,10 +53,14 @@ impl Protected {
         }
     }
 
-    pub fn lacks_vm(&self, vm: &Value) -> bool {
+    pub fn lacks_vm(&self, cluster: &str, vm: &Value) -> bool {
+        // A cluster that is in no zone may be a zone's cluster, under the name that another engine has for it.
+        let reaches = |protecting: &BTreeSet<String>| {
+            (self.zones.get(cluster)).is_none_or(|own| !own.is_disjoint(protecting))
+        };
         !is_replica(vm)
             && self.is_open(object::namespace(vm))
-            && !self.vms.contains(&object::path(vm))
+            && !self.vms.get(&object::path(vm)).is_some_and(reaches)
     }
 
     /// Whether the data of a namespace, apart from its VMs, is unprotected.

@@ -152,7 +152,10 @@ pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unpro
             ..Unprotected::default()
         };
         if let Ok(contents) = contents {
-            let vms = contents.vms.iter().filter(|vm| protected.lacks_vm(vm));
+            let vms = contents
+                .vms
+                .iter()
+                .filter(|vm| protected.lacks_vm(cluster, vm));
             found.vms = vms.map(object::path).collect();
             let namespaces = contents.namespaces_with_data(inventory).into_iter();
             let open = namespaces.filter(|name| protected.lacks_namespace(name));

@@ -37,7 +37,7 @@ pub(super) fn all(
     all.push(entry(
         "Workloads, plans and VMs",
         None,
-        "They are listed as they are now, with today's targets. One that was deleted appears only in its remaining operations. Unprotected namespaces without VMs are not listed.",
+        "They are listed as they are now, with today's targets. One that was deleted appears only in its remaining operations. Unprotected namespaces without VMs are not listed. Nor are the VMs in kube-* and openshift-*, or in a namespace that Ramen protects on any cluster.",
     ));
     all.push(entry(
         "All records",

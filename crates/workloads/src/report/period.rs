@@ -198,7 +198,10 @@ fn vm(row: &Vm, now: Timestamp) -> ReportVm {
 fn unprotected_vms(records: &Records) -> Vec<ReportUnprotectedVm> {
     let (protected, mut all) = (Protected::of(&records.objects), Vec::new());
     for (cluster, vms) in &records.vms {
-        let own = vms.iter().flatten().filter(|vm| protected.lacks_vm(vm));
+        let own = vms
+            .iter()
+            .flatten()
+            .filter(|vm| protected.lacks_vm(cluster, vm));
         all.extend(own.map(|vm| ReportUnprotectedVm {
             vm: object::path(vm),
             cluster: cluster.clone(),

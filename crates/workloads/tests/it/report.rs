@@ -318,3 +318,21 @@ fn only_a_request_that_begins_an_operation_names_its_user() {
         assert_eq!(with_requester(&request, None), request);
     }
 }
+
+#[test]
+fn a_vm_is_not_protected_by_the_request_for_its_namesake_in_another_zone() {
+    let cluster = |name: &str| json!({"name": name, "kubeconfigSecretRef": {"name": name}});
+    let spec = json!({"clusters": [cluster("north"), cluster("south")]});
+    let mut other = object("ProtectionZone", "n", "08:00", spec, Value::Null);
+    other["metadata"]["namespace"] = "dr-n".into();
+    let mut records = records(&[zone(1), vec![other]].concat());
+    for cluster in ["east", "north"] {
+        let vm = json!({"metadata": {"namespace": "shop", "name": "vm-0"}});
+        records.vms.insert(cluster.into(), Ok(vec![vm]));
+    }
+    let found = report(records).unprotected_vms;
+    assert_eq!(
+        Vec::from_iter(found.iter().map(|it| &it.cluster)),
+        ["north"]
+    );
+}

@@ -12,10 +12,11 @@ use crate::report::model::{
     ReportVm, ReportWorkload,
 };
 
-const TERMS: [&str; 5] = [
+const TERMS: [&str; 6] = [
     "A workload is a group of virtual machines (pg), a VM in no group (pr), a set of namespaces (di) or an application (drpc).",
     "Verified means that the workload's last test has passed, and that it has not changed since. Ramen has no test, so its last failover counts.",
     "RPO (recovery point objective) is how many seconds of data are lost if the active cluster fails.",
+    "A first sync can count as a violation of an RPO target, and so can the seconds for which a test or a recovery point holds replication.",
     "RTO (recovery time objective) is the time from the stop of a workload, or the start of a test, until it runs on the other cluster. It excludes any earlier outage.",
     "A recovery point is an earlier state of the data that can be restored. All times are in UTC.",
 ];
