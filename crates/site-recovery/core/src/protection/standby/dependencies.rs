@@ -1,7 +1,7 @@
 //! The objects that a VM refers to besides its disks, and the Services that select it.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen};
+use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
 use farshore_site_recovery_api::conditions::request as condition;
 
 use crate::needs::Need;
@@ -150,6 +150,11 @@ fn report_missing(ctx: &RequestContext, decision: &mut Decision, lacks: &[Need],
     } else {
         "A planned failover is blocked until it exists there"
     });
+    // The source may have the network under another name, which a mapping translates.
+    if first.kind.kind == "NetworkAttachmentDefinition" {
+        let list = format!("get {}", first.kind.plural);
+        problem = problem.run(words::kubectl(target, &first.namespace, &list));
+    }
     if lacks.iter().any(|n| n.is_portable() && !is_copied(ctx, n)) {
         problem = problem
             .advise(format!(
