@@ -46,7 +46,10 @@ impl NewPlan<'_> {
         for subject in board.subjects() {
             let mut warn = |why: String| warnings.entry(why).or_default().push(subject.id.clone());
             let Some(active) = subject.active_cluster.as_deref() else {
-                warn("Left out: no active cluster is reported yet.".into());
+                let advice = "Create the plan once it is protected, or add it later";
+                warn(format!(
+                    "Left out: no active cluster is reported yet. {advice}."
+                ));
                 continue;
             };
             if active != self.from {
