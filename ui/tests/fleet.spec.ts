@@ -102,7 +102,7 @@ test("VMs are protected by label into a group, and the page need not stay open",
   const later = await context.newPage();
   await later.goto(address);
   await expect(later.getByRole("progressbar", { name: "6 of 7 VMs protected, 1 left out" })).toBeVisible();
-  await expect(state(later)).toHaveText("Protected");
+  await expect(state(later)).toHaveText("Partly protected");
   await look(later, "rule");
   await lab.run(`kubectl --context east -n erp delete vm legacy; ${vms("gold", ["app-7"])}`);
   await expect(later.getByRole("progressbar", { name: "7 of 7 VMs protected" })).toBeVisible();

@@ -1,7 +1,12 @@
 //! Protecting many VMs: how long it takes, and the rule that a group stores for it.
 
+use std::collections::BTreeSet;
+
+use farshore_api::VmRef;
 use farshore_api::rule::{DEFAULT_CONCURRENT_RESTARTS, Restart, Rule, RuleStatus};
 use farshore_common::words;
+use farshore_site_recovery_core::rule::machine::Machine;
+pub use farshore_site_recovery_core::rule::outside::VMS_OUTSIDE_GROUP;
 use farshore_site_recovery_core::rule::pace::MOST_FAILURES;
 pub use farshore_site_recovery_core::rule::pace::Stage;
 use farshore_site_recovery_core::rule::settings::Settings;
@@ -18,6 +23,14 @@ pub fn free_slots(begun: &[Stage]) -> Option<usize> {
         return None;
     }
     Some(AT_A_TIME.saturating_sub(count(Stage::Restarting)))
+}
+
+/// Those of these VirtualMachines whose guests are not ready, for [`Stage::with_guest`].
+pub fn booting(vms: Vec<Value>) -> BTreeSet<VmRef> {
+    let machines = vms
+        .into_iter()
+        .filter_map(|it| serde_json::from_value::<Machine>(it).ok());
+    machines.filter_map(|it| it.booting().cloned()).collect()
 }
 
 /// The seconds until all are protected, from those of each restart and of all syncs together.

@@ -8,6 +8,7 @@ pub mod assess;
 pub mod board;
 pub mod dependents;
 pub mod fleet;
+pub mod git;
 pub mod new_plan;
 pub mod points;
 pub mod protect_plan;

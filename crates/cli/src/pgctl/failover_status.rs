@@ -158,6 +158,8 @@ fn describe(request: &FailoverRequest) -> String {
     let said = |type_| conditions::get(&status.conditions, type_);
     let risk = said(DATA_AT_RISK).filter(|c| c.status != "False");
     parts.extend(risk.map(|c| format!("Data at risk: {}", c.message)));
+    let outside = said(farshore_workloads::fleet::VMS_OUTSIDE_GROUP);
+    parts.extend(outside.map(|c| format!("Warning: {}", c.message)));
     let hooks = said(HOOKS_SUCCEEDED).filter(|c| c.status == "False");
     parts.extend(hooks.map(|c| format!("Hooks: {}", c.message)));
     parts.join("\n\n")

@@ -5,7 +5,6 @@ mod candidates;
 mod endpoints;
 mod failover;
 mod fleet;
-mod git;
 mod instances;
 mod permissions;
 mod plan;

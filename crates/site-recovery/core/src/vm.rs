@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::kubevirt::{self, Vm, Vmi, VolumeSource};
 use farshore_common::object;
 use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use serde_json::{Map, Value, json};
 
 /// What identifies a volume when manifests are compared. How it is attached does not count.
@@ -105,9 +106,11 @@ pub fn is_halted(vm: &Value) -> bool {
     Vm(vm).is_halted()
 }
 
-/// Whether it is a test VM, or a standby that was kept when its protection ended.
+/// Whether it is a test VM, a restored copy, or a standby that was kept when its protection ended.
 pub fn is_replica(vm: &Value) -> bool {
-    !object::label(vm, labels::TEST_FAILOVER).is_empty()
+    // A VM that was restored in place has this label too, but not in its template.
+    !object::label(&vm["spec"]["template"], RESTORED_BY).is_empty()
+        || !object::label(vm, labels::TEST_FAILOVER).is_empty()
         || (!object::annotation(vm, annotations::CREATED_BY).is_empty() && is_halted(vm))
 }
 

@@ -141,13 +141,14 @@ async fn observe(
         rejected: Rejected::new(),
     };
     // A failover changes every VM many times, and the rule has nothing to do meanwhile.
-    let (Some(rule), None) = (&seen.group.extension.spec.rule, &seen.locked_by) else {
+    if seen.locked_by.is_some() {
         return Ok(Some(seen));
-    };
+    }
+    // A rule that was removed still has permits to end.
+    let rule = seen.group.extension.spec.rule.iter();
     // A name becomes part of a URL, and an empty one would stand for all namespaces. The decision reports it.
     let namespaces = BTreeSet::from_iter(
-        rule.namespaces
-            .iter()
+        rule.flat_map(|it| &it.namespaces)
             .map(String::as_str)
             .filter(|it| is_label(it)),
     );

@@ -23,6 +23,7 @@ use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
+use farshore_site_recovery_core::rule::outside;
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -380,7 +381,11 @@ impl<'a> ZoneView<'a> {
             .map(|vm| (format!("{}/{}", vm.namespace, vm.name), vm.state))
             .collect();
         let members: Vec<Member> = group.spec.members.iter().map(|m| self.member(m)).collect();
-        let (mut worst, mut harm, mut exposure) = (None::<Verdict>, None, Exposure::Nothing);
+        let (mut worst, mut harm) = (None::<Verdict>, None);
+        let mut exposure = match members.is_empty() {
+            true => Exposure::Everything,
+            false => Exposure::Nothing,
+        };
         for member in &members {
             let Some(vm) = member.request.as_ref().and_then(|name| vms.get_mut(name)) else {
                 exposure = Exposure::Everything;
@@ -415,13 +420,20 @@ impl<'a> ZoneView<'a> {
             self.lost_target(group, done)
                 .unwrap_or(Health::Busy.is("Failing over").by(moving))
         });
+        // The members can fail over, so nothing that waits for the group's health is held up.
+        let partly = outside::of(group).map(|it| Health::Ok.is("Partly protected").by(it));
         let verdict = match harm.or(moving) {
             Some(verdict) => verdict,
-            None => [self.by_sites(active), worst, own_problem(group, monitor)]
-                .into_iter()
-                .flatten()
-                .min_by_key(|verdict| verdict.health)
-                .unwrap_or(Health::Ok.is("Protected")),
+            None => [
+                self.by_sites(active),
+                partly,
+                worst,
+                own_problem(group, monitor),
+            ]
+            .into_iter()
+            .flatten()
+            .min_by_key(|verdict| verdict.health)
+            .unwrap_or(Health::Ok.is("Protected")),
         };
         let (id, moved) = (id_of(group), |o: &&operations::Operation| {
             o.sort == Sort::Failover && o.verdict.health == Health::Ok

@@ -16,6 +16,7 @@ use farshore_common::text::shell;
 use farshore_common::words::list_by;
 use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use farshore_site_recovery_core::group::is_mirror;
+use farshore_site_recovery_core::rule::outside;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -319,6 +320,9 @@ impl<'a> Workload<'a> {
         if reason(all, of_group::ADOPTED) == of_group::SPEC_DIFFERS {
             out.quote(Some(Blocked), &own, all, of_group::ADOPTED);
         }
+        if outside::of(group).is_some() {
+            out.quote(Some(Incomplete), &own, all, outside::VMS_OUTSIDE_GROUP);
+        }
         if group.spec.desired_state == DesiredState::Stopped {
             out.cause(
                 None,
@@ -503,6 +507,15 @@ mod tests {
             );
             assert_eq!(after(words, &strict).verdict, if_strict, "{words}");
         }
+    }
+
+    #[test]
+    fn a_failover_without_some_vms_of_the_rule_is_incomplete() {
+        let mut objects = shop(HEALTHY, "UpToDate");
+        let status = objects.groups[0].status.get_or_insert_default();
+        status.conditions = fixtures::conditions("VMsOutsideGroup=True");
+        let out = after("site east", &objects);
+        assert_eq!((out.verdict, out.failover.is_some()), (Incomplete, true));
     }
 
     #[test]

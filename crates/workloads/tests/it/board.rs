@@ -701,3 +701,29 @@ fn a_site_that_a_zone_has_read_is_not_left_out_although_ramens_hub_was_rebuilt()
         );
     }
 }
+
+#[test]
+fn a_group_reports_the_vms_outside_it_and_without_members_has_no_replica() {
+    let mut objects = zone(|of| {
+        of["group"]["conditions"] = json!([
+            condition("Ready", "True"),
+            condition("VMsOutsideGroup", "True")
+        ]);
+    });
+    add::<ProtectionGroup>(&mut objects, "dr-m/empty", json!({}), Value::Null);
+    let groups = board(&objects).groups;
+    let subject = |name: &str| {
+        &groups
+            .iter()
+            .find(|it| it.subject.name == name)
+            .unwrap()
+            .subject
+    };
+    let verdict = &subject("shop").verdict;
+    assert_eq!(
+        (verdict.health, &*verdict.state),
+        (Health::Ok, "Partly protected")
+    );
+    assert_eq!(verdict.message.as_deref(), Some("VMsOutsideGroup is True."));
+    assert_eq!(subject("empty").exposure, Exposure::Everything);
+}

@@ -54,7 +54,7 @@ impl Zone<'_> {
             match self.requests.iter().find(|it| it.vm() == vm) {
                 Some(request) => self.add_requested(&mut all, request),
                 None if is_replica(found) => {
-                    let why = "It is a test VM, or a standby that was kept.";
+                    let why = "It is a test VM, a restored copy, or a standby that was kept.";
                     all.preview.refuse(&vm.to_string(), why);
                 }
                 None => all.new.push(vm),

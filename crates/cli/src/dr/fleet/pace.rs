@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use farshore_api::{ProtectionRequest, VmRef};
 use farshore_workloads::board::Work;
-use farshore_workloads::fleet::{Stage, free_slots};
+use farshore_workloads::fleet::{self, Stage, free_slots};
 
 use super::bar::Bar;
+use crate::cluster::host;
 use crate::exit::Exit;
 use crate::pgctl::protect::Protect;
 use crate::pgctl::session::Session;
@@ -31,8 +32,21 @@ pub async fn run(
         let mut found = session.list_with_work::<ProtectionRequest>().await?;
         let mut all = Vec::from_iter(found.iter().map(|(request, _)| request.clone()));
         found.retain(|(request, _)| own.contains(&request.vm()));
+        let booting = match protect.vms.get(next.get()) {
+            Some(vm) if free_slots(&stages(&found)) != Some(0) => {
+                let source = protect.source(session);
+                let listed = super::matching(session, source, &vm.namespace, None).await;
+                // A guest that cannot be seen is not taken for ready.
+                listed.map_or_else(|_| own.clone(), fleet::booting)
+            }
+            _ => BTreeSet::new(),
+        };
+        let now = host::clock().now();
+        let stage = |(it, _): &(ProtectionRequest, Work)| {
+            Stage::with_guest(it, booting.contains(&it.vm()), now)
+        };
         while let Some(vm) = protect.vms.get(next.get()) {
-            match free_slots(&stages(&found)) {
+            match free_slots(&Vec::from_iter(found.iter().map(stage))) {
                 Some(0) => break,
                 Some(_) => {}
                 None => {

@@ -8,7 +8,7 @@ use farshore_api::rule::{Restart, Rule, RuleStatus, Window, reasons};
 use farshore_api::{ProtectionGroup, ProtectionRequest};
 use farshore_common::{text, words};
 use farshore_workloads::board::Work;
-use farshore_workloads::fleet;
+use farshore_workloads::{fleet, git};
 use kube::ResourceExt;
 use serde_json::json;
 use tokio::time::Instant;
@@ -112,6 +112,12 @@ pub(super) async fn store(
     let old = found
         .as_ref()
         .and_then(|it| it.extension.spec.rule.as_ref());
+    let tool = found.as_ref().and_then(|it| git::manager(&it.metadata));
+    if let Some(tool) = tool.filter(|_| old != Some(rule)) {
+        return Err(Exit::Refused.because(text::line(&format!(
+            "{tool} manages group {name}, and would undo this change. Change spec.rule in the group's source instead"
+        ))));
+    }
     let mut text = preview.text(session.is_brief());
     if let Some(old) = old.filter(|old| *old != rule) {
         let line = format!(

@@ -4,14 +4,14 @@ use farshore_api::ProtectionGroup;
 use farshore_api::rule::{Restart, Rule, RuleStatus, Window};
 use farshore_common::object::name;
 use farshore_runtime::dry_run;
-use farshore_workloads::response_types;
+use farshore_workloads::{git, response_types};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::find_group;
+use crate::api::Call;
 use crate::api::endpoints::Written;
-use crate::api::{Call, git};
 use crate::error::{ApiError, Result};
 use crate::hub;
 

@@ -117,7 +117,7 @@ impl Zone {
                 if let Some(request) = self.requests.iter().find(|it| it.vm() == vm) {
                     self.add_requested(&mut sorted, asked, request);
                 } else if replicas.contains(&vm) {
-                    let why = "It is a test VM, or a standby that was kept.";
+                    let why = "It is a test VM, a restored copy, or a standby that was kept.";
                     sorted.refused.add(vm, why);
                 } else {
                     let request = asked.request(&vm)?;

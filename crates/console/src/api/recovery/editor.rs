@@ -9,7 +9,7 @@ use farshore_plan_core::validate;
 use farshore_workloads::board::objects::path_in;
 use farshore_workloads::board::plans::{self, PlanStep};
 use farshore_workloads::new_plan::NewPlan;
-use farshore_workloads::response_types;
+use farshore_workloads::{git, response_types};
 use http::StatusCode;
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
@@ -19,10 +19,10 @@ use serde_json::{Value, json};
 
 use super::edit::{self, Edit};
 use super::manifest::{Manifest, merge_patch};
+use crate::api::Call;
 use crate::api::endpoints::Written;
 use crate::api::plan::snapshot_if_ready;
 use crate::api::read::ensure_complete;
-use crate::api::{Call, git};
 use crate::error::{ApiError, Result};
 use crate::hub;
 

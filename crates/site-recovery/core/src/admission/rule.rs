@@ -1,9 +1,10 @@
 //! `spec.rule` of a ProtectionGroup. Who may set it is for the chart's admission policy to check, which needs no webhook to be up.
 
-use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::rule::Rule;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 
 use super::{Asked, Change, Denial, Verdict};
+use crate::group::hub::contains;
 use crate::rule::Group;
 use crate::rule::settings::Settings;
 
@@ -18,16 +19,42 @@ pub fn changed(asked: &Asked<Group>) -> Option<&Rule> {
     }
 }
 
-/// The verdict on such a rule. Without the zone, the reconciler reports a wrong cluster.
-pub fn judge(asked: &Asked<Group>, zone: Option<&ProtectionZone>) -> Verdict {
+/// The stored group, if the update leaves it with a rule and takes all its members.
+pub fn emptied(asked: &Asked<Group>) -> Option<&Group> {
+    let Change::Update { old, new } = &asked.change else {
+        return None;
+    };
+    let stays = new.extension.spec.rule.is_some() && old.metadata.deletion_timestamp.is_none();
+    (stays && new.spec.members.is_empty() && !old.spec.members.is_empty()).then_some(old)
+}
+
+/// The verdict on both. Without the zone, the reconciler reports a wrong cluster. Only [`emptied`] needs the requests.
+pub fn judge(
+    asked: &Asked<Group>,
+    zone: Option<&ProtectionZone>,
+    requests: &[ProtectionRequest],
+) -> Verdict {
+    let mut staying = requests
+        .iter()
+        .filter(|it| it.metadata.deletion_timestamp.is_none());
+    // The hub would delete both mirrors, and no failover could begin until the rule had added the members again.
+    if emptied(asked).is_some_and(|old| staying.any(|it| contains(old, it))) {
+        let denial = Denial::invalid("spec.members", "spec.members cannot be emptied while spec.rule is set and a member is protected")
+            .help("If a tool applies this group, make it ignore spec.members. To take the last VM out, delete the group.");
+        return super::verdict(Err(denial), Vec::new());
+    }
     let Some(rule) = changed(asked) else {
         return Verdict::default();
     };
     let parsed = Settings::parse(rule, zone).map(drop);
     let mut warnings = Vec::new();
-    if matches!(&asked.change, Change::Create { new } if !new.spec.members.is_empty()) {
+    let had_rule =
+        matches!(&asked.change, Change::Update { old, .. } if old.extension.spec.rule.is_some());
+    if !had_rule
+        && matches!(&asked.change, Change::Create { new } | Change::Update { new, .. } if !new.spec.members.is_empty())
+    {
         warnings.push(
-            "the rule adds to spec.members. If you apply this manifest again, leave spec.members out, or the added VMs leave the group".into(),
+            "the rule adds to spec.members. If a tool applies this group with spec.members, make it ignore that field, or the added VMs leave the group".into(),
         );
     }
     super::verdict(

@@ -1,7 +1,8 @@
 //! Whether the processes and devices that a failover relies on are ready, and whether the target would admit the VMs.
 
+use farshore_common::conditions::Truth;
 use farshore_common::text::shell;
-use farshore_common::{Cause, Problem, conditions, words};
+use farshore_common::{Cause, Note, Problem, conditions, words};
 use farshore_site_recovery_api::conditions::{request, resource};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::protection_group::DesiredState;
@@ -10,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::context::FailoverContext;
 use super::evidence::kept_off;
+use super::journal::Journal;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
 use crate::drbd::node_report::EXPIRY;
@@ -17,6 +19,7 @@ use crate::drbd::options::Options;
 use crate::drbd::{device_held, is_on_drained_node, released};
 use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
+use crate::rule::outside::{self, VMS_OUTSIDE_GROUP};
 use crate::{message, refs};
 
 /// Reasons of `Recoverable=False` with which a VM would not start.
@@ -254,6 +257,23 @@ pub(super) fn left_behind(seen: &Observed) -> Option<String> {
         all.extend(findings.map(|finding| (member.vm(), finding)));
     }
     (!all.is_empty()).then(|| message::by_cause(all))
+}
+
+/// What the group reports of the VMs that match its rule and stay where they are.
+pub(super) fn outside_group(seen: &Observed) -> Option<&str> {
+    let found = outside::of(seen.group.as_ref()?)?;
+    seen.request.point().is_none().then_some(&found.message)
+}
+
+/// Records that in the failover's status.
+pub(super) fn warn_of_outside(seen: &Observed, journal: &mut Journal) {
+    let Some(message) = outside_group(seen) else {
+        return;
+    };
+    if journal.reason_of(VMS_OUTSIDE_GROUP).is_none() {
+        journal.note(Note::warning(VMS_OUTSIDE_GROUP, message));
+    }
+    journal.fact(VMS_OUTSIDE_GROUP, Truth::True, VMS_OUTSIDE_GROUP, message);
 }
 
 /// The first pod that the target refused in a dry run.

@@ -14,6 +14,7 @@ pub const FIELDS: &[&str] = &[
     "/metadata/annotations",
     "/metadata/deletionTimestamp",
     "/metadata/labels",
+    "/spec/template/metadata/labels",
     "/status/printableStatus",
     "/status/ready",
 ];
@@ -27,11 +28,18 @@ pub struct Machine {
     /// Only a hint: the request checks for itself that the VM is at rest.
     pub(super) is_stopped: bool,
     /// With a readiness probe, whether its guest has booted.
-    pub(super) is_ready: bool,
+    is_ready: bool,
     pub(super) is_deleted: bool,
     pub(super) is_replica: bool,
     /// Whether a request, of any zone, has marked it.
     pub(super) is_marked: bool,
+}
+
+impl Machine {
+    /// The VM, if it is to run and its guest is not ready.
+    pub fn booting(&self) -> Option<&VmRef> {
+        (!self.is_ready && !self.is_stopped).then_some(&self.vm)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -47,6 +55,13 @@ struct Stored {
 struct Spec {
     running: Value,
     run_strategy: Value,
+    template: Option<Template>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Template {
+    metadata: Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -63,7 +78,7 @@ impl From<Stored> for Machine {
             spec,
             status,
         } = stored;
-        let spec = json!({"running": spec.running, "runStrategy": spec.run_strategy});
+        let spec = json!({"running": spec.running, "runStrategy": spec.run_strategy, "template": {"metadata": spec.template.map(|it| it.metadata)}});
         Self {
             vm: VmRef::of(&metadata),
             is_stopped: status.printable_status == "Stopped",

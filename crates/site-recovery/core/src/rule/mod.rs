@@ -8,6 +8,7 @@
 //! VMs that have had a request or been members, so it fights neither a user nor a GitOps tool.
 
 pub mod machine;
+pub mod outside;
 pub mod pace;
 mod report;
 pub mod request;
@@ -79,7 +80,7 @@ pub struct Rejection {
 pub enum Step {
     /// Sets `spec.members`, provided that the group is as it was read.
     SetMembers(Vec<GroupMember>),
-    /// Lets a request restart its VM.
+    /// Lets a request restart its VM, or ends that permit.
     Permit {
         /// Its name.
         request: String,
@@ -113,18 +114,24 @@ type State = (&'static str, String);
 
 /// Decides about one group's rule.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
-    let Some(rule) = &seen.group.extension.spec.rule else {
-        return Decision::default();
-    };
     let old = seen.group.extension.status.rule.clone().unwrap_or_default();
     let survey = Survey::new(seen);
+    let Some(rule) = &seen.group.extension.spec.rule else {
+        return Decision {
+            steps: withdrawals(&survey, &old, None, now),
+            ..Decision::default()
+        };
+    };
     let mut decision = Decision {
         requeue: Some(SETTLED),
         ..Decision::default()
     };
     let (mut status, (reason, message)) = match preconditions(seen, rule, &survey) {
         // What could not be counted stays as it was.
-        Err(state) => (old.clone(), state),
+        Err(state) => {
+            decision.steps = withdrawals(&survey, &old, None, now);
+            (old.clone(), state)
+        }
         Ok((settings, source)) => {
             let entries = survey.entries(&settings.selector, source, &old);
             let status = report::status(seen, &entries);
@@ -137,14 +144,39 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
                 now,
             };
             let state = round.advance(&status, &mut decision);
+            let ended = withdrawals(&survey, &old, Some(&round), now);
+            decision.steps.splice(..0, ended);
             (status, state)
         }
     };
     status.observed_generation = seen.group.metadata.generation;
-    (status.reason, status.message) = (reason.into(), message);
+    // The sites keep a rule with the group's mirrors, and a group without members has none.
+    let risk = match seen.group.spec.members.is_empty() && reason != reasons::INVALID {
+        true => "Until a VM has joined, a rebuilt hub does not get this rule back. ",
+        false => "",
+    };
+    (status.reason, status.message) = (reason.into(), format!("{risk}{message}"));
     decision.notes = report::notes(&old, &status);
     decision.status = Some(status);
     decision
+}
+
+/// Ends the unused permits that the rule would not give now. The time stays, because the VM may just have been stopped.
+fn withdrawals(
+    survey: &Survey,
+    old: &RuleStatus,
+    round: Option<&Round>,
+    now: Timestamp,
+) -> Vec<Step> {
+    let is_void = |request: &&ProtectionRequest| {
+        pace::unused_permit(request, now)
+            .is_some_and(|end| round.is_none_or(|it| !it.allows(request, end)))
+    };
+    let end = |request: &ProtectionRequest| Step::Permit {
+        request: meta::name(&request.metadata).into(),
+        until: meta::time(now).0,
+    };
+    survey.governed(old).filter(is_void).map(end).collect()
 }
 
 /// The parsed rule and its cluster, or why no VM can be judged now.
@@ -256,11 +288,8 @@ impl Round<'_> {
         let name = meta::name(&self.seen.group.metadata);
         let begun = BTreeSet::from_iter(self.begun().map(|(_, it)| &it.metadata.name));
         let machines = self.seen.machines.get(self.source).and_then(Seen::present);
-        let booting = machines
-            .into_iter()
-            .flatten()
-            .filter(|it| !it.is_ready && !it.is_stopped);
-        let booting = BTreeSet::from_iter(booting.map(|it| &it.vm));
+        let booting =
+            BTreeSet::from_iter(machines.into_iter().flatten().filter_map(|it| it.booting()));
         let mut load = Load::default();
         for request in &self.seen.requests {
             let is_own = permit::issuer(request)
@@ -290,6 +319,15 @@ impl Round<'_> {
             .filter(|(entry, _)| entry.matches)
             .map(|(_, it)| it);
         matching.filter(|it| Stage::of(it) == Stage::Waiting && !pace::is_down(it, self.now))
+    }
+
+    /// Whether this request may restart its VM until then.
+    fn allows(&self, request: &ProtectionRequest, end: Timestamp) -> bool {
+        let until = self.settings.restarts_until(self.now);
+        until.is_some_and(|until| end <= until)
+            && self
+                .begun()
+                .any(|(entry, it)| entry.matches && it.metadata.name == request.metadata.name)
     }
 
     fn permits(&self, window_end: Timestamp) -> impl Iterator<Item = Step> {

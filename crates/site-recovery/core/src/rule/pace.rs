@@ -54,6 +54,21 @@ impl Stage {
             Some(_) => Self::Protected,
         }
     }
+
+    /// As it counts against the limit of restarts. A request reports its VM as started once the instance runs, but the VM is
+    /// down until its guest has booted.
+    pub fn with_guest(request: &ProtectionRequest, is_booting: bool, now: Timestamp) -> Self {
+        // A request without a rule needs no permit.
+        let allowed = match permit::issuer(request) {
+            Some(_) => permit::expiry(request),
+            None => request.metadata.creation_timestamp.as_ref().map(|at| at.0),
+        };
+        let was_restarted = allowed.is_some_and(|at| now.duration_since(at) < READY_WITHIN);
+        match Self::of(request) {
+            Self::Syncing | Self::Protected if was_restarted && is_booting => Self::Restarting,
+            stage => stage,
+        }
+    }
 }
 
 fn has_stopped_vm(request: &ProtectionRequest) -> bool {
@@ -68,6 +83,13 @@ pub(super) fn is_down(request: &ProtectionRequest, now: Timestamp) -> bool {
         || (has_permit && matches!(Stage::of(request), Stage::Restarting | Stage::Waiting))
 }
 
+/// The end of a permit with which the request could still stop its VM.
+pub(super) fn unused_permit(request: &ProtectionRequest, now: Timestamp) -> Option<Timestamp> {
+    let is_unused = !has_stopped_vm(request)
+        && matches!(Stage::of(request), Stage::Restarting | Stage::Waiting);
+    permit::expiry(request).filter(|end| is_unused && now < *end)
+}
+
 /// The requests of one rule, counted by what they occupy.
 #[derive(Debug, Default)]
 pub(super) struct Load {
@@ -80,16 +102,17 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// A request reports its VM as started once the instance runs. While the guest boots, it still counts as down.
     pub fn add(&mut self, request: &ProtectionRequest, is_booting: bool, now: Timestamp) {
-        let was_restarted =
-            permit::expiry(request).is_some_and(|end| now.duration_since(end) < READY_WITHIN);
         let created = request.metadata.creation_timestamp.as_ref();
         let is_recent = created.is_none_or(|at| now.duration_since(at.0) < PREPARED_WITHIN);
         self.rolled_back += usize::from(crate::protection::is_rolled_back(request));
         match Stage::of(request) {
             _ if is_down(request, now) => self.down += 1,
-            Stage::Syncing | Stage::Protected if was_restarted && is_booting => self.down += 1,
+            Stage::Syncing | Stage::Protected
+                if Stage::with_guest(request, is_booting, now) == Stage::Restarting =>
+            {
+                self.down += 1
+            }
             Stage::Restarting => self.preparing += usize::from(is_recent),
             Stage::Waiting => self.prepared += 1,
             Stage::Syncing => self.syncing += 1,

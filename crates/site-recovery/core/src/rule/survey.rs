@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::meta;
-use farshore_site_recovery_api::conditions::request::VALIDATED;
+use farshore_site_recovery_api::conditions::request::{DEPENDENCIES_MISSING, VALIDATED};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::rule::{Rule, RuleStatus, reasons};
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
@@ -101,6 +101,18 @@ impl<'a> Survey<'a> {
         permit::issuer(request) == self.seen.group.metadata.name.as_deref()
     }
 
+    /// The requests whose permits are this rule's: its own and those that it has taken over, unless another group has the VM.
+    pub fn governed(&self, old: &RuleStatus) -> impl Iterator<Item = &'a ProtectionRequest> {
+        let is_governed = move |request: &&ProtectionRequest| {
+            let vm = request.vm();
+            let is_known = self.is_own(request)
+                || self.members.contains(&vm)
+                || old.requested_vms.contains(&vm.to_string());
+            is_known && !self.taken.contains_key(&vm)
+        };
+        self.requests.values().copied().filter(is_governed)
+    }
+
     /// The cluster on which the rule protects VMs. None if the members are on both.
     pub fn source(&self, rule: &'a Rule) -> Option<&'a str> {
         let staying = || {
@@ -149,7 +161,7 @@ impl<'a> Survey<'a> {
 
     /// Every VM that concerns the rule, in the order of their names. Call it only if both clusters were read.
     pub fn entries(&self, selector: &Selector, source: &str, old: &RuleStatus) -> Vec<Entry<'a>> {
-        // An empty list is no choice about single VMs: the field was taken out of a manifest, or the object replaced.
+        // An empty list is no choice about single VMs: a manifest has dropped the field while the webhook was down.
         let joined = match self.seen.group.spec.members.is_empty() {
             true => Record::Requested,
             false => Record::Joined,
@@ -222,11 +234,21 @@ impl<'a> Survey<'a> {
             };
         }
         if record == Some(Record::Joined) {
-            let message = "It was removed from spec.members, and does not fail over with the group. Add it again. If a GitOps tool has removed it, take spec.members out of the group's manifest.";
+            let message = "It was removed from spec.members, and does not fail over with the group. Add it again. If a GitOps tool has removed it, make that tool ignore spec.members.";
             return Standing::Refused(reasons::REMOVED_FROM_GROUP, message.into());
         }
         if request.spec.source_cluster != source {
             return on_other_cluster(&request.spec.source_cluster, source);
+        }
+        // As a member, it would keep the whole group from a planned failover.
+        if let Some(missing) = request.condition(DEPENDENCIES_MISSING)
+            && Stage::of(request) == Stage::Protected
+        {
+            let message = format!(
+                "It joins when it can start on the other cluster. {}",
+                missing.message
+            );
+            return Standing::Refused(DEPENDENCIES_MISSING, message);
         }
         Standing::Begun(request)
     }
@@ -246,7 +268,7 @@ impl<'a> Survey<'a> {
         }
         // Which of its two sides has the newest data is not for a rule to guess.
         if machine.is_marked {
-            let message = "It is marked as protected, and has no ProtectionRequest in this zone. If the hub was lost, run: kubectl dr recover";
+            let message = "It is marked as protected, and has no ProtectionRequest in this zone. If the hub was lost, run kubectl dr recover. If that has left it out as still being protected, protect it by name, which restarts it. It then joins.";
             return Standing::Refused(reasons::PROTECTED_ELSEWHERE, message.into());
         }
         if cluster != source {

@@ -1,9 +1,11 @@
 use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use farshore_site_recovery_api::rule::{LABEL, RESTART_NOT_ALLOWED, RESTART_UNTIL};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::*;
+use crate::admission::{self, Asked, Change, Requester};
 
 const NOON: &str = "2026-01-01T12:00:00Z";
 
@@ -294,6 +296,9 @@ fn replicas_are_no_vms_and_those_of_others_are_left_alone() {
         vm["metadata"]["annotations"][annotations::CREATED_BY] = json!("metro/kept");
         vm["spec"]["runStrategy"] = json!("Halted");
     });
+    put_vm(&mut seen, "east", "copy", |vm| {
+        vm["spec"]["template"]["metadata"]["labels"][RESTORED_BY] = json!("r")
+    });
     put_vm(&mut seen, "east", "marked", |vm| {
         vm["metadata"]["annotations"][annotations::PROTECTED_BY] = json!("z/r")
     });
@@ -415,4 +420,118 @@ fn an_invalid_field_is_named() {
         assert_eq!(path, format!("spec.rule.{field}"));
         assert!(message.starts_with(path), "{message}");
     }
+}
+
+#[test]
+fn the_vms_that_have_not_joined_are_counted_and_named() {
+    let mut seen = settled();
+    assert_eq!(outside::message("erp", status(&seen)), None);
+    add_vms(&mut seen, "c d");
+    put_request(&mut seen, "c", "Syncing");
+    round(&mut seen);
+    assert_eq!(
+        outside::message("erp", status(&seen)).unwrap(),
+        "The group fails over without 2 of the 4 VMs that match its rule, including erp/c. Run: kubectl dr group show erp"
+    );
+}
+
+#[test]
+fn a_rule_without_members_reports_that_only_the_hub_has_it() {
+    let mut empty = at_once();
+    round(&mut empty);
+    let tells = |seen: &Observed| status(seen).message.contains("a rebuilt hub");
+    assert_eq!((tells(&empty), tells(&settled())), (true, false));
+}
+
+#[test]
+fn a_vm_that_cannot_start_on_the_standby_joins_only_when_it_can() {
+    let mut seen = settled();
+    add_vms(&mut seen, "c");
+    let stored = put_request(&mut seen, "c", "Protected")
+        .status
+        .as_mut()
+        .unwrap();
+    stored
+        .conditions
+        .push(typed(condition("DependenciesMissing", "True", "NoSecret")));
+    assert_eq!(round(&mut seen), "");
+    assert_eq!(refusals(&seen), ["c DependenciesMissing"]);
+    assert!(status(&seen).refused_vms[0].message.ends_with("NoSecret"));
+    put_request(&mut seen, "c", "Protected");
+    assert_eq!(round(&mut seen), "members a, b, c");
+}
+
+#[test]
+fn a_permit_that_the_rule_would_no_longer_give_is_ended_once() {
+    type Edit = fn(&mut Observed);
+    let ended = "permit a until 12:01";
+    let cases: [(Edit, &str); 5] = [
+        (|_| {}, ""),
+        (|it| it.group = world(json!({})).group, ended),
+        (
+            |it| it.group = world(json!({"restart": "InWindow"})).group,
+            ended,
+        ),
+        (|it| it.group.extension.spec.rule = None, ended),
+        (
+            |it| put_vm(it, "east", "a", |vm| vm["metadata"]["labels"] = json!({})),
+            ended,
+        ),
+    ];
+    for (edit, expected) in cases {
+        let mut seen = at_once();
+        add_vms(&mut seen, "a");
+        edit(&mut seen);
+        for (state, minute, expected) in [
+            ("prepared", 2, expected),
+            ("prepared", 1, ""),
+            ("down", 2, ""),
+        ] {
+            let permit = [(RESTART_UNTIL.into(), format!("2026-01-01T12:0{minute}:00Z"))];
+            put_request(&mut seen, "a", state).metadata.annotations = Some(permit.into());
+            assert_eq!(round_at(&mut seen, 1), expected, "{state} {minute}");
+        }
+    }
+}
+
+#[test]
+fn without_a_rule_a_booting_guest_keeps_its_place_too() {
+    let mut seen = at_once();
+    let request = put_request(&mut seen, "a", "Syncing");
+    request.metadata.labels = None;
+    for (is_booting, minutes, stage) in [
+        (true, 9, Stage::Restarting),
+        (false, 9, Stage::Syncing),
+        (true, 10, Stage::Syncing),
+    ] {
+        let now = NOON.parse::<Timestamp>().unwrap() + SignedDuration::from_mins(minutes);
+        assert_eq!(Stage::with_guest(request, is_booting, now), stage);
+    }
+}
+
+#[test]
+fn admission_keeps_protected_members_and_warns_when_a_group_with_members_gets_a_rule() {
+    let seen = settled();
+    let requests = Vec::from_iter(seen.requests.iter().map(|it| (**it).clone()));
+    let judge = |old: &Group, new: &Group, requests: &[ProtectionRequest]| {
+        let (old, new) = (old.clone(), new.clone());
+        let by: Requester = typed(json!({"username": "git"}));
+        let asked = Asked {
+            change: Change::Update { old, new },
+            by,
+            dry_run: false,
+        };
+        let verdict = admission::rule::judge(&asked, None, requests);
+        (verdict.is_allowed(), verdict.warnings.len())
+    };
+    let (full, empty) = (&seen.group, &at_once().group);
+    assert_eq!(judge(full, empty, &requests), (false, 1));
+    assert_eq!(judge(full, empty, &[]), (true, 0));
+    let mut other = full.clone();
+    other.spec.members.pop();
+    assert_eq!(judge(full, &other, &requests), (true, 0));
+    other.extension.spec.rule = None;
+    assert_eq!(judge(&other, full, &requests), (true, 1));
+    other.metadata.deletion_timestamp = Some(typed(json!(NOON)));
+    assert_eq!(judge(&other, empty, &requests), (true, 0));
 }

@@ -13,7 +13,11 @@ pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict 
         Some(_) => look.zone().await,
         None => unasked(),
     };
-    let of_rule = rule::judge(&asked, zone.present());
+    let requests = match rule::emptied(&asked) {
+        Some(_) => cached(look).await,
+        None => Vec::new(),
+    };
+    let of_rule = rule::judge(&asked, zone.present(), &requests);
     if !of_rule.is_allowed() {
         return of_rule;
     }
@@ -31,7 +35,7 @@ pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict 
     rest
 }
 
-/// For warnings, which the group's condition repeats. So what cannot be read is left out.
+/// For what a reconciler also reports or repairs. So what cannot be read is left out.
 async fn cached<K: Own>(look: &Look) -> Vec<K> {
     let hub = look.hub.with(Frame::cached);
     hub.objects::<K>().list("").await.unwrap_or_default()

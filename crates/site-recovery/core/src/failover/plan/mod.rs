@@ -201,10 +201,14 @@ impl Plan {
                 unplanned::last_in_sync(seen, self.missing.keys())
             ));
         }
+        let outside = readiness::outside_group(seen);
+        lines
+            .extend(outside.map(|it| format!("{cluster}{target}{LEFT_BEHIND}this workload. {it}")));
         // Of what stands still before anything is stopped, not everything was looked at.
         let known = self.ends == FailoverState::Completed
             && self.unknown.is_empty()
             && skew.is_none()
+            && outside.is_none()
             && seen.request.point().is_none();
         let left_behind =
             readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);

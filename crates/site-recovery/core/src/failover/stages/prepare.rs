@@ -162,6 +162,7 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
     journal.allow_for_guests(seen, timeout::while_stopped(seen), None);
     let left = Stage::new(seen, journal, stage.now).seconds_left(stage.now);
     grace::warn(seen, left, journal);
+    readiness::warn_of_outside(seen, journal);
     if hooks::of(seen, When::Pre).is_empty() {
         return Next::Enter(State::StoppingOnSource, "preflight checks passed".into());
     }

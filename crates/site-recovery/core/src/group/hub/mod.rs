@@ -18,9 +18,10 @@ use std::time::Duration;
 use crate::activity::{Activity, Lock};
 use crate::message;
 use crate::new_condition::NewCondition;
+use crate::rule::outside::{self, VMS_OUTSIDE_GROUP};
 use crate::zone::access;
 pub use adoption::GROUP_UID;
-use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta};
+use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, conditions, meta};
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::{
@@ -364,6 +365,16 @@ impl<'a> Hub<'a> {
         self.not_ready(condition::HUB_BEHIND, told);
     }
 
+    fn report_outside(&mut self) {
+        let status = self.seen.extensions.stored.rule.as_ref();
+        let status = status.filter(|_| self.seen.rule.is_some());
+        let type_ = VMS_OUTSIDE_GROUP;
+        match status.and_then(|it| outside::message(self.name, it)) {
+            Some(message) => self.set(type_, NewCondition::met(type_, message)),
+            None => conditions::remove(&mut self.decision.status.conditions, type_),
+        }
+    }
+
     fn keep(&mut self) {
         if !names::fits_label(self.name) {
             return self.refuse_name();
@@ -393,6 +404,7 @@ impl<'a> Hub<'a> {
         self.report(active.as_deref().ok());
         self.report_lost_nodes(&members);
         self.report_gone_vms(&members);
+        self.report_outside();
         self.report_conditions(&members, &active);
         let (status, settings) = (&mut self.decision.status, seen.points.as_ref());
         crate::points::report::update(

@@ -238,3 +238,20 @@ fn a_certificate_error_on_the_source_does_not_suggest_an_unplanned_failover() {
         }
     }
 }
+
+#[test]
+fn the_vms_outside_the_group_are_named_and_block_nothing() {
+    let (mut world, message) = (World::new(), "It fails over without erp/c.");
+    let found = serde_json::json!({
+        "type": "VMsOutsideGroup", "status": "True", "reason": "VMsOutsideGroup", "message": message,
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    let status = &mut world.seen.group.as_mut().unwrap().status;
+    let all = &mut status.get_or_insert_default().conditions;
+    all.push(serde_json::from_value(found).unwrap());
+    let plan = world.plan();
+    assert!(plan.contains(message), "{plan}");
+    assert!(!plan.contains("Data at risk: none"), "{plan}");
+    assert_eq!(world.run().as_str(), "Completed");
+    assert_eq!(world.condition("VMsOutsideGroup").1, message);
+}

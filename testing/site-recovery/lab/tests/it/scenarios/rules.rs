@@ -178,6 +178,12 @@ async fn by_default_a_rule_restarts_nothing_and_a_joining_vm_blocks_no_failover(
     lab.set_site("east", false).await?;
     user(lab).fail_over_unplanned("lost", "erp", "west").await?;
     user(lab).vm_runs("west", &first).await?;
+    let failover = user(lab).hub("FailoverRequest").get("lost").await?;
+    let said = condition(&failover, "VMsOutsideGroup")["message"].to_string();
+    assert!(
+        said.contains("1 of the 2 VMs that match its rule, including erp/hasty"),
+        "{failover}"
+    );
     rule_has(lab, json!({"reason": "ClusterUnreachable", "protected": 1})).await?;
     Ok(())
 }
@@ -196,6 +202,12 @@ async fn a_rule_undoes_no_unprotection_and_unprotects_nothing() -> Result<()> {
         user(lab).hub("ProtectionGroup"),
         user(lab).hub("ProtectionRequest"),
     );
+    let emptied = groups.patch("erp", json!({"spec": {"members": []}})).await;
+    let said = refusal(emptied.map_err(Into::into));
+    assert!(said.contains("cannot be emptied"), "{said}");
+    pass(5).await;
+    let group = groups.get("erp").await?;
+    assert!(condition(&group, "VMsOutsideGroup").is_null(), "{group}");
     let members = json!([{"protectionRequestRef": "relabelled"}]);
     groups
         .patch("erp", json!({"spec": {"members": members}}))

@@ -1,4 +1,4 @@
-//! Objects that are deployed from Git. Their tool would undo the console's change, so the console makes none.
+//! Objects that are deployed from Git. Their tool would undo a change by the console or the CLI.
 
 use farshore_site_recovery_core::ownership::is_mark;
 use kube::api::ObjectMeta;
