@@ -775,3 +775,48 @@ spec:
   policyName: site-recovery-force
   validationActions:
   - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/component: protectionzone-controller
+    app.kubernetes.io/instance: site-recovery
+    app.kubernetes.io/name: site-recovery-protectionzone-controller
+    app.kubernetes.io/part-of: site-recovery
+    app.kubernetes.io/version: "0.3.0"
+  name: site-recovery-rule
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - siterecovery.trilio.io
+      apiVersions:
+      - v1alpha1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - protectiongroups
+  validations:
+  - expression: "!has(object.spec) || !has(object.spec.rule) || (oldObject != null && has(oldObject.spec) && has(oldObject.spec.rule) && oldObject.spec.rule == object.spec.rule) || authorizer.group('siterecovery.trilio.io').resource('protectionrequests').namespace(request.namespace).check('create').allowed()"
+    message: >-
+      spec.rule takes the verb create on protectionrequests, which the role
+      site-recovery-admin has
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: protectionzone-controller
+    app.kubernetes.io/instance: site-recovery
+    app.kubernetes.io/name: site-recovery-protectionzone-controller
+    app.kubernetes.io/part-of: site-recovery
+    app.kubernetes.io/version: "0.3.0"
+  name: site-recovery-rule
+spec:
+  policyName: site-recovery-rule
+  validationActions:
+  - Deny

@@ -119,6 +119,28 @@ spec:
                     description: Checksum of online verification.
                     type: string
                 type: object
+              networkMappings:
+                description: >-
+                  The Multus networks that have another name on each cluster, or a network for
+                  tests. A network that is not listed has the same name on both clusters, and test
+                  VMs are not attached to it.
+                items:
+                  description: One network of the VMs, on both clusters.
+                  properties:
+                    networks:
+                      additionalProperties:
+                        type: string
+                      description: "Its NetworkAttachmentDefinition on each of the two clusters, by the cluster's name: `namespace/name`, or `name` for the one in each VM's own namespace."
+                      type: object
+                    testNetworks:
+                      additionalProperties:
+                        type: string
+                      description: "The NetworkAttachmentDefinition that test VMs get in its place, by the cluster's name: `namespace/name`. It must not reach production."
+                      type: object
+                  required:
+                  - networks
+                  type: object
+                type: array
               options:
                 default:
                   onNoQuorum: suspend-io

@@ -168,7 +168,8 @@ spec:
                     type: array
                 type: object
               members:
-                description: The VMs of the group.
+                default: []
+                description: "The VMs of the group. With a rule, leave this field out of your manifest: the rule adds to it."
                 items:
                   description: "One VM of a group: by its ProtectionRequest or by the VM itself."
                   properties:
@@ -212,7 +213,6 @@ spec:
                   x-kubernetes-validations:
                   - message: exactly one of protectionRequestRef and vmRef must be set
                     rule: has(self.protectionRequestRef) != has(self.vmRef)
-                minItems: 1
                 type: array
               recoveryPoints:
                 description: >-
@@ -298,6 +298,69 @@ spec:
                 - retention
                 - schedule
                 type: object
+              rule:
+                description: Protects the VMs that match, now and later, and makes them members.
+                nullable: true
+                properties:
+                  copyDependencies:
+                    description: The `spec.copyDependencies` of the ProtectionRequests that the rule creates.
+                    nullable: true
+                    type: boolean
+                  maxConcurrentRestarts:
+                    description: The most VMs that are restarted at a time. The default is 4.
+                    format: int32
+                    maximum: 100.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  namespaces:
+                    description: The namespaces of the VMs. The rule reaches no others.
+                    items:
+                      type: string
+                    maxItems: 100
+                    minItems: 1
+                    type: array
+                  restart:
+                    description: >-
+                      When a running VM may be restarted, which its protection needs once. The
+                      default is AtNextStop.
+                    enum:
+                    - Now
+                    - InWindow
+                    - AtNextStop
+                    - null
+                    nullable: true
+                    type: string
+                  selector:
+                    description: >-
+                      Selects VMs by their labels, as `kubectl get vm -l` does. Without it, all VMs
+                      of the namespaces match.
+                    maxLength: 4096
+                    nullable: true
+                    type: string
+                  sourceCluster:
+                    description: >-
+                      The cluster that runs the VMs until the group has a member. The default is the
+                      zone's first cluster. From then on the rule follows the group's active cluster.
+                    nullable: true
+                    type: string
+                  window:
+                    description: When restarts may begin. Required with InWindow.
+                    nullable: true
+                    properties:
+                      duration:
+                        description: How long it stays open, such as `4h`.
+                        type: string
+                      schedule:
+                        description: "When it opens: a cron expression in UTC, such as `0 22 * * 6`, or with `CRON_TZ=` in front."
+                        type: string
+                    required:
+                    - duration
+                    - schedule
+                    type: object
+                required:
+                - namespaces
+                type: object
               sla:
                 default:
                   rpoTargetSeconds: 0
@@ -310,9 +373,10 @@ spec:
                     minimum: 0.0
                     type: integer
                 type: object
-            required:
-            - members
             type: object
+            x-kubernetes-validations:
+            - message: spec.members should have at least 1 item, unless spec.rule is set
+              rule: has(self.rule) || (has(self.members) && size(self.members) > 0)
           status:
             description: >-
               Observed state of the group. A mirror has only currentState,
@@ -661,6 +725,107 @@ spec:
                 - null
                 nullable: true
                 type: string
+              rule:
+                description: How far spec.rule has come (hub only).
+                nullable: true
+                properties:
+                  joinedVMs:
+                    description: The same for those that have been members. The rule does not add them again.
+                    items:
+                      type: string
+                    type: array
+                  joining:
+                    default: 0
+                    description: Those that restart or sync. They become members when their first sync has ended.
+                    format: int64
+                    type: integer
+                  matched:
+                    default: 0
+                    description: The VMs that match.
+                    format: int64
+                    type: integer
+                  message:
+                    description: The same as a sentence, with the next step.
+                    type: string
+                  observedGeneration:
+                    description: The generation of the group that these counts are for.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  protected:
+                    default: 0
+                    description: Those that are protected, and members.
+                    format: int64
+                    type: integer
+                  reason:
+                    description: >-
+                      What the rule does or waits for, such as Complete, Protecting or
+                      WaitingForWindow.
+                    type: string
+                  refused:
+                    default: 0
+                    description: Those that the rule cannot protect, or leaves out.
+                    format: int64
+                    type: integer
+                  refusedVMs:
+                    description: The first refused VMs, each with its cause.
+                    items:
+                      description: A VM that matches a rule, and that the rule does not protect.
+                      properties:
+                        message:
+                          default: ""
+                          description: The cause, and what to do.
+                          type: string
+                        name:
+                          default: ""
+                          description: Its name.
+                          type: string
+                        namespace:
+                          default: ""
+                          description: Its namespace.
+                          type: string
+                        reason:
+                          default: ""
+                          description: The kind of cause, such as RequestFailed or InOtherGroup.
+                          type: string
+                      type: object
+                    type: array
+                  requestedVMs:
+                    description: >-
+                      The VMs that have had a request while they matched, as NAMESPACE/NAME. The rule
+                      creates no second one.
+                    items:
+                      type: string
+                    type: array
+                  unmatched:
+                    default: 0
+                    description: The VMs that have matched, and no longer do. They stay protected.
+                    format: int64
+                    type: integer
+                  unmatchedVMs:
+                    description: The first VMs that no longer match.
+                    items:
+                      description: A virtual machine by namespace and name.
+                      properties:
+                        name:
+                          description: Name of the VirtualMachine.
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Namespace of the VirtualMachine.
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      - namespace
+                      type: object
+                    type: array
+                  waiting:
+                    default: 0
+                    description: Those that wait for their turn, for the window, or for their next stop.
+                    format: int64
+                    type: integer
+                type: object
               totalVMs:
                 description: Number of VMs in the group.
                 format: int32
