@@ -172,7 +172,10 @@ async fn serves_its_metrics(user: &CheckedUser, scheduled: &App) -> Result<()> {
     let words = rules.iter().flat_map(|rule| {
         text(&rule["expr"]).split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
     });
-    for metric in words.filter(|word| word.starts_with("ramen_")) {
+    // It has a series only during a rollback, whose scenario checks it.
+    let rollback = "ramen_rollback_timestamp_seconds";
+    assert!(!served.contains(&format!("\n{rollback}{{")));
+    for metric in words.filter(|word| word.starts_with("ramen_") && *word != rollback) {
         let recorded = rules.iter().any(|rule| rule["record"] == metric);
         assert!(
             recorded || served.contains(&format!("\n{metric}{{")),
