@@ -19,6 +19,7 @@ mod message;
 pub mod needs;
 pub mod networks;
 mod new_condition;
+pub mod outside_group;
 pub mod ownership;
 pub mod placement;
 pub mod points;

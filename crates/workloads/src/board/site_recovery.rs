@@ -23,7 +23,7 @@ use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
-use farshore_site_recovery_core::rule::outside;
+use farshore_site_recovery_core::outside_group;
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -421,7 +421,7 @@ impl<'a> ZoneView<'a> {
                 .unwrap_or(Health::Busy.is("Failing over").by(moving))
         });
         // The members can fail over, so nothing that waits for the group's health is held up.
-        let partly = outside::of(group).map(|it| Health::Ok.is("Partly protected").by(it));
+        let partly = outside_group::of(group).map(|it| Health::Ok.is("Partly protected").by(it));
         let verdict = match harm.or(moving) {
             Some(verdict) => verdict,
             None => [

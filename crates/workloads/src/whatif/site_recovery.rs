@@ -16,7 +16,7 @@ use farshore_common::text::shell;
 use farshore_common::words::list_by;
 use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use farshore_site_recovery_core::group::is_mirror;
-use farshore_site_recovery_core::rule::outside;
+use farshore_site_recovery_core::outside_group;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -320,8 +320,13 @@ impl<'a> Workload<'a> {
         if reason(all, of_group::ADOPTED) == of_group::SPEC_DIFFERS {
             out.quote(Some(Blocked), &own, all, of_group::ADOPTED);
         }
-        if outside::of(group).is_some() {
-            out.quote(Some(Incomplete), &own, all, outside::VMS_OUTSIDE_GROUP);
+        if outside_group::of(group).is_some() {
+            out.quote(
+                Some(Incomplete),
+                &own,
+                all,
+                outside_group::VMS_OUTSIDE_GROUP,
+            );
         }
         if group.spec.desired_state == DesiredState::Stopped {
             out.cause(

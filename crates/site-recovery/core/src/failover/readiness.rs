@@ -17,9 +17,9 @@ use super::unplanned;
 use crate::drbd::node_report::EXPIRY;
 use crate::drbd::options::Options;
 use crate::drbd::{device_held, is_on_drained_node, released};
+use crate::outside_group::{self, VMS_OUTSIDE_GROUP};
 use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
-use crate::rule::outside::{self, VMS_OUTSIDE_GROUP};
 use crate::{message, refs};
 
 /// Reasons of `Recoverable=False` with which a VM would not start.
@@ -261,7 +261,7 @@ pub(super) fn left_behind(seen: &Observed) -> Option<String> {
 
 /// What the group reports of the VMs that match its rule and stay where they are.
 pub(super) fn outside_group(seen: &Observed) -> Option<&str> {
-    let found = outside::of(seen.group.as_ref()?)?;
+    let found = outside_group::of(seen.group.as_ref()?)?;
     seen.request.point().is_none().then_some(&found.message)
 }
 

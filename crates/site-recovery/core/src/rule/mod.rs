@@ -8,7 +8,6 @@
 //! VMs that have had a request or been members, so it fights neither a user nor a GitOps tool.
 
 pub mod machine;
-pub mod outside;
 pub mod pace;
 mod report;
 pub mod request;

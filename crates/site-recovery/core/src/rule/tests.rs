@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::admission::{self, Asked, Change, Requester};
+use crate::outside_group;
 
 const NOON: &str = "2026-01-01T12:00:00Z";
 
@@ -425,12 +426,12 @@ fn an_invalid_field_is_named() {
 #[test]
 fn the_vms_that_have_not_joined_are_counted_and_named() {
     let mut seen = settled();
-    assert_eq!(outside::message("erp", status(&seen)), None);
+    assert_eq!(outside_group::message("erp", status(&seen)), None);
     add_vms(&mut seen, "c d");
     put_request(&mut seen, "c", "Syncing");
     round(&mut seen);
     assert_eq!(
-        outside::message("erp", status(&seen)).unwrap(),
+        outside_group::message("erp", status(&seen)).unwrap(),
         "The group fails over without 2 of the 4 VMs that match its rule, including erp/c. Run: kubectl dr group show erp"
     );
 }

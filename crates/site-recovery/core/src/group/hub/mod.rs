@@ -18,7 +18,7 @@ use std::time::Duration;
 use crate::activity::{Activity, Lock};
 use crate::message;
 use crate::new_condition::NewCondition;
-use crate::rule::outside::{self, VMS_OUTSIDE_GROUP};
+use crate::outside_group::{self, VMS_OUTSIDE_GROUP};
 use crate::zone::access;
 pub use adoption::GROUP_UID;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, conditions, meta};
@@ -369,7 +369,7 @@ impl<'a> Hub<'a> {
         let status = self.seen.extensions.stored.rule.as_ref();
         let status = status.filter(|_| self.seen.rule.is_some());
         let type_ = VMS_OUTSIDE_GROUP;
-        match status.and_then(|it| outside::message(self.name, it)) {
+        match status.and_then(|it| outside_group::message(self.name, it)) {
             Some(message) => self.set(type_, NewCondition::met(type_, message)),
             None => conditions::remove(&mut self.decision.status.conditions, type_),
         }
