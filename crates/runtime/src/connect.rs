@@ -8,6 +8,7 @@ use kube::client::{AuthError, ClientBuilder};
 use kube::config::ExecConfig;
 use kube::{Client, Config};
 
+use crate::dns::Dns;
 use crate::error::ConnectError;
 use crate::kubeconfig::{Stored, local};
 use crate::proxy;
@@ -22,9 +23,9 @@ pub type Factory = dyn Fn(&str, Option<&str>) -> Option<Client> + Send + Sync;
 /// Puts something between a client and the server of this URL.
 pub type Wrap = dyn Fn(&str, Client) -> Client + Send + Sync;
 
-/// Makes clients of other clusters from kubeconfigs.
+/// Makes clients of other clusters from kubeconfigs, and reaches DNS servers.
 #[derive(Clone)]
-pub struct Connector(Kind);
+pub struct Connector(Kind, Dns);
 
 #[derive(Clone)]
 enum Kind {
@@ -35,25 +36,40 @@ enum Kind {
 impl Connector {
     /// Connects over the network.
     pub fn network() -> Self {
-        Self(Kind::Network(None))
+        Self(Kind::Network(None), Dns::network())
     }
 
     /// As [`Self::network`], each client wrapped: the lab cuts off the clients of a killed process, and
     /// lets their requests suffer.
     pub fn network_through(wrap: Arc<Wrap>) -> Self {
-        Self(Kind::Network(Some(wrap)))
+        Self(Kind::Network(Some(wrap)), Dns::network())
     }
 
     /// Hands the server URL and token of the kubeconfig's current context to `factory`, which knows
     /// the API servers of this process; `None` means that there is no such server.
     pub fn in_process(factory: Arc<Factory>) -> Self {
-        Self(Kind::InProcess(factory))
+        let unreachable = std::io::ErrorKind::NetworkUnreachable;
+        let dns = Dns::in_process(Arc::new(move |_, _| {
+            Box::pin(async move { Err(unreachable.into()) })
+        }));
+        Self(Kind::InProcess(factory), dns)
+    }
+
+    /// The same, with other DNS servers.
+    #[must_use]
+    pub fn with_dns(self, dns: Dns) -> Self {
+        Self(self.0, dns)
+    }
+
+    /// Its way to DNS servers.
+    pub fn dns(&self) -> &Dns {
+        &self.1
     }
 
     /// The same, with a further layer around each client.
     #[must_use]
     pub fn wrapped(self, outer: Arc<Wrap>) -> Self {
-        Self(match self.0 {
+        let kind = match self.0 {
             Kind::Network(None) => Kind::Network(Some(outer)),
             Kind::Network(Some(inner)) => Kind::Network(Some(Arc::new(move |url, client| {
                 outer(url, inner(url, client))
@@ -61,7 +77,8 @@ impl Connector {
             Kind::InProcess(factory) => Kind::InProcess(Arc::new(move |url, token| {
                 Some(outer(url, factory(url, token)?))
             })),
-        })
+        };
+        Self(kind, self.1)
     }
 
     /// A client for the current context of a kubeconfig that a cluster holds: see [`Stored`]. Nothing is sent yet.

@@ -1,5 +1,5 @@
 //! What every process shares: clients, the clock, the controller API, events, leader election, admission webhooks,
-//! metrics, probes, S3. The only crate that builds clients or reads the clock.
+//! metrics, probes, S3, DNS. The only crate that builds clients or reads the clock.
 //!
 //! The body of an `async fn` is compiled in every crate that awaits it, with all that it awaits itself. So what is large
 //! and used from everywhere returns a boxed future here and in the other crates: it is compiled once.
@@ -9,6 +9,7 @@ mod clock;
 mod connect;
 mod connection;
 pub mod converge;
+pub mod dns;
 pub mod dry_run;
 mod endpoint;
 mod error;
