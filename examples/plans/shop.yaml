@@ -28,14 +28,9 @@ spec:
       dependsOn: [web-answers, billing]
       timeoutSeconds: 3600
       approval: { message: "Check the shop. The next step sends customers to it." }
-    - name: dns
+    - name: traffic
       dependsOn: [go-live]
-      job:
-        template:
-          spec:
-            template:
-              spec:
-                containers:
-                  - name: dns
-                    image: busybox:1.36
-                    command: [sh, -c, 'echo "point the DNS record at $FARSHORE_TARGET_CLUSTER"']
+      dns:
+        name: shop.example.com
+        ttlSeconds: 10
+        targets: { east: [192.0.2.1], west: [198.51.100.1] }

@@ -143,7 +143,7 @@ test("a planned run has exactly those steps, and is paused, approved by an appro
   await confirm(page, "Fail over");
   await expect(state(page)).toHaveText("Waiting for approval");
   await expect(step(page, "start/db")).toContainText("Completed");
-  await expect(step(page, "job/dns")).toContainText("Pending");
+  await expect(step(page, "dns/traffic")).toContainText("Pending");
   await expect(step(page, "start/db")).toContainText(/\d\ss, predicted \d/);
   await expect(page.getByRole("main")).toContainText(`Owner: ${ON_CALL}Times out at 20`);
   await look(page, "run-waiting");
@@ -159,7 +159,7 @@ test("a planned run has exactly those steps, and is paused, approved by an appro
   await expect(state(page)).toHaveText("Paused");
   await steer(page, "Approve");
   await expect(step(page, "approval/go-live")).toContainText(`Approved by ${ON_CALL}`);
-  await expect(step(page, "job/dns")).toContainText("Pending");
+  await expect(step(page, "dns/traffic")).toContainText("Pending");
   await steer(page, "Resume");
   await expect(state(page)).toHaveText("Completed");
   await expect(page.getByRole("button", { name: /Pause|Abort/ })).toHaveCount(0);
@@ -189,7 +189,7 @@ test("a failback is aborted before its last step", async ({ page }) => {
   await expect(state(page)).toHaveText("Waiting for approval");
   await steer(page, "Abort");
   await expect(state(page)).toHaveText("Aborted");
-  await expect(step(page, "job/dns")).toContainText("Skipped");
+  await expect(step(page, "dns/traffic")).toContainText("Skipped");
   expect([await vmRunsOn("east"), await vmRunsOn("west")]).toEqual([true, false]);
 });
 

@@ -99,7 +99,7 @@ spec:
                 items:
                   description: >-
                     One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup,
-                    drPlacementControls, job, probe and approval.
+                    drPlacementControls, job, probe, approval and dns.
                   properties:
                     approval:
                       description: Waits until a user approves.
@@ -157,6 +157,46 @@ spec:
                       - name
                       - namespace
                       type: object
+                    dns:
+                      description: >-
+                        Points a DNS name at the run's target, through external-dns on the hub, and
+                        waits until its servers agree.
+                      nullable: true
+                      properties:
+                        name:
+                          description: The name, in lower case and without a final dot.
+                          type: string
+                        nameServers:
+                          description: >-
+                            The addresses or host names of the authoritative servers that must serve the
+                            targets. The default is all in the zone's NS records.
+                          items:
+                            type: string
+                          type: array
+                        targets:
+                          additionalProperties:
+                            items:
+                              type: string
+                            type: array
+                          description: "For each of the plan's two sites: IPv4 and IPv6 addresses, or one host name for a CNAME. Both need the same record types."
+                          type: object
+                        ttlSeconds:
+                          default: 10
+                          description: How long clients may cache the record.
+                          format: int32
+                          maximum: 86400.0
+                          minimum: 1.0
+                          type: integer
+                        txtPrefix:
+                          description: >-
+                            The value of external-dns's flag --txt-prefix, by which readiness finds the
+                            record's owner.
+                          nullable: true
+                          type: string
+                      required:
+                      - name
+                      - targets
+                      type: object
                     drPlacementControls:
                       description: >-
                         Fails over Ramen applications together. All members of a global group must be
@@ -197,7 +237,7 @@ spec:
                     modes:
                       description: >-
                         The runs that have this step. The default is all, except that tests leave out
-                        Jobs, approvals and probes from the hub.
+                        Jobs, approvals, DNS and probes from the hub.
                       items:
                         description: The kind of a run.
                         enum:

@@ -255,6 +255,46 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              dns:
+                additionalProperties:
+                  description: A DNS name, and its targets on each site.
+                  properties:
+                    name:
+                      description: The name, in lower case and without a final dot.
+                      type: string
+                    nameServers:
+                      description: >-
+                        The addresses or host names of the authoritative servers that must serve the
+                        targets. The default is all in the zone's NS records.
+                      items:
+                        type: string
+                      type: array
+                    targets:
+                      additionalProperties:
+                        items:
+                          type: string
+                        type: array
+                      description: "For each of the plan's two sites: IPv4 and IPv6 addresses, or one host name for a CNAME. Both need the same record types."
+                      type: object
+                    ttlSeconds:
+                      default: 10
+                      description: How long clients may cache the record.
+                      format: int32
+                      maximum: 86400.0
+                      minimum: 1.0
+                      type: integer
+                    txtPrefix:
+                      description: >-
+                        The value of external-dns's flag --txt-prefix, by which readiness finds the
+                        record's owner.
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  - targets
+                  type: object
+                description: The field dns of each step that had one when the run began.
+                type: object
               fingerprints:
                 additionalProperties:
                   additionalProperties:
@@ -351,7 +391,7 @@ spec:
                     items:
                       description: >-
                         One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup,
-                        drPlacementControls, job, probe and approval.
+                        drPlacementControls, job, probe, approval and dns.
                       properties:
                         approval:
                           description: Waits until a user approves.
@@ -449,7 +489,7 @@ spec:
                         modes:
                           description: >-
                             The runs that have this step. The default is all, except that tests leave out
-                            Jobs, approvals and probes from the hub.
+                            Jobs, approvals, DNS and probes from the hub.
                           items:
                             description: The kind of a run.
                             enum:
@@ -671,7 +711,7 @@ spec:
                   description: One action of a run. A step of the plan may have several.
                   properties:
                     action:
-                      description: What it does.
+                      description: What it does. A change of DNS counts as a Job, and its name begins with `dns/`.
                       enum:
                       - Check
                       - Stop

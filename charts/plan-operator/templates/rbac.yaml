@@ -34,6 +34,14 @@ rules:
   - apiGroups: ["scheduling.k8s.io", "node.k8s.io", "storage.k8s.io"]
     resources: ["priorityclasses", "runtimeclasses", "csidrivers"]
     verbs: ["get"]
+  # Each plan with a step dns has one DNSEndpoint. It gets its targets only from a run whose user may write it.
+  - apiGroups: ["externaldns.k8s.io"]
+    resources: ["dnsendpoints"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    resourceNames: ["dnsendpoints.externaldns.k8s.io"]
+    verbs: ["get"]
   # It uses all below only after it has checked that the run's user may do the same.
   - apiGroups: ["authorization.k8s.io"]
     resources: ["subjectaccessreviews"]

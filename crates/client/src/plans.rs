@@ -44,7 +44,11 @@ pub async fn check_admission(hub: &Client, run: &Value) -> kube::Result<()> {
 }
 
 async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
-    let Some(path) = query.key().path() else {
+    let of_operator = || Seen::Unknown("only the operator checks this".into());
+    let Some(key) = query.key() else {
+        return of_operator();
+    };
+    let Some(path) = key.path() else {
         return Seen::Absent;
     };
     rest::seen(match query {
@@ -55,6 +59,6 @@ async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
             let warnings = dry_run::warnings(hub, &path, &manifest).await;
             warnings.map(Into::into)
         }
-        _ => return Seen::Unknown("only the operator checks this".into()),
+        _ => return of_operator(),
     })
 }

@@ -87,7 +87,8 @@ impl NewPlan<'_> {
                 self.from
             ));
         }
-        validate::plan(&spec).map_err(|why| format!("the plan would be invalid: {why}"))?;
+        validate::plan(&spec.clone().into())
+            .map_err(|why| format!("the plan would be invalid: {why}"))?;
         Ok(Draft { spec, warnings })
     }
 

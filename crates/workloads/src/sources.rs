@@ -12,6 +12,7 @@ use farshore_api::{
     RestoreRequest, TestFailover,
 };
 use farshore_common::object::{path, text};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Event;
@@ -91,7 +92,10 @@ impl Engine {
                 global::<DRPolicy>(),
                 global::<DRCluster>(),
             ],
-            Self::Plans => vec![namespaced::<RecoveryPlan>(), namespaced::<RecoveryRun>()],
+            Self::Plans => vec![
+                namespaced::<Extended<RecoveryPlan>>(),
+                namespaced::<RecoveryRun>(),
+            ],
         };
         all.push(Source {
             fields: format!("involvedObject.apiVersion={}", self.api_version()),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
 #[rustfmt::skip]
-const KINDS: [(&str, &str, bool, &str); 45] = [
+const KINDS: [(&str, &str, bool, &str); 46] = [
     ("", "v1", true, "Pod ReplicationController PersistentVolumeClaim ConfigMap Secret Service Endpoints ServiceAccount Event ResourceQuota LimitRange"),
     ("", "v1", false, "Namespace Node PersistentVolume"),
     ("apps", "v1", true, "Deployment ReplicaSet StatefulSet DaemonSet ControllerRevision"),
@@ -62,6 +62,7 @@ const KINDS: [(&str, &str, bool, &str); 45] = [
     ("view.open-cluster-management.io", "v1beta1", true, "ManagedClusterView"),
     ("apps.open-cluster-management.io", "v1", true, "PlacementRule"),
     ("farshore.io", "v1alpha1", true, "RecoveryPlan RecoveryRun"),
+    ("externaldns.k8s.io", "v1alpha1", true, "DNSEndpoint"),
     ("monitoring.coreos.com", "v1", true, "PodMonitor PrometheusRule"),
     ("argoproj.io", "v1alpha1", true, "ApplicationSet Rollout"),
     ("apps.openshift.io", "v1", true, "DeploymentConfig"),

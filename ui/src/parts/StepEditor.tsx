@@ -59,7 +59,7 @@ export function StepEditor({ of, edit }: { of: Schema["PlanPreview"]; edit: (edi
         <Button size="sm" variant="secondary" onClick={() => edit({ action: "addApproval" })}>
           Add an approval
         </Button>
-        <span className="subtle">Jobs, probes and timeouts are set in the YAML.</span>
+        <span className="subtle">Jobs, probes, DNS names and timeouts are set in the YAML.</span>
       </div>
     </>
   );

@@ -124,6 +124,7 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
     let mut screens = vec![typed(t, &status), typed(t, &recover)];
     says(&screens[0], &[recover.trim()]);
     says(&screens[1], &[fail_over.trim(), rejoin.trim()]);
+    says(&screens[1], &["Revoke the old hub's DNS key"]);
     says(&t.does(&status), &[fail_over.trim()]);
     says(
         &t.does("kubectl --context west get vmi -A"),

@@ -162,3 +162,19 @@ fn the_commands_of_the_plans_page_work_as_they_stand() {
     page.finish();
     assert!(terminal.close());
 }
+
+#[needs(kubectl, script)]
+#[test]
+fn the_commands_of_the_dns_page_work_as_they_stand() {
+    let terminal = Terminal::open_with(&["--all"]);
+    let mut setup = Reader::of(&terminal, &[crate::quickstart::PLAN]);
+    setup.follow("workloads-hub.yaml", &[]);
+    terminal.does(NO_SCHEDULED_SYNCS);
+    let mut page = Reader::of(&terminal, &["docs/plans/dns.md"]);
+    page.follow("kind: RecoveryPlan", &["created"]);
+    page.follow("dr readiness", &["RecordOwner"]);
+    page.confirm("run start", &["points at west"]);
+    page.follow("get dnsendpoint", &["198.51.100.1"]);
+    page.finish();
+    assert!(terminal.close());
+}

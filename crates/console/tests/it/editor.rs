@@ -134,6 +134,53 @@ async fn the_graphs_edits_keep_the_order_and_all_other_fields() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_dns_step_is_shown_validated_and_kept_by_edits() {
+    let editor = Editor::open().await;
+    let targets = json!({"east": ["192.0.2.1"], "west": ["198.51.100.1"]});
+    let dns = json!({"name": "shop.example.com", "ttlSeconds": 10, "targets": targets});
+    let mut manifest: Value = serde_saphyr::from_str(&editor.yaml).unwrap();
+    manifest["spec"]["steps"][2] = json!({"name": "traffic", "dependsOn": ["go"], "dns": dns});
+    let yaml = manifest.to_string();
+    for (good, bad, problem) in [
+        ("ttlSeconds", "ttl", "spec.steps[2].dns.ttl: unknown field"),
+        (
+            "ttlSeconds\":10",
+            "ttlSeconds\":\"x\"",
+            "spec.steps[2].dns.ttlSeconds: invalid type",
+        ),
+        (
+            "192.0.2.1",
+            "192.0.2",
+            "spec.steps[2].dns.targets.east[0]: ",
+        ),
+    ] {
+        let shown = editor.preview(&yaml.replace(good, bad), Value::Null).await;
+        let text = shown["problem"].as_str().unwrap_or_default();
+        assert!(text.starts_with(problem), "{bad}: {text}");
+    }
+    let edited = editor
+        .preview(&yaml, json!({"action": "remove", "step": "go"}))
+        .await;
+    assert_eq!(
+        edited["steps"][1]["description"],
+        "DNS name shop.example.com"
+    );
+    assert_eq!(
+        editor.save(edited["yaml"].as_str().unwrap()).await.code,
+        202
+    );
+    assert_eq!(editor.stored().await["steps"][1]["dns"], dns);
+    // In virtual time, this lets the watch deliver the change.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let plan = editor.setting.get(&editor.root, "/api/v1/plans").await;
+    assert!(
+        plan.text.contains("DNS name shop.example.com"),
+        "{}",
+        plan.text
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_removed_field_is_removed_and_control_characters_survive() {
     let mut editor = Editor::open().await;
     let mut spec = editor.stored().await;

@@ -3,13 +3,14 @@
 // Clippy takes the printer columns for repeated attributes.
 #![allow(clippy::duplicated_attributes)]
 
+pub mod dns;
 pub mod extension;
 pub mod plan;
 pub mod run;
+pub mod spec;
 
 use farshore_common::crds::{extended, finished};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::CustomResourceExt;
 pub use plan::RecoveryPlan;
 pub use run::RecoveryRun;
 
@@ -34,6 +35,8 @@ pub const ABORTED_BY: &str = "farshore.io/aborted-by";
 pub const RESTORED: &str = "farshore.io/restored";
 /// Label on what a run creates, and annotation on a DRPC whose action it has set: the run's UID.
 pub const RUN: &str = "farshore.io/run";
+/// Label on the DNSEndpoint of a plan, which has the plan's name.
+pub const DNS: &str = "farshore.io/plan-dns";
 /// Label on a run that the schedule has started.
 pub const SCHEDULED: &str = "farshore.io/scheduled";
 /// Finalizer of a run that has not ended.
@@ -41,5 +44,5 @@ pub const FINALIZER: &str = "farshore.io/run";
 
 /// Both CRDs. They are installed on the hub.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    finished(vec![RecoveryPlan::crd(), extended::<RecoveryRun>()])
+    finished(vec![extended::<RecoveryPlan>(), extended::<RecoveryRun>()])
 }

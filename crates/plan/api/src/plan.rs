@@ -97,7 +97,7 @@ pub struct TestSchedule {
     pub newest_points: bool,
 }
 
-/// One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe and approval.
+/// One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe, approval and dns.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
@@ -115,7 +115,7 @@ pub struct Step {
     /// them too. The default is Abort in a planned run, failback or restore, and SkipDependents otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<OnFailure>,
-    /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals and probes from the hub.
+    /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals, DNS and probes from the hub.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modes: Vec<Mode>,
     /// Tests the workload without network isolation. The present state of a Testudo workload is tested only with this.
@@ -254,6 +254,28 @@ impl RecoveryPlanSpec {
             true => (&self.primary, &self.recovery),
             false => (&self.recovery, &self.primary),
         }
+    }
+}
+
+impl Step {
+    /// Whether this step of a valid plan changes DNS. That field is [a later one](crate::extension::ExtendedStep), so this
+    /// type shows only that no other is set.
+    pub fn is_dns(&self) -> bool {
+        self.kinds() == 0
+    }
+
+    /// How many of the fields are set that make it a workload, a Job, a probe or an approval.
+    pub fn kinds(&self) -> usize {
+        let kinds = [
+            self.protection_group.is_some(),
+            self.disaster_instance.is_some(),
+            self.disaster_group.is_some(),
+            !self.dr_placement_controls.is_empty(),
+            self.job.is_some(),
+            self.probe.is_some(),
+            self.approval.is_some(),
+        ];
+        kinds.into_iter().filter(|is_set| *is_set).count()
     }
 }
 

@@ -180,7 +180,7 @@ pub struct Task {
     /// The plan's step. Checks have none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub step: String,
-    /// What it does.
+    /// What it does. A change of DNS counts as a Job, and its name begins with `dns/`.
     pub action: Action,
     /// Prepare comes before any workload is touched, and Finish after the recovery.
     pub stage: Stage,

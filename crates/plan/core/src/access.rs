@@ -7,7 +7,8 @@ use farshore_plan_api::run::User;
 use serde_json::{Value, json};
 
 use crate::facts::{
-    ACCESS_REVIEW, DR_TEST, DRILL, DRPC, FAILOVER, Facts, GROUP, Key, OPERATION, Query, TEST,
+    ACCESS_REVIEW, DNS_ENDPOINT, DR_TEST, DRILL, DRPC, FAILOVER, Facts, GROUP, Key, OPERATION,
+    Query, TEST,
 };
 use crate::steps::drpc::test::not_tested;
 use crate::validate::{site_namespace, workloads};
@@ -73,6 +74,10 @@ pub(crate) fn to_run(
     }
     if (step.job.is_some() || step.probe.is_some()) && site_namespace(step).is_none() {
         needed.push(("create", Key::new(JOB, namespace, "")));
+    }
+    if step.is_dns() {
+        needed
+            .extend(["create", "patch"].map(|verb| (verb, Key::new(DNS_ENDPOINT, namespace, ""))));
     }
     needed
 }

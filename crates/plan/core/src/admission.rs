@@ -3,11 +3,13 @@
 use farshore_common::admission::{Change, Reason, Refusal};
 use farshore_common::{Seen, meta, spelling};
 use farshore_plan_api::extension::Extended;
-use farshore_plan_api::plan::Mode;
+use farshore_plan_api::plan::{Mode, RecoveryPlanStatus};
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
+use farshore_plan_api::spec::ExtendedSpec;
 use farshore_plan_api::{ABORTED_BY, AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::access::{self, Refused};
@@ -17,6 +19,16 @@ use crate::{points, run, validate};
 
 /// The operations of a JSON patch, or why the request is refused.
 pub type Admission = Result<Vec<Value>, Refusal>;
+
+/// A plan as a user has sent it. Unlike [`Extended`], it is decoded in one pass, so that an error has its field's path.
+#[derive(Clone, Debug, Deserialize)]
+#[non_exhaustive]
+pub struct SubmittedPlan {
+    #[serde(default)]
+    pub metadata: ObjectMeta,
+    pub spec: ExtendedSpec,
+    pub status: Option<RecoveryPlanStatus>,
+}
 
 fn refusal(reason: Reason, field: &str, why: impl AsRef<str>) -> Refusal {
     Refusal {
@@ -51,7 +63,7 @@ fn authorize(
 }
 
 /// A warning about a valid plan.
-pub fn plan_warning(change: &Change<RecoveryPlan>) -> Option<String> {
+pub fn plan_warning(change: &Change<SubmittedPlan>) -> Option<String> {
     let (Change::Create { new } | Change::Update { new, .. }) = change else {
         return None;
     };
@@ -60,7 +72,7 @@ pub fn plan_warning(change: &Change<RecoveryPlan>) -> Option<String> {
 }
 
 /// Validates a plan, and records who has changed its spec.
-pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admission {
+pub fn plan(change: &Change<SubmittedPlan>, user: &User, facts: &Facts) -> Admission {
     let (new, author) = match change {
         Change::Delete { .. } => return Ok(Vec::new()),
         Change::Update { old, new } if old.spec == new.spec => {

@@ -1,5 +1,6 @@
 //! What a decision reads, and what it writes.
 
+use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
 
 use farshore_common::hub::Hub;
@@ -27,6 +28,7 @@ kinds! {
     DR_TEST = "ramendr.openshift.io/v1alpha1" "DRTest" "drtests";
     DR_POLICY = "ramendr.openshift.io/v1alpha1" "DRPolicy" "drpolicies";
     DR_CLUSTER = "ramendr.openshift.io/v1alpha1" "DRCluster" "drclusters";
+    DNS_ENDPOINT = "externaldns.k8s.io/v1alpha1" "DNSEndpoint" "dnsendpoints";
     VM = "kubevirt.io/v1" "VirtualMachine" "virtualmachines";
     VMI = "kubevirt.io/v1" "VirtualMachineInstance" "virtualmachineinstances";
     ACCESS_REVIEW = "authorization.k8s.io/v1" "SubjectAccessReview" "subjectaccessreviews";
@@ -118,6 +120,17 @@ impl Key {
     }
 }
 
+/// What a DNS server is asked.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Question {
+    /// None is the hub's resolver.
+    pub server: Option<IpAddr>,
+    pub name: String,
+    /// Such as `AAAA`.
+    pub type_: &'static str,
+}
+
 /// A read. Manifests are JSON text, so that queries have an order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Query {
@@ -137,11 +150,13 @@ pub enum Query {
     DryRun(Key, String),
     /// An array of the warnings of a server-side dry run on the hub.
     Warnings(Key, String),
+    /// Whether the server is `authoritative`, and its `records`, each with `name`, `type`, `ttl` and `data`.
+    Dns(Question),
 }
 
 impl Query {
-    /// What it is about.
-    pub fn key(&self) -> &Key {
+    /// The object that it is about, if it goes to an API server.
+    pub fn key(&self) -> Option<&Key> {
         match self {
             Self::Get(key)
             | Self::Metadata(key)
@@ -150,7 +165,8 @@ impl Query {
             | Self::Expiry(key)
             | Self::List(key)
             | Self::DryRun(key, _)
-            | Self::Warnings(key, _) => key,
+            | Self::Warnings(key, _) => Some(key),
+            Self::Dns(_) => None,
         }
     }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::Seen;
 use farshore_plan_api::plan::{Approval, Mode, ObjectRef, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, Stage, State, Task};
+use farshore_plan_api::spec::ExtendedSpec;
 use farshore_testudo_api::DisasterGroup;
 
 use crate::facts::{Facts, Key, LEVELS};
@@ -19,7 +20,7 @@ const RECHECK: &str = "recheck";
 /// The plan, valid and in order, with a step for each member of a DisasterGroup. A group that cannot be read stays one
 /// step, whose checks fail.
 pub fn resolve(spec: &RecoveryPlanSpec, facts: &Facts) -> Result<RecoveryPlanSpec, Invalid> {
-    validate::plan(spec)?;
+    validate::released_fields(spec)?;
     let (mut steps, mut last_of) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
     for step in validate::in_order(&spec.steps)? {
         let before = step.depends_on.iter().flat_map(|name| &last_of[&**name]);
@@ -43,6 +44,15 @@ pub fn resolve(spec: &RecoveryPlanSpec, facts: &Facts) -> Result<RecoveryPlanSpe
         test: None,
         ..spec.clone()
     })
+}
+
+/// As [`resolve`], for a reader that has the later fields too.
+pub(crate) fn resolve_extended(
+    spec: &ExtendedSpec,
+    facts: &Facts,
+) -> Result<RecoveryPlanSpec, Invalid> {
+    validate::plan(spec)?;
+    resolve(spec, facts)
 }
 
 fn levels(step: &Step, facts: &Facts) -> Vec<Vec<Step>> {
@@ -90,6 +100,14 @@ pub(crate) fn is_move(task: &Task) -> bool {
 /// Such as `stop/db`.
 pub(crate) fn name(action: Action, step: &str) -> String {
     format!("{}/{step}", action.as_str().to_lowercase())
+}
+
+/// The name of the action that does what a step is for. A change of DNS has no [`Action`] of its own, which is a released enum.
+fn main_name(action: Action, step: &Step) -> String {
+    match step.is_dns() {
+        true => format!("dns/{}", step.name),
+        false => name(action, &step.name),
+    }
 }
 
 pub(crate) fn task(action: Action, step: &str, stage: Stage, depends_on: Vec<String>) -> Task {
@@ -148,7 +166,7 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
             continue;
         }
         let action = match mode {
-            _ if step.job.is_some() => Action::Job,
+            _ if step.job.is_some() || step.is_dns() => Action::Job,
             _ if step.probe.is_some() => Action::Probe,
             _ if step.approval.is_some() => Action::Approval,
             Mode::Planned | Mode::Failback | Mode::Restore => Action::Start,
@@ -159,7 +177,7 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
             true => BTreeSet::from([step.name.as_str()]),
             false => workloads.clone(),
         };
-        passed_on.insert(&step.name, ([name(action, &step.name)].into(), nearest));
+        passed_on.insert(&step.name, ([main_name(action, step)].into(), nearest));
         nodes.push(Node {
             step,
             action,
@@ -180,6 +198,7 @@ pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode, has_points: bool) -> Vec<Task>
         let after = after.chain(node.after.iter().cloned()).collect();
         let approval = node.step.approval.as_ref();
         Task {
+            name: main_name(node.action, node.step),
             owners: approval.map(Approval::owners).unwrap_or_default(),
             timeout_seconds: approval.map(|_| node.step.timeout_seconds),
             ..task(node.action, &node.step.name, stage, after)

@@ -8,6 +8,7 @@ pub mod admission;
 pub mod changes;
 pub mod checks;
 pub mod copies;
+mod dns;
 mod facts;
 pub mod graph;
 pub mod needs;
@@ -23,6 +24,6 @@ mod syncs;
 mod timeout;
 pub mod validate;
 
-pub use facts::{Command, Facts, Key, Query, Settings};
+pub use facts::{Command, Facts, Key, Query, Question, Settings};
 pub use predict::{SAMPLES, median};
 pub use steps::job::PROBE;

@@ -74,7 +74,13 @@ pub(crate) fn predict(
         let measured = alike(task.action)
             .into_iter()
             .filter(|action| !is_synced || *action != Action::Test)
-            .find_map(|action| Some((action, *times.get(&graph::name(action, &task.step))?)));
+            .find_map(|action| {
+                let name = match action == task.action {
+                    true => task.name.clone(),
+                    false => graph::name(action, &task.step),
+                };
+                Some((action, *times.get(&name)?))
+            });
         // The data may have grown since the last run.
         task.predicted_milliseconds = measured
             .map(|(_, time)| time)

@@ -79,7 +79,7 @@ impl Points {
     }
 }
 
-/// Reads only the hub. The checks of Jobs and probes are the operator's last, which has their kubeconfigs.
+/// Reads only the hub. The checks of Jobs, probes and DNS are the operator's last, which has their kubeconfigs and its network.
 pub fn preview(
     plan: &RecoveryPlan,
     mode: Mode,
@@ -89,7 +89,7 @@ pub fn preview(
     now: Timestamp,
 ) -> Result<Preview, String> {
     points::require_past(before, now).map_err(|why| why.to_string())?;
-    let namespace = meta::namespace(&plan.metadata);
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let resolved = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
     let (chosen, site) =
         points::choose(&resolved, mode, before, facts).map_err(|why| why.to_string())?;
@@ -97,7 +97,9 @@ pub fn preview(
     let mut tasks = graph::tasks(&resolved, mode, chosen.is_some());
     let scope = Scope {
         plan: &resolved,
+        dns: &Default::default(),
         namespace,
+        name,
         mode,
         target,
         facts,

@@ -5,15 +5,18 @@ use std::time::Duration;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::schedule::{self, Schedule};
 use farshore_common::{Cause, Note, meta, words};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{
     Check, Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
 use farshore_plan_api::run::{Action, Phase, State, User};
+use farshore_plan_api::spec::ExtendedSpec;
 use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use crate::dns::endpoint;
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::{changes, checks, copies, graph, predict};
 
@@ -35,14 +38,15 @@ pub struct Decision {
 
 /// Decides about a plan. `last_error` is why its copies could not be written.
 pub fn decide(
-    plan: &RecoveryPlan,
+    plan: &Extended<RecoveryPlan>,
     facts: &Facts,
     settings: &Settings,
     last_error: Option<&Cause>,
     now: Timestamp,
 ) -> Decision {
+    let spec = ExtendedSpec::from(plan);
     let plan = &copies::with_record(plan, facts);
-    let namespace = meta::namespace(&plan.metadata);
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let mut out = Decision {
         status: plan.status.clone().unwrap_or_default(),
         commands: Vec::new(),
@@ -53,9 +57,16 @@ pub fn decide(
     out.status.observed_generation = plan.metadata.generation;
     out.status.measured_milliseconds = predict::measured(plan, Mode::Unplanned, facts);
     let history = predict::history(plan, facts);
-    let (ready, verified) = match graph::resolve(&plan.spec, facts) {
+    let (ready, verified) = match graph::resolve_extended(&spec, facts) {
         Ok(resolved) => {
-            let (target, all) = checks::readiness(&resolved, namespace, facts, settings, now);
+            let (target, all) = checks::readiness(
+                &resolved,
+                &spec.dns,
+                (namespace, name),
+                facts,
+                settings,
+                now,
+            );
             let ready = match checks::summary(&all) {
                 None => (true, reason::CHECKS_PASSED, passed(&target.name, &all)),
                 Some(problem) if all.iter().any(checks::blocks) => {
@@ -84,7 +95,7 @@ pub fn decide(
     };
     let (copied, about_copies);
     (out.copies, copied, about_copies) =
-        copies::keep(plan, &out.status, facts, settings, last_error);
+        copies::keep(plan, &spec, &out.status, facts, settings, last_error);
     for (type_, (holds, reason, message)) in [
         (condition::READY, ready),
         (condition::VERIFIED, verified),
@@ -117,6 +128,12 @@ pub fn decide(
     if knows_runs && !copies::is_refusal(copied) {
         test_on_schedule(plan, &history, &mut out, now);
     }
+    let is_idle = knows_runs && history.iter().all(RecoveryRun::has_ended);
+    out.commands.extend(match copies::is_refusal(copied) {
+        // This hub's external-dns would keep undoing what the other hub's runs change.
+        true => endpoint::remove(&plan.metadata, facts),
+        false => endpoint::keep(&plan.metadata, &spec.dns, is_idle, facts),
+    });
     out
 }
 

@@ -130,10 +130,12 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
         return;
     };
     let (namespace, name) = (newest.namespace.as_str(), &newest.name);
-    let mut restored = RecoveryPlan::new(name, newest.spec.clone());
+    let mut restored = RecoveryPlan::new(name, newest.spec.released.clone());
     restored.metadata.namespace = Some(namespace.into());
     restored.metadata.annotations = Some([(RESTORED.into(), "true".into())].into());
-    let Some(object) = plan.admit(&json!(restored), &[(PLAN, namespace)]) else {
+    let mut manifest = json!(restored);
+    manifest["spec"] = json!(newest.spec);
+    let Some(object) = plan.admit(&manifest, &[(PLAN, namespace)]) else {
         return;
     };
     let address = object.address();
@@ -162,6 +164,9 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
         plan.must_exceed(site.claimed, site.copy.as_ref(), checked);
         is_new |= checked.is_err();
     }
+    if is_new && effective.spec.steps.iter().any(|step| step.is_dns()) {
+        advise_on_dns(plan);
+    }
     plan.steps
         .push(Step::Create("recovery plans", vec![object]));
     let claims = copies
@@ -181,6 +186,15 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
         // A plan remembers a refusal while a site is unreachable.
         let reset = json!({ "metadata": restored.metadata, "status": { "conditions": null } });
         plan.steps.push(Step::Status(Object::new(PLAN, reset)));
+    }
+}
+
+/// An old hub deletes its DNSEndpoint only when it reaches a site, and so learns of the new one.
+fn advise_on_dns(plan: &mut Rebuild) {
+    let advice = "Revoke the old hub's DNS key, and run external-dns here with the same owner ID.";
+    let advice = (advice.into(), None);
+    if !plan.next.contains(&advice) {
+        plan.next.push(advice);
     }
 }
 

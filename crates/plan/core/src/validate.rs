@@ -2,17 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 
 use farshore_common::kind::Kind;
 use farshore_common::schedule::Schedule;
 use farshore_common::spelling;
 use farshore_common::text::is_name;
+use farshore_plan_api::dns::Dns;
 use farshore_plan_api::plan::{Mode, ObjectRef, Probe, RecoveryPlanSpec, Step};
+use farshore_plan_api::spec::ExtendedSpec;
 
+use crate::dns::owner::RECORD_TYPE;
+use crate::dns::records::{CNAME, Records, is_host_name, record};
 use crate::facts::{DRPC, GROUP, INSTANCE, Key, LEVELS};
 
 /// A run's status has up to four entries for each, and must fit into one object.
 pub const MAX_STEPS: usize = 200;
+/// Each costs several queries at every check.
+const MAX_NAME_SERVERS: usize = 13;
+const ONE_KIND: &str = "set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe, approval and dns";
 
 /// A field and what is wrong with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,8 +76,54 @@ pub(crate) fn site_namespace(step: &Step) -> Option<&str> {
     of_job.or_else(|| step.probe.as_ref()?.namespace.as_deref())
 }
 
+/// The steps with workloads that a step depends on, directly or not.
+pub(crate) fn workloads_before<'a>(steps: &'a [Step], step: &'a Step) -> Vec<&'a Step> {
+    let (mut open, mut seen) = (vec![step], BTreeSet::new());
+    let mut found = Vec::new();
+    while let Some(step) = open.pop() {
+        for other in steps.iter().filter(|it| step.depends_on.contains(&it.name)) {
+            if seen.insert(&other.name) {
+                open.push(other);
+                found.extend((!workloads(other).is_empty()).then_some(other));
+            }
+        }
+    }
+    found
+}
+
 /// The first mistake.
-pub fn plan(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
+pub fn plan(spec: &ExtendedSpec) -> Result<(), Invalid> {
+    released_fields(spec)?;
+    let mut names = BTreeMap::new();
+    for (index, step) in spec.steps.iter().enumerate() {
+        let (at, own) = (format!("spec.steps[{index}]"), spec.dns.get(&step.name));
+        require(step.is_dns() == own.is_some(), &at, ONE_KIND)?;
+        let Some(own) = own else {
+            continue;
+        };
+        dns(spec, own, &format!("{at}.dns"))?;
+        if let Some(first) = names.insert(&own.name, &step.name) {
+            let why = format!("step {first} has the same name");
+            return require(false, format!("{at}.dns.name"), why);
+        }
+        let why = "must not have Test: a test would send clients away from production";
+        require(
+            !step.modes.contains(&Mode::Test),
+            format!("{at}.modes"),
+            why,
+        )?;
+        let has_workloads = spec.steps.iter().any(|it| !workloads(it).is_empty());
+        require(
+            !has_workloads || !workloads_before(&spec.steps, step).is_empty(),
+            format!("{at}.dependsOn"),
+            "must lead to a workload's step: else clients go to the target before anything runs there",
+        )?;
+    }
+    Ok(())
+}
+
+/// The first mistake that shows without the later fields.
+pub(crate) fn released_fields(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
     for (field, site) in [("primary", &spec.primary), ("recovery", &spec.recovery)] {
         name(&site.name, format!("spec.{field}.name"))?;
         if let Some(secret) = &site.kubeconfig_secret_ref {
@@ -137,20 +191,7 @@ pub(crate) fn each_workload_once(steps: &[Step]) -> Result<(), Invalid> {
 }
 
 fn one_step(spec: &RecoveryPlanSpec, step: &Step, at: &str) -> Result<(), Invalid> {
-    let kinds = [
-        step.protection_group.is_some(),
-        step.disaster_instance.is_some(),
-        step.disaster_group.is_some(),
-        !step.dr_placement_controls.is_empty(),
-        step.job.is_some(),
-        step.probe.is_some(),
-        step.approval.is_some(),
-    ];
-    require(
-        kinds.iter().filter(|set| **set).count() == 1,
-        at,
-        "set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe and approval",
-    )?;
+    require(step.kinds() <= 1, at, ONE_KIND)?;
     for (field, key) in workloads(step) {
         label(&key.namespace, format!("{at}.{field}.namespace"))?;
         name(&key.name, format!("{at}.{field}.name"))?;
@@ -183,6 +224,70 @@ fn one_step(spec: &RecoveryPlanSpec, step: &Step, at: &str) -> Result<(), Invali
         .try_for_each(|own| probe(own, &format!("{at}.probe")))
 }
 
+fn dns(spec: &RecoveryPlanSpec, dns: &Dns, at: &str) -> Result<(), Invalid> {
+    let is_full_name = |text: &str| is_host_name(text) && text.contains('.');
+    let name = &dns.name;
+    let why =
+        format!("{name:?} is not a full DNS name in lower case, without a final dot or a wildcard");
+    require(is_full_name(name), format!("{at}.name"), why)?;
+    let in_range = (1..=86_400).contains(&dns.ttl_seconds);
+    require(in_range, format!("{at}.ttlSeconds"), "must be 1 to 86400")?;
+    let address_or_host = |text: &str, field: String| {
+        let why = format!(
+            "{text:?} is neither an IP address nor a full host name in lower case, without a final dot"
+        );
+        require(
+            text.parse::<IpAddr>().is_ok() || is_full_name(text),
+            field,
+            why,
+        )
+    };
+    let sites = [&spec.primary.name, &spec.recovery.name];
+    for site in dns.targets.keys() {
+        let why = format!("the plan's sites are {} and {}", sites[0], sites[1]);
+        require(sites.contains(&site), format!("{at}.targets.{site}"), why)?;
+    }
+    for site in sites {
+        let field = format!("{at}.targets.{site}");
+        let targets = dns.targets.get(site).map_or(&[][..], Vec::as_slice);
+        require(!targets.is_empty(), &field, "needs at least one target")?;
+        for (index, target) in targets.iter().enumerate() {
+            let field = format!("{field}[{index}]");
+            address_or_host(target, field.clone())?;
+            require(target != name, &field, "must differ from the name")?;
+            let is_alone = record(target).0 != CNAME || targets.len() == 1;
+            require(
+                is_alone,
+                field,
+                "a host name must be the site's only target",
+            )?;
+        }
+    }
+    let [first, second] = sites.map(|site| Vec::from_iter(Records::of_site(dns, site).types()));
+    let why = format!(
+        "both sites need the same record types, because external-dns deletes no record: {} has {}, and {} has {}",
+        sites[0],
+        first.join(" and "),
+        sites[1],
+        second.join(" and ")
+    );
+    require(first == second, format!("{at}.targets"), why)?;
+    let why = format!("must have at most {MAX_NAME_SERVERS} servers");
+    require(
+        dns.name_servers.len() <= MAX_NAME_SERVERS,
+        format!("{at}.nameServers"),
+        why,
+    )?;
+    for (index, server) in dns.name_servers.iter().enumerate() {
+        address_or_host(server, format!("{at}.nameServers[{index}]"))?;
+    }
+    let prefix = dns.txt_prefix.as_deref().unwrap_or_default();
+    // Unlike a host, a TXT record may have underscores.
+    let sample = prefix.replace(RECORD_TYPE, "a").replace('_', "a") + "a";
+    let why = format!("{prefix:?} cannot begin a DNS name in lower case");
+    require(is_host_name(&sample), format!("{at}.txtPrefix"), why)
+}
+
 fn probe(probe: &Probe, at: &str) -> Result<(), Invalid> {
     let one = probe.host.is_some() != probe.vm.is_some();
     require(one, at, "set exactly one of host and vm")?;
@@ -192,8 +297,8 @@ fn probe(probe: &Probe, at: &str) -> Result<(), Invalid> {
         require(probe.namespace.is_some(), field, "is required with vm")?;
     }
     if let Some(host) = &probe.host {
-        let is_host = is_name(host.to_lowercase().trim_end_matches('.'))
-            || host.parse::<std::net::IpAddr>().is_ok();
+        let is_host =
+            is_name(host.to_lowercase().trim_end_matches('.')) || host.parse::<IpAddr>().is_ok();
         let why = format!("{host:?} is not a host name or an IP address");
         require(is_host, format!("{at}.host"), why)?;
     }

@@ -88,6 +88,13 @@ async fn answer(frame: &Frame, owner: &ObjectMeta, query: &Query) -> Seen<Value>
                 .await
                 .map_err(ReconcileError)
         }
+        Query::Dns(question) => {
+            let dns = frame.process().connector.dns();
+            let answer = dns
+                .ask(question.server, &question.name, question.type_)
+                .await;
+            answer.map(|it| Some(json!(it))).map_err(ReconcileError)
+        }
         Query::Warnings(key, manifest) => {
             let (kind, namespace) = (key.kind, &key.namespace);
             let path = format!(

@@ -90,7 +90,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     })
 }
 
-async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue> {
+async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Result<Requeue> {
     let frame = &cx.frame;
     let settings = &Settings {
         hub: frame.hub_at_least(0).await?,
@@ -104,10 +104,10 @@ async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue>
         if let Err(error) = facts::execute(frame, &plan.metadata, &copies).await {
             tracing::warn!(%error, "the copy of a deleted plan stays on a site");
         }
-        frame.remove_finalizer(&mut plan, COPY).await?;
+        frame.remove_finalizer(&mut plan.object, COPY).await?;
         return Ok(Requeue::Change);
     }
-    frame.add_finalizer(&mut plan, COPY).await?;
+    frame.add_finalizer(&mut plan.object, COPY).await?;
     let last_error = frame.failed_steps();
     let decide =
         |facts: &_| readiness::decide(&plan, facts, settings, last_error.as_ref(), frame.now());
@@ -121,7 +121,7 @@ async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue>
         let stored = plan.status.as_ref();
         status.next_schedule_time = stored.and_then(|s| s.next_schedule_time.clone());
     }
-    frame.write_status(&mut plan, &status).await?;
+    frame.write_status(&mut plan.object, &status).await?;
     frame.publish(&plan, &decision.notes).await;
     done.map(|()| Requeue::After(decision.again))
 }

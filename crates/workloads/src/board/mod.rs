@@ -96,7 +96,10 @@ impl Board {
             components: components(objects, now),
             events: events(objects),
             gaps: objects.gaps.clone(),
-            plans: objects.all().map(plans::row).collect(),
+            plans: objects
+                .all()
+                .map(|plan| plans::row(objects, plan))
+                .collect(),
             runs: runs::all(objects),
             plan_gaps: objects.plan_gaps.clone(),
             ..Self::default()

@@ -4,6 +4,10 @@ use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::dns::DnsSteps;
+use farshore_plan_api::extension::Extended;
+use farshore_plan_api::spec::ExtendedSpec;
 use kube::{Resource, ResourceExt};
 
 use super::rows::{Engine, Gap};
@@ -25,6 +29,8 @@ pub struct HubObjects {
     objects: BTreeMap<TypeId, Vec<Object>>,
     /// By the objects' ids.
     work: BTreeMap<String, Work>,
+    /// By the plans' ids.
+    dns: BTreeMap<String, DnsSteps>,
     /// The engines that are installed.
     pub engines: Vec<Engine>,
     /// What is missing, or old.
@@ -40,6 +46,10 @@ impl HubObjects {
             self.work.insert(both.id.clone(), both.work.clone());
             return self.add(both.object.clone());
         }
+        if let Some(plan) = object.downcast_ref::<Extended<RecoveryPlan>>() {
+            self.dns.insert(id_of(plan), ExtendedSpec::from(plan).dns);
+            return self.add(Arc::new(plan.object.clone()));
+        }
         self.objects
             .entry((*object).type_id())
             .or_default()
@@ -49,6 +59,11 @@ impl HubObjects {
     /// The progress of the object with this id, if it reports any.
     pub fn work(&self, id: &str) -> Option<&Work> {
         self.work.get(id)
+    }
+
+    /// The DNS names of the plan with this id.
+    pub(super) fn dns(&self, id: &str) -> Option<&DnsSteps> {
+        self.dns.get(id)
     }
 
     pub fn all<K: 'static>(&self) -> impl Iterator<Item = &K> {

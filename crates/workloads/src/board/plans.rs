@@ -5,6 +5,7 @@ use farshore_api::ramen::DRPlacementControl;
 use farshore_api::testudo::{DisasterGroup, DisasterInstance};
 use farshore_common::conditions;
 use farshore_plan_api::RecoveryPlan;
+use farshore_plan_api::dns::Dns;
 use farshore_plan_api::plan::{
     Change, Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition,
     reason,
@@ -90,7 +91,9 @@ response_types! {
     }
 }
 
-pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
+pub(super) fn row(objects: &HubObjects, plan: &RecoveryPlan) -> PlanRow {
+    let dns = objects.dns(&id_of(plan));
+    let describe = |own: &Step| step(own, dns.and_then(|all| all.get(&own.name)));
     let (namespace, status) = (namespace_of(plan), plan.status.clone().unwrap_or_default());
     let is_current = status.observed_generation == plan.metadata.generation;
     let verdict = |type_| {
@@ -109,7 +112,7 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         recovery_cluster: plan.spec.recovery.name.clone(),
         verdict: verdict(condition::READY),
         verification: verdict(condition::VERIFIED),
-        steps: plan.spec.steps.iter().map(step).collect(),
+        steps: plan.spec.steps.iter().map(describe).collect(),
         checks: checks(&status),
         choices: choices(plan, &status),
         last_verified: status.last_verified.map(|last| PassedTest {
@@ -245,7 +248,7 @@ pub fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
 }
 
 /// A Job's template is left out: it may hold a credential.
-pub fn step(step: &Step) -> PlanStep {
+pub fn step(step: &Step, dns: Option<&Dns>) -> PlanStep {
     let description = if let Some(probe) = &step.probe {
         let protocol = if probe.http.is_some() { "HTTP" } else { "TCP" };
         format!("{protocol} probe of {}", probe.address())
@@ -254,6 +257,8 @@ pub fn step(step: &Step) -> PlanStep {
             Some(namespace) => format!("Job on the target, in {namespace}"),
             None => "Job on the hub".into(),
         }
+    } else if let Some(dns) = dns {
+        format!("DNS name {}", dns.name)
     } else if step.approval.is_some() {
         "Approval".into()
     } else if step.protection_group.is_some() {

@@ -456,16 +456,16 @@ fn print(words: &str) {
 }
 
 /// The programs of all engines: every lab runs whatever is installed in it.
-fn programs() -> impl Iterator<Item = Program> {
+fn programs(dns: &plan::dns::Zone) -> impl Iterator<Item = Program> + use<> {
     let engines = site_recovery::programs()
         .into_iter()
         .chain(testudo::programs())
         .chain(ramen::programs());
-    engines.chain([plan::plans::program(), web_console::program()])
+    engines.chain([plan::plans::program(dns), web_console::program()])
 }
 
 fn process_names() -> PossibleValuesParser {
-    let others = programs()
+    let others = programs(&plan::dns::Zone::default())
         .map(|program| program.image)
         .filter(|image| !site_recovery::IMAGES.contains(image));
     PossibleValuesParser::new(site_recovery::IMAGES.into_iter().chain(others).map(short))
@@ -539,7 +539,7 @@ async fn start(
         }
     }
     let lab = &combined.lab;
-    lab.processes.add(programs());
+    lab.processes.add(programs(&combined.dns));
     tokio::spawn(control::serve(
         lab.clone(),
         control::socket(&args.dir),

@@ -13,6 +13,8 @@ use farshore_testudo_lab::{self as testudo, Testudo};
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
+use crate::dns::Zone;
+
 /// The zone of [`CombinedLab::site_recovery_user`].
 pub const ZONE: &str = "metro";
 
@@ -73,6 +75,8 @@ pub struct CombinedLab {
     pub testudo: Option<testudo::User>,
     /// Ramen.
     pub ramen: Option<ramen::User>,
+    /// The DNS zone that plans change.
+    pub dns: Zone,
 }
 
 impl CombinedLab {
@@ -133,8 +137,9 @@ impl CombinedLab {
                     (Arc::new(lab), None)
                 }
             };
+            let dns = Zone::default();
             if options.plans {
-                Box::pin(crate::plans::install(&lab)).await?;
+                Box::pin(crate::plans::install(&lab, &dns)).await?;
             }
             Ok(Self {
                 site_recovery,
@@ -144,6 +149,7 @@ impl CombinedLab {
                     ramen,
                 }),
                 lab,
+                dns,
             })
         })
     }

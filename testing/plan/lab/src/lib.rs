@@ -2,6 +2,7 @@
 
 pub mod bench;
 pub mod demo;
+pub mod dns;
 pub mod hub;
 mod lab;
 pub mod pgctl;

@@ -8,11 +8,13 @@ use farshore_chart::{Chart, Release};
 use farshore_lab::lab::{Lab, documents, namespace, secret};
 use farshore_lab::objects::{Objects, name_of};
 use farshore_lab::processes::{Program, account_token};
-use farshore_lab::topology::SITES;
+use farshore_lab::topology::{CLUSTERS, SITES};
 use farshore_lab::wait::{TIMEOUT, eventually};
 use farshore_plan_api::run::{Phase, State, Task};
 use farshore_plan_api::{IMAGE, NAMESPACE, OPERATOR, RecoveryRun};
 use serde_json::{Value, json};
+
+use crate::dns::{self, Zone, external_dns};
 
 pub(crate) const ACCESS: &str = include_str!("../charts/plan-access.yaml");
 const EXAMPLE: &str = include_str!("../examples/plans/shop.yaml");
@@ -20,14 +22,24 @@ const EXAMPLE: &str = include_str!("../examples/plans/shop.yaml");
 /// The namespace of the example's plan. Whoever runs it may create Jobs there, so it is not the operator's.
 pub const PLANS: &str = "dr-plans";
 
-/// The operator's program.
-pub fn program() -> Program {
-    Program::new(IMAGE, |process, _| farshore_plan::run(process))
+/// The operator's program, which knows no DNS but this zone.
+pub fn program(zone: &Zone) -> Program {
+    let servers = dns::connect(zone);
+    let mut program = Program::new(IMAGE, move |mut process, _| {
+        process.connector = process.connector.with_dns(servers.clone());
+        farshore_plan::run(process)
+    });
+    program.in_process_only = true;
+    program
 }
 
-/// Installs the operator on the hub, with a Secret for each site that has the site's name.
-pub async fn install(lab: &Lab) -> Result<()> {
-    lab.processes.add([program()]);
+/// Installs the operator on the hub, with a Secret for each site that has the site's name. Every cluster gets
+/// external-dns, because each can become the hub.
+pub async fn install(lab: &Lab, zone: &Zone) -> Result<()> {
+    lab.processes.add([program(zone)]);
+    for cluster in CLUSTERS {
+        external_dns::start(lab, cluster, zone).await?;
+    }
     for definition in farshore_plan_api::crds() {
         lab.apply("hub", &json!(definition)).await?;
     }

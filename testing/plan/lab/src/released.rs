@@ -82,7 +82,7 @@ async fn resume(state: &Recording) -> Result<CombinedLab> {
     };
     let options = LabOptions::resuming(state)?;
     let lab = CombinedLab::start(options, Engines::ALL, own, CancellationToken::new()).await?;
-    lab.lab.processes.add([plans::program()]);
+    lab.lab.processes.add([plans::program(&lab.dns)]);
     let values = json!({ "config": lab.ramen_user()?.ramen.config, "directAccess": true });
     for site in SITES {
         lab.lab.apply_all(site, plans::ACCESS).await?;

@@ -236,7 +236,8 @@ spec:
       patches: [{operation: replace, path: /data/pin, value: hunter22}]
 END
 kubectl patch --local -f examples/plans/shop.yaml --type=json -o yaml \
-  -p '[{"op": "add", "path": "/spec/steps/6/job/template/spec/template/spec/containers/0/env", "value": [{"name": "PIN", "value": "hunter22"}]}]' | kubectl apply -f -
+  -p '[{"op": "add", "path": "/spec/steps/-", "value": {"name": "notify", "job": {"template": {"spec": {"template": {"spec": {"containers": [
+    {"name": "main", "image": "busybox", "env": [{"name": "PIN", "value": "hunter22"}]}]}}}}}}}]' | kubectl apply -f -
 kubectl -n dr-plans wait recoveryplan/shop --for=condition=Copied --timeout=5m
 kubectl -n disaster-system wait storagerepository/inline --for=jsonpath='{.status.status}'=Unavailable --timeout=2m
 "#;

@@ -3,6 +3,7 @@
 use farshore_common::{spelling, text};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::RecoveryPlanSpec;
+use farshore_plan_api::spec::ExtendedSpec;
 use kube::Resource;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ pub struct Manifest {
     api_version: String,
     kind: String,
     metadata: Metadata,
-    pub spec: RecoveryPlanSpec,
+    pub spec: ExtendedSpec,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -32,7 +33,7 @@ impl Manifest {
                 name: name.into(),
                 namespace: namespace.into(),
             },
-            spec,
+            spec: spec.into(),
         }
     }
 

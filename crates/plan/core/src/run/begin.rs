@@ -1,8 +1,10 @@
 //! The first decision: a run copies its plan, and lays out its actions.
 
 use farshore_common::{Note, Seen, meta};
+use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site};
 use farshore_plan_api::run::{Action, Phase};
+use farshore_plan_api::spec::ExtendedSpec;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -54,7 +56,7 @@ pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: T
 fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), String> {
     let (spec, namespace) = (&run.spec, meta::namespace(&run.metadata));
     let key = Key::new(PLAN, namespace, &spec.plan_ref.name);
-    let plan: RecoveryPlan = match facts.get(&key) {
+    let plan: Extended<RecoveryPlan> = match facts.get(&key) {
         Seen::Present(plan) => plan,
         Seen::Absent => return Err(format!("{} does not exist", key.object())),
         Seen::Unknown(cause) => {
@@ -72,7 +74,8 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
         );
     }
     let measured = predict::measured(&plan, spec.mode, facts);
-    let plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
+    let whole = ExtendedSpec::from(&plan);
+    let plan = graph::resolve_extended(&whole, facts).map_err(|why| why.to_string())?;
     // The members of a DisasterGroup, the points, and what a test has tested, are fixed here for good.
     let is_needed =
         |key: &Key| key.kind == LEVELS || matches!(spec.mode, Mode::Test | Mode::Restore);
@@ -99,6 +102,7 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     }
     let message = format!("{} run to {}, requested by {user}.", spec.mode, target.name);
     out.notes.push(Note::normal("Started", &message));
+    out.extension.dns = whole.dns;
     let status = &mut out.status;
     status.phase = Some(Phase::Running);
     status.message = Some(message);

@@ -93,7 +93,9 @@ pub fn decide(
     let is_for_a_time = run.spec.before.is_some() || run.spec.mode == Mode::Restore;
     let scope = Scope {
         plan,
+        dns: &run.extension.status.dns,
         namespace: meta::namespace(&run.metadata),
+        name: &run.spec.plan_ref.name,
         mode: run.spec.mode,
         target: plan.pair(target).0,
         facts,
@@ -214,10 +216,14 @@ impl<'a> Round<'a> {
             return;
         }
         let (deadline, limit) = self.deadline(&task, step);
-        let job = step.filter(|_| matches!(task.action, Action::Job | Action::Probe));
+        let job = step.filter(|step| step.job.is_some() || step.probe.is_some());
+        let is_dns = step.is_some_and(Step::is_dns);
         let outcome = match step {
             _ if task.cancel_time.is_some() => {
                 Err(Halt::Skip(task.message.clone().unwrap_or_default()))
+            }
+            _ if is_dns && self.is_cancelled(&task) => {
+                Err(Halt::Skip(steps::dns::cancel(&self.scope, &mut task)))
             }
             _ if self.is_cancelled(&task) => Err(Halt::Skip("Cancelled.".into())),
             Some(step) => self
@@ -229,6 +235,8 @@ impl<'a> Round<'a> {
             (Ok(message), _) => (State::Completed, message),
             (Err(Halt::Wait(message)), _) if self.scope.now >= deadline => {
                 let message = timed_out(&mut task, &limit, &message, self.last_error);
+                // external-dns keeps trying.
+                task.may_still_run |= is_dns && task.requested;
                 match job {
                     Some(step) => self.end_job(step, &mut task, deadline, message),
                     None => (State::Failed, message),

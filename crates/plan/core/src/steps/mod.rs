@@ -1,5 +1,6 @@
 //! What each kind of step checks, requests and waits for.
 
+pub(crate) mod dns;
 pub(crate) mod drpc;
 mod group;
 mod instance;
@@ -17,6 +18,7 @@ pub(crate) use request::{Context, Halt, Outcome, Scope};
 
 use crate::facts::{Facts, Key, LEVELS};
 use crate::graph::{is_move, is_workload};
+use crate::validate::workloads_before;
 
 /// Whether the step's workload must start from a recovery point. A DisasterGroup that is still a step has no members.
 fn needs_point(scope: &Scope, step: &Step) -> bool {
@@ -59,11 +61,21 @@ pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
         drpc::checks(scope, step)
     } else if step.approval.is_some() {
         Vec::new()
+    } else if step.is_dns() {
+        dns::checks(scope, step, home(scope, step).as_deref())
     } else {
         job::checks(scope, step)
     };
     let check = |(name, result, message)| Check::new(&step.name, name, result, message);
     findings.into_iter().map(check).collect()
+}
+
+/// The site that runs all workloads that a step depends on, if one does.
+fn home(scope: &Scope, step: &Step) -> Option<String> {
+    let before = workloads_before(&scope.plan.steps, step).into_iter();
+    let mut sites = before.flat_map(|it| locations(it, scope.facts));
+    let first = sites.next()?;
+    sites.all(|site| site == first).then_some(first)
 }
 
 fn no_members(group: &Key) -> String {
@@ -165,6 +177,8 @@ fn advance_by_kind(cx: &mut Context, task: &mut Task) -> Outcome {
         drpc::advance(cx, task, &step.dr_placement_controls)
     } else if task.action == Action::Approval {
         approval(cx, task)
+    } else if step.is_dns() {
+        dns::advance(cx, task)
     } else {
         job::advance(cx, task)
     }

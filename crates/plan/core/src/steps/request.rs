@@ -5,6 +5,7 @@ use farshore_common::kind::Kind;
 use farshore_common::problem::split_command;
 use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_common::{Cause, Problem, Seen, conditions, words};
+use farshore_plan_api::dns::DnsSteps;
 use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::{Action, DataLoss, State, StepPoint, Task};
@@ -27,8 +28,11 @@ const HOLD: SignedDuration = SignedDuration::from_mins(10);
 pub(crate) struct Scope<'a> {
     /// Resolved.
     pub plan: &'a RecoveryPlanSpec,
+    pub dns: &'a DnsSteps,
     /// The plan's.
     pub namespace: &'a str,
+    /// The plan's.
+    pub name: &'a str,
     pub mode: Mode,
     pub target: &'a Site,
     pub facts: &'a Facts,

@@ -6,17 +6,26 @@ use farshore_common::{Cause, CauseKind, Seen};
 use farshore_plan_api::extension::Extended;
 use farshore_plan_api::run::{State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-use farshore_plan_core::{Command, Facts, Key, Query, Settings, run};
+use farshore_plan_core::admission::SubmittedPlan;
+use farshore_plan_core::{Command, Facts, Key, Query, Question, Settings, run};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 /// Cluster, kind, namespace and name.
 type Place = (String, String, String, String);
 
+/// The hub's resolver, among the DNS servers.
+pub const RESOLVER: &str = "resolver";
+/// A DNS server that is authoritative for nothing.
+pub const CACHE: &str = "203.0.113.9";
+
 pub struct World {
     objects: BTreeMap<Place, Value>,
+    /// The data of DNS records, by server, name and type.
+    records: BTreeMap<(String, String, &'static str), Vec<String>>,
     /// The cluster that each Secret reaches, and the name of its context.
     pub secrets: BTreeMap<&'static str, (&'static str, &'static str)>,
+    /// Clusters and DNS servers.
     pub down: BTreeSet<&'static str>,
     /// Kinds that no credential may use.
     pub forbidden: BTreeSet<&'static str>,
@@ -103,6 +112,7 @@ impl World {
     pub fn new(steps: impl IntoIterator<Item = Value>) -> Self {
         let mut world = Self {
             objects: BTreeMap::new(),
+            records: BTreeMap::new(),
             secrets: [("e", ("east", "it")), ("w", ("west", "it"))].into(),
             down: BTreeSet::new(),
             forbidden: BTreeSet::new(),
@@ -235,8 +245,32 @@ impl World {
         );
     }
 
-    pub fn plan(&self) -> RecoveryPlan {
+    pub fn plan(&self) -> Extended<RecoveryPlan> {
         serde_json::from_value(self.get("hub RecoveryPlan plans/shop").clone()).unwrap()
+    }
+
+    pub fn submitted(&self) -> SubmittedPlan {
+        serde_json::from_value(self.get("hub RecoveryPlan plans/shop").clone()).unwrap()
+    }
+
+    /// Replaces a DNS server's records of a name and type.
+    pub fn serve(&mut self, server: &str, name: &str, type_: &'static str, data: &[&str]) {
+        let data = data.iter().map(|it| it.to_string()).collect();
+        self.records
+            .insert((server.into(), name.into(), type_), data);
+    }
+
+    fn resolve(&self, question: &Question) -> Result<Value, Cause> {
+        let server = question.server.map_or(RESOLVER.into(), |it| it.to_string());
+        if self.down.contains(&*server) {
+            return Err(Cause::new(CauseKind::Unreachable, "timed out after 3 s"));
+        }
+        let authoritative = ![RESOLVER, CACHE].contains(&&*server);
+        let (name, type_) = (&question.name, question.type_);
+        let found = self.records.get(&(server, name.clone(), type_));
+        let record = |data| json!({ "name": name, "type": type_, "ttl": 10, "data": data });
+        let records = Value::from_iter(found.into_iter().flatten().map(record));
+        Ok(json!({ "authoritative": authoritative, "records": records }))
     }
 
     fn reach(&self, key: &Key) -> Result<Place, Cause> {
@@ -262,7 +296,10 @@ impl World {
                 self.secrets[&*key.site.as_ref().unwrap().1.name].1.into(),
             ));
         }
-        let mut place = self.reach(query.key())?;
+        if let Query::Dns(question) = query {
+            return self.resolve(question).map(Some);
+        }
+        let mut place = self.reach(query.key().unwrap())?;
         let found = self.objects.get(&place);
         Ok(match query {
             Query::Get(_) => {
@@ -307,7 +344,7 @@ impl World {
                 (!self.objects.contains_key(&place)).then_some(created)
             }
             Query::Expiry(_) => Some(json!("2100-01-01T00:00:00Z")),
-            Query::Context(_) => unreachable!(),
+            Query::Context(_) | Query::Dns(_) => unreachable!(),
         })
     }
 

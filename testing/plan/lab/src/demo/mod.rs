@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use self::writes::Account;
 use crate::CombinedLab;
+use crate::dns::{Client, NAME};
 use crate::pgctl::pgctl;
 use crate::plans::{Planner, example, task};
 use crate::workloads::{self, GROUP, SHOP};
@@ -160,6 +161,9 @@ impl Demo<'_> {
         let message = run.status.as_ref().and_then(|s| s.message.as_deref());
         self.timeline.line(message.unwrap_or_default());
         self.runs_only_on(target).await?;
+        let follows = Client::new(&self.lab.dns).site(NAME) == Some(target);
+        let check = format!("{mode}: {NAME} sends its clients to {target}.");
+        self.checks.push((check, follows));
         self.accounts
             .extend(writes::account(self.lab, &run, target, files).await?);
         Ok(run)

@@ -4,6 +4,7 @@ mod admission;
 mod applications;
 mod combined;
 mod demos;
+mod dns;
 mod monitoring;
 mod one_hub;
 mod prediction;

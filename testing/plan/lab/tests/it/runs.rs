@@ -7,6 +7,7 @@ use anyhow::Result;
 use farshore_lab::scenario::pass;
 use farshore_plan_api::IMAGE;
 use farshore_plan_api::run::{Phase, State};
+use farshore_plan_lab::dns::{NAME, WEST};
 use farshore_plan_lab::plans::{example, task};
 use farshore_plan_lab::workloads::{application, vm};
 use farshore_plan_lab::{CombinedLab, Engines};
@@ -60,7 +61,7 @@ async fn a_planned_run_stops_in_reverse_order_and_loses_nothing_although_the_ope
             "probe/db-answers",
             "start/billing",
             "approval/go-live",
-            "job/dns",
+            "dns/traffic",
             "reprotect/web",
         ],
     )?;
@@ -79,12 +80,11 @@ async fn a_planned_run_stops_in_reverse_order_and_loses_nothing_although_the_ope
 
     assert_eq!(places(&lab).await?, ["west"; 3]);
     assert_eq!(run.status.as_ref().unwrap().rpo_seconds, Some(0));
-    let counts = [
-        count(&lab, "FailoverRequest").await?,
-        operations.len(),
-        count(&lab, "Job").await?,
-    ];
-    assert_eq!(counts, [1, 2, 1]);
+    let counts = [count(&lab, "FailoverRequest").await?, operations.len()];
+    assert_eq!(counts, [1, 2]);
+    assert_eq!(lab.dns.get(NAME, "A"), [WEST]);
+    // A Job that had been created twice would be there twice.
+    assert_eq!(lab.lab.objects("west", "Job", "").list("").await?.len(), 2);
     for verdict in lab
         .site_recovery_user()?
         .verify("west", &vm())

@@ -1,10 +1,12 @@
 //! The plan's order, judged by what runs on the sites and not by the run's own record.
 
-use farshore_lab::objects::{condition, name_of};
+use farshore_lab::objects::{condition, items};
+use farshore_plan_lab::dns::{EAST, WEST};
 use farshore_plan_lab::workloads::{GROUP, SHOP};
 use farshore_simulation::invariant;
 use farshore_simulation::model::{number, text};
 use farshore_simulation::outcome::Broken;
+use serde_json::Value;
 
 use super::{Change, Checker, Effect};
 use crate::BILLING;
@@ -38,11 +40,15 @@ impl Checker {
                     "{change} was stopped before the applications that need it"
                 );
             }
-            ("Job", _) if change.before.is_null() && is_dns(change) => {
+            ("DNSEndpoint", _)
+                if change.cluster == "west"
+                    && points_at(change.after, target)
+                    && !points_at(change.before, target) =>
+            {
                 invariant!(
                     self.runs(target, SHOP) && self.has_answered(target, SHOP),
                     "order",
-                    "{change} was created before the shop had answered on {target}"
+                    "{change} got its targets before the shop had answered on {target}"
                 );
             }
             _ => {}
@@ -59,7 +65,8 @@ impl Checker {
     }
 }
 
-/// Whether it is the new hub's Job of the last step.
-fn is_dns(change: &Change<'_>) -> bool {
-    change.cluster == "west" && name_of(change.object).contains("dns")
+/// Whether a DNSEndpoint sends clients to a site.
+fn points_at(endpoint: &Value, site: &str) -> bool {
+    let address = if site == "east" { EAST } else { WEST };
+    items(&endpoint["spec"]["endpoints"]).any(|it| it["targets"][0] == address)
 }

@@ -115,7 +115,9 @@ fn a_claimed_site_refuses_the_old_hub_after_its_window() {
 
 #[test]
 fn steps_start_in_order_and_stop_in_reverse() {
-    let dns = object("Job", "dr-plans", "dns-job-1", json!({}));
+    let to_west =
+        json!({ "spec": { "endpoints": [{ "targets": [farshore_plan_lab::dns::WEST] }] } });
+    let dns = object("DNSEndpoint", "dr-plans", "shop", to_west);
     let all = [vm(), probe("database"), web(1), probe("shop"), dns];
     let first_broken = |left_out| {
         let mut checker = during(Phase::Failover);

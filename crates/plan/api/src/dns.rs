@@ -1,0 +1,35 @@
+//! The step `dns`: a name that follows its workloads from site to site.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The DNS name of each step that has one, by the step's name.
+pub type DnsSteps = BTreeMap<String, Dns>;
+
+/// A DNS name, and its targets on each site.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Dns {
+    /// The name, in lower case and without a final dot.
+    pub name: String,
+    /// How long clients may cache the record.
+    #[serde(default = "ten_seconds")]
+    #[schemars(range(min = 1, max = 86400))]
+    pub ttl_seconds: i32,
+    /// For each of the plan's two sites: IPv4 and IPv6 addresses, or one host name for a CNAME. Both need the same record types.
+    pub targets: BTreeMap<String, Vec<String>>,
+    /// The addresses or host names of the authoritative servers that must serve the targets. The default is all in the
+    /// zone's NS records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub name_servers: Vec<String>,
+    /// The value of external-dns's flag --txt-prefix, by which readiness finds the record's owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub txt_prefix: Option<String>,
+}
+
+fn ten_seconds() -> i32 {
+    10
+}
