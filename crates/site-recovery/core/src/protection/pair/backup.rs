@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{meta, object};
 use farshore_site_recovery_api::conditions::request::BACKUP_LABELS_MISSING;
-use farshore_site_recovery_api::meta::annotations::BACKUP_LABELS;
+use farshore_site_recovery_api::meta::annotations::{BACKUP_LABELS, SHARED_LABELS};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -34,11 +34,15 @@ fn labels_of(vm: &Value) -> Labels {
     all
 }
 
-/// The labels of a claim without those that it got from its VM. One that its owner has changed since is theirs.
+/// The labels of a claim without those that it got from its VM. One that its owner has changed since is theirs, and
+/// so is one that the primary's claim has shared with it.
 pub(super) fn own_labels(claim: &PersistentVolumeClaim) -> Labels {
     let recorded = Vec::from_iter(meta::annotation(&claim.metadata, BACKUP_LABELS).split(','));
+    let shared = Vec::from_iter(meta::annotation(&claim.metadata, SHARED_LABELS).split(','));
     let mut all = claim.metadata.labels.clone().unwrap_or_default();
-    all.retain(|key, value| !recorded.contains(&&*format!("{key}={value}")));
+    all.retain(|key, value| {
+        shared.contains(&&**key) || !recorded.contains(&&*format!("{key}={value}"))
+    });
     all
 }
 
@@ -172,4 +176,19 @@ fn gap(ctx: &RequestContext, replicated: &[ProtectedVolume]) -> Option<String> {
 pub fn warning(seen: &Observed, replicated: &[ProtectedVolume], now: Timestamp) -> Option<String> {
     let gap = gap(&RequestContext::new(seen, now).ok()?, replicated)?;
     Some(format!("a {gap}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_of_both_the_vm_and_the_primarys_claim_is_the_owners() {
+        let claim = json!({"metadata": {
+            "labels": {"team": "shop", "app": "db"},
+            "annotations": {BACKUP_LABELS: "app=db,team=shop", SHARED_LABELS: "team"},
+        }});
+        let own = own_labels(&serde_json::from_value(claim).unwrap());
+        assert_eq!(json!(own), json!({"team": "shop"}));
+    }
 }
