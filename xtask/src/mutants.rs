@@ -1,7 +1,8 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
 //! A patch whose name begins with `testudo-`, `ramen-` or `ransomware-` runs in that simulation, and with `night-` in the
 //! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
-//! `NAME.test` beside it must fail the scenario of Site Recovery that this file names.
+//! `NAME.test` beside it must fail the scenario of Site Recovery that this file names, and one with `NAME.scope` that scope
+//! of the witness's model.
 //!
 //! All patches are built together, once. In each, `mutated!()` is true only while that patch is being tried.
 
@@ -20,6 +21,9 @@ const KNOWN_SEEDS: &str = "testing/mutations/seeds.txt";
 
 /// The package whose scenarios a `NAME.test` names.
 const SCENARIOS: &str = "farshore-site-recovery-lab";
+
+/// Cargo's arguments that run the witness's model.
+pub const MODEL: &str = "run --release --locked --manifest-path testing/model/Cargo.toml";
 
 /// In a patch, the condition of its fault.
 const SWITCH: &str = "mutated!()";
@@ -96,10 +100,23 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
         bail!("unknown mutation {unknown:?}. Known: {}", known.join(", "));
     }
     all.retain(|patch| named.is_empty() || named.contains(&name_of(patch)));
-    let programs = Programs::build()?;
+    // In a target folder of their own: cargo would take what was made from the copy for what is made from this tree.
+    let (place, patched) = (target()?.join("mutants"), tempfile::tempdir()?);
+    apply_all(patched.path())?;
+    copy(patched.path(), &place.join("tree"))?;
+    let scope = |patch: &Path| std::fs::read_to_string(patch.with_extension("scope")).ok();
+    let needs_programs = all.iter().any(|patch| scope(patch).is_none());
+    let programs = needs_programs
+        .then(|| Programs::build(&place))
+        .transpose()?;
     for patch in all {
         let name = name_of(&patch);
-        match programs.detect(&patch)? {
+        let found = match (scope(&patch), &programs) {
+            (Some(scope), _) => model_violation(&place, &name, scope.trim())?,
+            (None, Some(programs)) => programs.detect(&patch)?,
+            (None, None) => None,
+        };
+        match found {
             Some(by) => println!("{name}: detected by {by}"),
             None => {
                 println!("{name}: NOT detected");
@@ -110,6 +127,20 @@ fn survivors(named: &[String]) -> anyhow::Result<Vec<String>> {
     Ok(survivors)
 }
 
+/// The line with which the model reports a fault. Its scopes pass without any in `cargo xtask verify`.
+fn model_violation(place: &Path, name: &str, scope: &str) -> anyhow::Result<Option<String>> {
+    let mut model = cargo(&format!("{MODEL} -- {scope}"));
+    model
+        .current_dir(place.join("tree"))
+        .env("CARGO_TARGET_DIR", place.join("target"));
+    let Some(output) = failure(model.env(VARIABLE, name))? else {
+        return Ok(None);
+    };
+    let line = output.lines().find(|line| line.contains(": VIOLATED: "));
+    let line = line.with_context(|| format!("the model failed without a violation:\n{output}"))?;
+    Ok(Some(line.into()))
+}
+
 /// The programs that have all faults in them.
 struct Programs {
     simulation: PathBuf,
@@ -117,16 +148,11 @@ struct Programs {
 }
 
 impl Programs {
-    fn build() -> anyhow::Result<Self> {
-        // In a target folder of their own: cargo would take what was made from the copy for what is made from this tree.
-        let place = target()?.join("mutants");
-        let (patched, tree) = (tempfile::tempdir()?, place.join("tree"));
-        apply_all(patched.path())?;
-        copy(patched.path(), &tree)?;
+    fn build(place: &Path) -> anyhow::Result<Self> {
         let built = cargo(&format!(
             "build --locked -p farshore-sim -p {SCENARIOS} --bins --test it --message-format json-render-diagnostics"
         ))
-        .current_dir(&tree)
+        .current_dir(place.join("tree"))
         .env("CARGO_TARGET_DIR", place.join("target"))
         .stderr(Stdio::inherit())
         .output()?;

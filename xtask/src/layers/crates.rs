@@ -54,7 +54,10 @@ fn ships(folder: &str) -> bool {
 /// Types and decisions.
 pub fn is_pure(folder: &str) -> bool {
     matches!(folder, "crates/velero" | "crates/workloads")
-        || matches!(folder.rsplit('/').next(), Some("api" | "core" | "common"))
+        || matches!(
+            folder.rsplit('/').next(),
+            Some("api" | "core" | "common" | "witness")
+        )
 }
 
 /// `testing/detshim`, and the crates that may link it.
