@@ -73,6 +73,11 @@ spec:
       spec.rule takes the verb create on protectionrequests, which the role
       site-recovery-admin has
     reason: Forbidden
+  - expression: "!has(object.spec) || !has(object.spec.witness) || object.spec.witness.failover != 'Automatic' || (oldObject != null && has(oldObject.spec) && has(oldObject.spec.witness) && oldObject.spec.witness.failover == 'Automatic') || authorizer.group('siterecovery.trilio.io').resource('failoverrequests').namespace(request.namespace).check('create').allowed()"
+    message: >-
+      an automatic spec.witness takes the verb create on failoverrequests, which the
+      role site-recovery-admin has
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -89,6 +89,38 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: SiteRecoveryFailoverDue
+      annotations:
+        description: "Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }}"
+        runbook_url: docs/site-recovery/witness.md#respond-to-an-alert
+        summary: >-
+          ProtectionGroup {{ $labels.group }} has lost its site, and can fail over
+          without data loss
+      expr: max by (zone, group) (siterecovery_witness_failover_due) == 1
+      labels:
+        severity: critical
+    - alert: SiteRecoveryGuestsPaused
+      annotations:
+        description: "Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"
+        runbook_url: docs/site-recovery/witness.md#respond-to-an-alert
+        summary: >-
+          VMs of ProtectionGroup {{ $labels.group }} are paused or down, and the witness
+          has not decided
+      expr: >-
+        count by (zone, group) (siterecovery_witness_armed{reason="WritesSuspended"} or
+        siterecovery_witness_failover_due{reason="Waiting"})
+      for: 1m
+      labels:
+        severity: critical
+    - alert: SiteRecoveryWitnessNotArmed
+      annotations:
+        description: "Nothing fails over automatically. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }}"
+        runbook_url: docs/site-recovery/witness.md#respond-to-an-alert
+        summary: The witness of ProtectionGroup {{ $labels.group }} is not armed
+      expr: max by (zone, group) (siterecovery_witness_armed) == 0
+      for: 15m
+      labels:
+        severity: warning
     - alert: SiteRecoveryZoneNotValidated
       annotations:
         description: See the zone's condition ClustersValidated.

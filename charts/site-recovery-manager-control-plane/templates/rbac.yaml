@@ -46,6 +46,10 @@ rules:
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["protectionrequests"]
     verbs: ["create", "delete"]
+  # For a witness's automatic failover.
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["failoverrequests"]
+    verbs: ["create"]
   # Your table of kinds. A controller whose role lacks RestoreRequests cannot grant this either.
   - apiGroups: [""]
     resources: ["configmaps"]

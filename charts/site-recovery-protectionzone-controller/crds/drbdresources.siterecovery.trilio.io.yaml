@@ -362,6 +362,44 @@ spec:
                 maxItems: 15
                 minItems: 1
                 type: array
+              witness:
+                description: The last order of its group's witness.
+                nullable: true
+                properties:
+                  group:
+                    description: The ProtectionGroup on the hub.
+                    type: string
+                  holdDownSeconds:
+                    description: The group's hold-down.
+                    format: int32
+                    maximum: 2147483647.0
+                    minimum: -2147483648.0
+                    type: integer
+                  holder:
+                    description: The manager process that holds it. A release has none.
+                    nullable: true
+                    type: string
+                  mode:
+                    description: What the replica is to do.
+                    enum:
+                    - Enforce
+                    - Release
+                    type: string
+                  roleEpoch:
+                    description: The replica's role epoch when the order was given.
+                    format: int64
+                    type: integer
+                  term:
+                    description: The term.
+                    format: int64
+                    type: integer
+                required:
+                - group
+                - holdDownSeconds
+                - mode
+                - roleEpoch
+                - term
+                type: object
               zone:
                 description: Name of the zone.
                 type: string
@@ -873,6 +911,26 @@ spec:
                   - syncPercent
                   type: object
                 type: array
+              witness:
+                description: The agent's answer to spec.witness.
+                nullable: true
+                properties:
+                  alone:
+                    description: Whether the peer has been disconnected for the hold-down.
+                    type: boolean
+                  configuredTerm:
+                    description: The term for which the node has quorum configured.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  confirmedTerm:
+                    description: >-
+                      The term in which the agent saw both disks UpToDate under quorum, and no damage
+                      since.
+                    format: int64
+                    nullable: true
+                    type: integer
+                type: object
             type: object
         required:
         - spec

@@ -41,10 +41,16 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest. The spec is immutable, except that `abort` can be set once."
+        description: >-
+          Fails over a ProtectionGroup to the target cluster. Every failover starts with
+          one, also an automatic one. The spec is immutable, except that `abort` can be set
+          once.
         properties:
           spec:
-            description: "Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest. The spec is immutable, except that `abort` can be set once."
+            description: >-
+              Fails over a ProtectionGroup to the target cluster. Every failover starts with
+              one, also an automatic one. The spec is immutable, except that `abort` can be set
+              once.
             properties:
               abort:
                 default: false

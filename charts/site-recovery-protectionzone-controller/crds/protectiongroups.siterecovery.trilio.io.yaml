@@ -214,6 +214,22 @@ spec:
                   - message: exactly one of protectionRequestRef and vmRef must be set
                     rule: has(self.protectionRequestRef) != has(self.vmRef)
                 type: array
+              nodeFailover:
+                description: >-
+                  Restarts a VM on another node of its site, once its node has the taint
+                  node.kubernetes.io/out-of-service. Its storage must be attachable there.
+                nullable: true
+                properties:
+                  waitSeconds:
+                    default: 300
+                    description: >-
+                      For how long a witness waits for that, before a failover of the whole group is
+                      due.
+                    format: int32
+                    maximum: 3600.0
+                    minimum: 0.0
+                    type: integer
+                type: object
               recoveryPoints:
                 description: >-
                   Keeps earlier states of the VMs as snapshots on the standby's cluster. Both
@@ -371,6 +387,30 @@ spec:
                     description: Recovery point objective in seconds.
                     format: int64
                     minimum: 0.0
+                    type: integer
+                type: object
+              witness:
+                description: >-
+                  Lets the hub decide which site continues when the two have lost each other. It
+                  needs DRBD 9, protocol C and a hub in a third place. If the hub and the standby
+                  are both lost, the guests are paused.
+                nullable: true
+                properties:
+                  failover:
+                    default: Manual
+                    description: >-
+                      Automatic fails over when the VMs' site is lost. Manual only sets the condition
+                      FailoverDue.
+                    enum:
+                    - Manual
+                    - Automatic
+                    type: string
+                  holdDownSeconds:
+                    default: 30
+                    description: For how long the standby must have lost its peer before it can take over.
+                    format: int32
+                    maximum: 3600.0
+                    minimum: 25.0
                     type: integer
                 type: object
             type: object
@@ -870,6 +910,51 @@ spec:
                   - state
                   type: object
                 type: array
+              witness:
+                description: >-
+                  The record of spec.witness (hub only). The conditions WitnessArmed and
+                  FailoverDue explain it.
+                nullable: true
+                properties:
+                  activeCluster:
+                    default: ""
+                    description: The cluster that ran the VMs when the term began.
+                    type: string
+                  disarmedSeconds:
+                    default: 0
+                    description: For how long it was not armed between then and its last arming.
+                    format: int64
+                    type: integer
+                  firstArmedTime:
+                    description: When the witness was first armed.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  holder:
+                    description: The manager process that began the term, while every decision in it was its own.
+                    nullable: true
+                    type: string
+                  lastDueTime:
+                    description: When a failover last became due.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  state:
+                    description: The state of the term.
+                    enum:
+                    - Arming
+                    - Armed
+                    - TakenOver
+                    - Released
+                    type: string
+                  term:
+                    description: Counts the armings.
+                    format: int64
+                    type: integer
+                required:
+                - state
+                - term
+                type: object
             type: object
         required:
         - spec

@@ -93,6 +93,30 @@ spec:
             summary: {{`"A recovery point of ProtectionGroup {{ $labels.group }} has failed or is late"`}}
             description: {{`"See the group's condition RecoveryPointsCurrent. A full storage pool also stops replication. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"`}}
             runbook_url: "{{ $docs }}/operations/monitoring.md#a-recovery-point-has-failed"
+        - alert: SiteRecoveryFailoverDue
+          expr: max by (zone, group) (siterecovery_witness_failover_due) == 1
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"ProtectionGroup {{ $labels.group }} has lost its site, and can fail over without data loss"`}}
+            description: {{`"Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }}"`}}
+            runbook_url: "{{ $docs }}/site-recovery/witness.md#respond-to-an-alert"
+        - alert: SiteRecoveryGuestsPaused
+          expr: count by (zone, group) (siterecovery_witness_armed{reason="WritesSuspended"} or siterecovery_witness_failover_due{reason="Waiting"})
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"VMs of ProtectionGroup {{ $labels.group }} are paused or down, and the witness has not decided"`}}
+            description: {{`"Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }} --verbose"`}}
+            runbook_url: "{{ $docs }}/site-recovery/witness.md#respond-to-an-alert"
+        - alert: SiteRecoveryWitnessNotArmed
+          expr: max by (zone, group) (siterecovery_witness_armed) == 0
+          # The hold of a recovery point or a test ends sooner.
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"The witness of ProtectionGroup {{ $labels.group }} is not armed"`}}
+            description: {{`"Nothing fails over automatically. Run: kubectl dr status pg/{{ $labels.group }} --zone {{ $labels.zone }}"`}}
+            runbook_url: "{{ $docs }}/site-recovery/witness.md#respond-to-an-alert"
         - alert: SiteRecoveryZoneNotValidated
           expr: siterecovery_zone_clusters_validated == 0
           for: 10m

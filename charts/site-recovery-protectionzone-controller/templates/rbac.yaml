@@ -64,9 +64,9 @@ rules:
     resourceNames: ["farshore-kinds"]
     verbs: ["get"]
   # What else it does in a zone's namespace: the default policy. The manager creates the groups that it adopts,
-  # and the requests of restored VMs and of the groups' rules.
+  # and the requests of restored VMs and of the groups' rules and witnesses.
   - apiGroups: ["siterecovery.trilio.io"]
-    resources: ["drbdreplicationpolicies", "protectiongroups", "protectionrequests"]
+    resources: ["drbdreplicationpolicies", "protectiongroups", "protectionrequests", "failoverrequests"]
     verbs: ["create"]
   # A rule deletes its failed requests whose VMs are gone.
   - apiGroups: ["siterecovery.trilio.io"]

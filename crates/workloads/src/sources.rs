@@ -11,8 +11,8 @@ use farshore_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     RestoreRequest, TestFailover,
 };
+use farshore_common::extension::Extended;
 use farshore_common::object::{path, text};
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Event;
@@ -68,7 +68,7 @@ impl Engine {
         let mut all = match self {
             Self::SiteRecovery => vec![
                 namespaced::<ProtectionZone>(),
-                namespaced::<ProtectionGroup>(),
+                namespaced::<Extended<ProtectionGroup>>(),
                 namespaced::<ProtectionRequest>(),
                 namespaced::<ReplicationGroupStatus>(),
                 namespaced::<FailoverRequest>(),

@@ -130,7 +130,10 @@ spec:
       kind: ProtectionGroup
       name: protectiongroups.siterecovery.trilio.io
       version: v1alpha1
-    - description: "Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest. The spec is immutable, except that `abort` can be set once."
+    - description: >-
+        Fails over a ProtectionGroup to the target cluster. Every failover starts with
+        one, also an automatic one. The spec is immutable, except that `abort` can be set
+        once.
       displayName: FailoverRequest
       kind: FailoverRequest
       name: failoverrequests.siterecovery.trilio.io
@@ -324,6 +327,7 @@ spec:
           - drbdreplicationpolicies
           - protectiongroups
           - protectionrequests
+          - failoverrequests
           verbs:
           - create
         - apiGroups:

@@ -4557,6 +4557,7 @@ export interface components {
             /** @description When a test failover last passed. */
             tested: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             verdict: components["schemas"]["Verdict"];
+            witness: components["schemas"]["Witness"] | null;
             zone: string;
         };
         /** @description The new members and RPO target of a group. Its other fields stay unchanged. */
@@ -6082,6 +6083,22 @@ export interface components {
             duration: string;
             /** @description When it opens: a cron expression in UTC, such as `0 22 * * 6`, or with `CRON_TZ=` in front. */
             schedule: string;
+        };
+        /** @description A group's witness. */
+        Witness: {
+            armed: boolean;
+            /** @description Whether it starts a failover that is due. */
+            automatic: boolean;
+            /**
+             * Format: int64
+             * @description For how long it was not armed between then and its last arming.
+             */
+            disarmedSeconds: number;
+            firstArmedTime: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** Format: int32 */
+            holdDownSeconds: number;
+            /** @description Why it is or is not armed, and since when. */
+            verdict: components["schemas"]["Verdict"];
         };
         /** @description The result of an operation for one VM or application. */
         Workload: {

@@ -11,6 +11,7 @@ import { Listing } from "../parts/Listing";
 import { RpoChart } from "../parts/RpoChart";
 import { Conditions, Missing, Screen, Section, useNamed } from "../parts/Screen";
 import { Verdict } from "../parts/Verdict";
+import { Witness } from "../parts/Witness";
 import { OperationsOf } from "../tables/OperationList";
 import { Points, PointsOfDeletedGroups } from "../tables/Points";
 import { Readiness } from "../tables/Readiness";
@@ -75,6 +76,7 @@ export function GroupPage() {
           VMs: group.state,
           "RPO target": `${duration(group.rpoTargetSeconds)} (${group.rpoStatus ?? "not evaluated yet"})`,
           "Out of sync": bytes(group.outOfSyncBytes),
+          ...(group.witness && { Witness: <Witness of={group.witness} /> }),
         }}
       />
       <Rule key={group.id} of={group} />

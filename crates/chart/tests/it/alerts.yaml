@@ -247,3 +247,21 @@ tests:
               summary: Test one of RecoveryPlan dr/shop has failed
               description: "Run: kubectl dr -n dr run status one"
               runbook_url: docs/plans/test.md#see-the-result
+
+  - name: a hold that disarms a witness alerts no one, and a witness that stays disarmed does, whatever its reasons
+    interval: 1m
+    input_series:
+      - series: siterecovery_witness_armed{zone="metro", group="held", reason="Armed"}
+        values: 1x9 stale _x4 1x20
+      - series: siterecovery_witness_armed{zone="metro", group="held", reason="ReplicationHeld"}
+        values: _x10 0x4 stale
+      - series: siterecovery_witness_armed{zone="metro", group="cut", reason="ClusterUnreachable"}
+        values: 0x9 stale
+      - series: siterecovery_witness_armed{zone="metro", group="cut", reason="WritesSuspended"}
+        values: _x10 0x20
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertname=~"SiteRecovery(WitnessNotArmed|GuestsPaused)", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - { labels: '{alertname="SiteRecoveryWitnessNotArmed", group="cut"}', value: 1 }
+          - { labels: '{alertname="SiteRecoveryGuestsPaused", group="cut"}', value: 1 }

@@ -72,6 +72,10 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Sends SIGKILL to the processes that have one of these devices open for writing. It does not wait for their exit.
     fn kill_writers(&self, minors: &[i32]) -> Done<'_>;
 
+    /// Stops the processes that write to one of the `paused` devices, and continues the others that write to one of the
+    /// `resumed`.
+    fn pause_writers(&self, paused: &[i32], resumed: &[i32]) -> Done<'_>;
+
     /// Becomes Secondary although the device is in use, and StandAlone if the peer is away. Held writes succeed, and new
     /// I/O fails until the device is closed. DRBD 9 only.
     fn force_secondary(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;

@@ -23,6 +23,7 @@ mod restore;
 mod signatures;
 mod startup;
 mod watch;
+mod witness;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::recent::Recent;
+use crate::witness::Terms;
 
 /// How long the result of a probe is used.
 const PROBE_LIFETIME: Duration = Duration::from_secs(4);
@@ -32,6 +33,7 @@ pub(crate) struct Memory {
     inner: Mutex<Inner>,
     /// Bumped at each change of the kernel.
     pub(crate) kernel: watch::Sender<u64>,
+    pub(crate) terms: Terms,
     /// Held while a verification is begun.
     pub(crate) verify_turn: tokio::sync::Mutex<()>,
 }
@@ -41,6 +43,7 @@ impl Default for Memory {
         Self {
             inner: Mutex::default(),
             kernel: watch::Sender::new(0),
+            terms: Terms::default(),
             verify_turn: tokio::sync::Mutex::default(),
         }
     }
@@ -112,6 +115,7 @@ impl Memory {
 
     /// A resource is gone.
     pub(crate) fn forgets(&self, key: &Key) {
+        self.terms.forget(key);
         let mut inner = self.lock();
         inner.claims.remove(key);
         inner.last_writes.remove(key);

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::drbd_resource::Endpoint;
+use farshore_site_recovery_api::witness::WitnessOrder;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
@@ -27,6 +28,7 @@ const SECRET_KEY: &str = "secret";
 pub(crate) async fn observe(
     agent: &Agent,
     resource: DRBDResource,
+    order: Option<WitnessOrder>,
 ) -> Result<Observed, ReconcileError> {
     let (Agent { kernel, memory, .. }, now) = (agent, agent.now());
     let (namespace, name) = key(&resource);
@@ -41,6 +43,10 @@ pub(crate) async fn observe(
     };
     let readable = kernel_error.is_none().then_some(&states[..]);
     let interruption = memory.interruption(&resource, readable, agent.now());
+    let applied = memory.applied(&kernel_names);
+    let witness = memory
+        .terms
+        .report(&resource, order.as_ref(), &states, &applied);
     let in_the_way = states
         .iter()
         .filter(|s| leftovers::is_in_the_way(s, &resource));
@@ -68,7 +74,9 @@ pub(crate) async fn observe(
         no_module: matches!(kernel_error, Some(KernelError::NoModule(_))),
         kernel_error: kernel_error.map(|e| e.to_string()),
         state_copied: memory.state_copied(&resource),
-        applied: memory.applied(&kernel_names),
+        applied,
+        order,
+        witness,
         found: memory.found(&resource, now),
         others: memory.claimed_before(&resource),
         held: memory.held(&(namespace.clone(), name.clone())),

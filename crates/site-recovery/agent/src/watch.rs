@@ -6,9 +6,11 @@ use std::time::Duration;
 use farshore_site_recovery_api::drbd::ReplicationState;
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::SLOW_SYNC_WRITES;
-use tokio::time::Instant;
+use farshore_site_recovery_core::drbd::node::witness::TICK;
+use tokio::time::{Instant, sleep};
 
 use crate::context::Agent;
+use crate::witness::Guard;
 
 /// Between two looks at a resource of which only the numbers of a sync change.
 const NUMBERS: Duration = Duration::from_secs(1);
@@ -16,11 +18,17 @@ const NUMBERS: Duration = Duration::from_secs(1);
 /// Never returns.
 pub(crate) async fn follow_kernel(agent: &Agent) {
     let mut reported = Reported::default();
+    let mut guard = Guard::new();
     loop {
-        agent.kernel.changed().await;
+        tokio::select! {
+            biased;
+            () = agent.kernel.changed() => {}
+            () = sleep(TICK), if guard.is_counting(agent) => {}
+        }
         // A kernel that cannot be read concerns every resource: its status must not stay Ready.
         let states = agent.kernel.status().await.ok();
         agent.memory.watch(states.as_deref(), agent.now());
+        guard.look(agent, states.as_deref()).await;
         let states = states.into_iter().flatten();
         let states = states.map(ResourceState::without_traffic).collect();
         for name in reported.news(states, Instant::now()) {

@@ -126,7 +126,7 @@ pub struct TestFailoverStatusExtension {
 
 impl Extensible for crate::DRBDResource {
     type SpecExtension = ResourceSpecExtension;
-    type StatusExtension = NoFields;
+    type StatusExtension = ResourceStatusExtension;
 }
 
 /// The later fields of a DRBDResource's spec.
@@ -137,4 +137,17 @@ pub struct ResourceSpecExtension {
     /// Set by the restore of a deleted VM: when this DRBDResource is deleted, its disks make way for those of the point.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retirement: Option<crate::restore_request::Retirement>,
+    /// The last order of its group's witness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<crate::witness::WitnessOrder>,
+}
+
+/// The later fields of a DRBDResource's status.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ResourceStatusExtension {
+    /// The agent's answer to spec.witness.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<crate::witness::WitnessReport>,
 }

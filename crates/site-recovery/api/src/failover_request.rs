@@ -8,7 +8,7 @@ use crate::LocalRef;
 use crate::protection_group::Hooks;
 use crate::zone::SafetyCheckScope;
 
-/// Fails over a ProtectionGroup to the target cluster. No failover is automatic: each starts with a FailoverRequest.
+/// Fails over a ProtectionGroup to the target cluster. Every failover starts with one, also an automatic one.
 /// The spec is immutable, except that `abort` can be set once.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(

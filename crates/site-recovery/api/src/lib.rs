@@ -30,6 +30,7 @@ mod reviewed;
 pub mod rpo_event;
 pub mod rule;
 pub mod test_failover;
+pub mod witness;
 pub mod zone;
 pub mod zone_settings;
 

@@ -37,6 +37,14 @@ pub struct GroupAdditionsSpec {
     /// Protects the VMs that match, now and later, and makes them members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<crate::rule::Rule>,
+    /// Lets the hub decide which site continues when the two have lost each other. It needs DRBD 9, protocol C and a hub
+    /// in a third place. If the hub and the standby are both lost, the guests are paused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<crate::witness::Witness>,
+    /// Restarts a VM on another node of its site, once its node has the taint node.kubernetes.io/out-of-service. Its
+    /// storage must be attachable there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_failover: Option<crate::witness::NodeFailover>,
 }
 
 /// When recovery points are taken, and how long they are kept.
@@ -86,6 +94,9 @@ pub struct GroupStatusExtension {
     /// How far spec.rule has come (hub only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<crate::rule::RuleStatus>,
+    /// The record of spec.witness (hub only). The conditions WitnessArmed and FailoverDue explain it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub witness: Option<crate::witness::WitnessStatus>,
 }
 
 impl GroupStatusExtension {

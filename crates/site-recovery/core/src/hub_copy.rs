@@ -11,6 +11,7 @@ use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
 use farshore_site_recovery_api::recovery_points::PointSettings;
 use farshore_site_recovery_api::restore::POINT_RESTORED;
 use farshore_site_recovery_api::rule::Rule;
+use farshore_site_recovery_api::witness::{NodeFailover, Witness};
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -134,10 +135,13 @@ pub fn of_group(
     group: &ProtectionGroup,
     points: Option<&PointSettings>,
     rule: Option<&Rule>,
+    witness: Option<&Witness>,
+    node_failover: Option<&NodeFailover>,
 ) -> Option<String> {
-    let mut spec = fields(
-        json!({"desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points, "rule": rule}),
-    );
+    let mut spec = fields(json!({
+        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points, "rule": rule,
+        "witness": witness, "nodeFailover": node_failover,
+    }));
     spec.retain(|_, value| !value.is_null() && *value != "running");
     // Its owner has not stopped such a group. A rebuilt hub finds it interrupted again.
     if meta::annotation(&group.metadata, INTERRUPTED) == "restore" {

@@ -36,11 +36,14 @@ pub mod run_state;
 pub mod surroundings;
 pub mod test_failover;
 pub mod vm;
+pub mod witness;
 pub mod zone;
 
 use farshore_common::meta::has_finalizer;
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::conditions::request::{DEPENDENCIES_MISSING, NO_ELIGIBLE_NODE};
+use farshore_site_recovery_api::conditions::request::{
+    DEPENDENCIES_MISSING, NO_ELIGIBLE_NODE, STRICT,
+};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -55,6 +58,11 @@ fn is_replicated(request: &ProtectionRequest) -> bool {
     use ProtectionPhase::{Degraded, FailingOver, Protected};
     let phase = request.status.as_ref().and_then(|s| s.phase);
     matches!(phase, Some(Protected | Degraded | FailingOver))
+}
+
+/// Whether the policy of a protected VM asks for strict mode.
+fn is_strict(request: &ProtectionRequest) -> bool {
+    request.condition(STRICT).is_some()
 }
 
 /// Orders objects by creation, then by name.

@@ -27,6 +27,7 @@ mod site_groups;
 mod status;
 mod surroundings;
 mod test_failover;
+mod witness;
 mod zone;
 
 use farshore_runtime::{Process, ProcessError, beside, frame, leader};
@@ -62,6 +63,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
         tokio::select! {
             biased;
             () = frame::run(&hub, all) => {}
+            () = Box::pin(witness::follow(&hub)) => {}
             () = liveness::follow(&hub) => {}
             () = Box::pin(surroundings::follow(&hub)) => {}
             () = Box::pin(restore_request::orphans::follow(&hub)), if restores => {}

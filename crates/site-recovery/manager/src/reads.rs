@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use farshore_common::extension::Extended;
 use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{ClusterClient, Frame, Index, Objects};
 use farshore_runtime::reconcile::ReconcileError;
@@ -95,6 +96,20 @@ pub async fn groups_of(
 ) -> Result<Vec<Arc<ProtectionGroup>>, ReconcileError> {
     let has_it = |group: Arc<ProtectionGroup>| contains(&group, request).then_some(group);
     groups_near(hub, [request]).filter_map("", has_it).await
+}
+
+/// Whether a group with a witness has this request as a member.
+pub async fn has_witness(hub: &Hub, request: &ProtectionRequest) -> Result<bool, ReconcileError> {
+    let all = hub
+        .cached()
+        .own::<Extended<ProtectionGroup>>(&hub.namespace)
+        .shared();
+    let names = [meta::name(&request.metadata), &request.spec.vm_name];
+    let near = all.wake_on(&["/spec/witness"]).by(GROUP_BY_MEMBER, names);
+    let has_it = |it: Arc<Extended<ProtectionGroup>>| {
+        (it.extension.spec.witness.is_some() && contains(&it, request)).then_some(())
+    };
+    Ok(!near.filter_map("", has_it).await?.is_empty())
 }
 
 /// The pods of the zone's node agents.

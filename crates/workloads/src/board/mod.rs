@@ -18,6 +18,7 @@ mod superseded;
 mod testudo;
 mod verdict;
 mod verification;
+pub mod witness;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};

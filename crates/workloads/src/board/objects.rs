@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::dns::DnsSteps;
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::spec::ExtendedSpec;
+use farshore_api::ProtectionGroup;
+use farshore_api::extension::Extended;
 use kube::{Resource, ResourceExt};
 
 use super::rows::{Engine, Gap};
+use super::witness::Witness;
 use super::work::Work;
 
 /// An object of any kind.
@@ -31,6 +33,8 @@ pub struct HubObjects {
     work: BTreeMap<String, Work>,
     /// By the plans' ids.
     dns: BTreeMap<String, DnsSteps>,
+    /// By the groups' ids.
+    witnesses: BTreeMap<String, Witness>,
     /// The engines that are installed.
     pub engines: Vec<Engine>,
     /// What is missing, or old.
@@ -50,6 +54,11 @@ impl HubObjects {
             self.dns.insert(id_of(plan), ExtendedSpec::from(plan).dns);
             return self.add(Arc::new(plan.object.clone()));
         }
+        if let Some(group) = object.downcast_ref::<Extended<ProtectionGroup>>() {
+            self.witnesses
+                .extend(Witness::of(group).map(|it| (id_of(group), it)));
+            return self.add(Arc::new(group.object.clone()));
+        }
         self.objects
             .entry((*object).type_id())
             .or_default()
@@ -64,6 +73,11 @@ impl HubObjects {
     /// The DNS names of the plan with this id.
     pub(super) fn dns(&self, id: &str) -> Option<&DnsSteps> {
         self.dns.get(id)
+    }
+
+    /// The witness of a group, if it has one.
+    pub fn witness(&self, group: &ProtectionGroup) -> Option<&Witness> {
+        self.witnesses.get(&id_of(group))
     }
 
     pub fn all<K: 'static>(&self) -> impl Iterator<Item = &K> {

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Verdict;
+use super::witness::Witness;
 use crate::response_types;
 
 /// The disaster recovery engine. `plans` is the plan operator, which works across the engines.
@@ -177,6 +178,7 @@ response_types! {
         pub can_fail_back: bool,
         /// When a test failover last passed.
         pub tested: Option<Time>,
+        pub witness: Option<Witness>,
         pub conditions: Vec<Condition>,
     }
 

@@ -34,6 +34,7 @@ use super::operations::{self, Sort};
 use super::rows::{
     Category, Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
 };
+use super::witness::Witness;
 use super::{
     Board, Health, HubObjects, SITE_UNREACHABLE, STANDBY_UNREACHABLE, Verdict, met, split_brain,
     unmet,
@@ -144,7 +145,12 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
             let cause = probe.message.as_deref();
             let cause = cause.unwrap_or("the hub cannot reach its API server");
             let check = format!("kubectl --context {name} get --raw /readyz");
-            lost(since, cause, "Failover is not automatic", check)
+            let mut groups = objects.within::<ProtectionGroup>(namespace);
+            let advice = match groups.any(|it| objects.witness(it).is_some_and(|it| it.automatic)) {
+                true => "Only groups with an armed, automatic witness fail over by themselves",
+                false => "Failover is not automatic",
+            };
+            lost(since, cause, advice, check)
         }
         _ if probe.message.is_some() => Health::Warning.is("Not usable").because(probe.message),
         (_, None) => Health::Unknown.is("Not probed yet"),
@@ -422,6 +428,7 @@ impl<'a> ZoneView<'a> {
         });
         // The members can fail over, so nothing that waits for the group's health is held up.
         let partly = outside_group::of(group).map(|it| Health::Ok.is("Partly protected").by(it));
+        let witness = self.objects.witness(group);
         let verdict = match harm.or(moving) {
             Some(verdict) => verdict,
             None => [
@@ -429,6 +436,7 @@ impl<'a> ZoneView<'a> {
                 partly,
                 worst,
                 own_problem(group, monitor),
+                witness.and_then(Witness::finding),
             ]
             .into_iter()
             .flatten()
@@ -459,6 +467,7 @@ impl<'a> ZoneView<'a> {
                 .map(|word| word.to_string()),
             out_of_sync_bytes: figures.and_then(|f| f.out_of_sync_bytes),
             hooks: hooks.collect(),
+            witness: witness.cloned(),
             can_fail_back: home.is_some() && home != active,
             subject: Subject {
                 verdict,

@@ -27,6 +27,7 @@ use crate::board::HubObjects;
 use crate::board::credentials::rejected_in_zone;
 use crate::board::objects::id_of;
 use crate::board::rows::Engine;
+use crate::board::witness::Witness;
 use crate::board::{is_in, probe_of};
 
 pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Places) {
@@ -175,6 +176,34 @@ impl<'a> Workload<'a> {
         format!("pz/{}", path(&self.zone.metadata))
     }
 
+    fn witness(&self) -> Option<&'a Witness> {
+        self.objects.witness(self.group?)
+    }
+
+    /// What the witness does when VMs stop.
+    fn tell_of_witness(&self, out: &mut Outcome) {
+        let Some(witness) = self.witness().filter(|_| !self.lost.hub) else {
+            return;
+        };
+        if !witness.armed {
+            let why = witness.verdict.message.as_deref().unwrap_or_default();
+            let own = out.workload.clone();
+            out.cause(
+                None,
+                &own,
+                format!("The witness is not armed, so it starts no failover. {why}"),
+            );
+        } else if witness.automatic && out.verdict > Blocked {
+            out.effect(
+                Recoverable,
+                format!(
+                    "The witness fails over by itself, {} s after the loss at the earliest.",
+                    witness.hold_down_seconds
+                ),
+            );
+        }
+    }
+
     fn in_zone(&self, words: &str) -> String {
         format!("{words} --zone {}", shell(name(&self.zone.metadata)))
     }
@@ -221,6 +250,16 @@ impl<'a> Workload<'a> {
         let is_off = self
             .group
             .is_some_and(|g| g.spec.desired_state == DesiredState::Stopped);
+        if self.lost.hub
+            && !is_off
+            && !cut_off.is_empty()
+            && self.witness().is_some_and(|it| it.armed)
+        {
+            return out.effect(Frozen, format!(
+                "VM {} is paused, because its witness is lost with its standby. It resumes when the sites connect again, or when you allow writes on {primary} alone on a rebuilt hub.",
+                names(cut_off)
+            ));
+        }
         let (strict, others): (Vec<&ProtectionRequest>, Vec<&ProtectionRequest>) = cut_off
             .iter()
             .copied()
@@ -335,6 +374,7 @@ impl<'a> Workload<'a> {
                 "The group is stopped, and stays so after a failover.",
             );
         }
+        self.tell_of_witness(out);
         let (name, to) = (shell(name(&group.metadata)), shell(standby));
         let command = self.in_zone(&format!(
             "failover {name} --to {to} --type unplanned --wait"

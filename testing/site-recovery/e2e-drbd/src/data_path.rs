@@ -114,6 +114,7 @@ fn file(series: Series, disk: &str, by_hand: bool) -> anyhow::Result<String> {
         resync_rate: ResyncRate::default(),
         strict: false,
         two_copies: false,
+        term: None,
     };
     let mut text = res_file::render(&config, series);
     if by_hand {

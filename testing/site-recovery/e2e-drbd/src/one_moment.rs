@@ -67,6 +67,7 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
     ))?;
     let request = json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "unplanned", "force": force});
     let seen = Observed {
+        witness: None,
         request: from_value(object(request))?,
         zone: from_value(object(json!({"clusters": []})))?,
         source: Side::unknown("east", "timed out"),

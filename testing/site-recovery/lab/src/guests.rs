@@ -34,6 +34,15 @@ struct Guest {
     task: JoinHandle<()>,
     started: Instant,
     asked_to_shut_down: Option<Instant>,
+    /// One for each replicated disk.
+    halt_probes: Vec<Box<dyn Fn() -> bool + Send>>,
+}
+
+impl Guest {
+    /// A paused guest does not run.
+    fn is_halted(&self) -> bool {
+        self.halt_probes.iter().any(|is_halted| is_halted())
+    }
 }
 
 impl Guests {
@@ -56,9 +65,9 @@ impl Guests {
         let inner = self.lock();
         inner
             .running
-            .keys()
-            .filter(|(_, name)| name == vm)
-            .map(|(cluster, _)| cluster.clone())
+            .iter()
+            .filter(|((_, name), guest)| name == vm && !guest.is_halted())
+            .map(|((cluster, _), _)| cluster.clone())
             .collect()
     }
 
@@ -91,15 +100,20 @@ impl Guests {
         let mut inner = self.lock();
         let elsewhere: Vec<_> = inner
             .running
-            .keys()
-            .filter(|(c, name)| name == vm && c != cluster)
-            .map(|(c, _)| c.clone())
+            .iter()
+            .filter(|((c, name), guest)| name == vm && c != cluster && !guest.is_halted())
+            .map(|((c, _), _)| c.clone())
             .collect();
         for other in elsewhere {
             inner.violations.push(format!(
                 "{vm} was started on {cluster} while it ran on {other}"
             ));
         }
+        let probe = |(_, disk): &(String, Disk)| match disk {
+            Disk::Replicated(device) => Some(device.halt_probe()),
+            _ => None,
+        };
+        let halt_probes = disks.iter().filter_map(probe).collect();
         let stop = CancellationToken::new();
         let (name, ledger, token) = (vm.to_string(), inner.ledger.clone(), stop.clone());
         let task =
@@ -111,6 +125,7 @@ impl Guests {
             task,
             started: Instant::now(),
             asked_to_shut_down: None,
+            halt_probes,
         };
         let before = inner.running.insert((cluster.into(), vm.into()), guest);
         if let Some(before) = before {

@@ -70,6 +70,7 @@ fn flow(before: Vec<EventKind>, asked: Option<EventKind>) -> Schedule {
             setup: Phase::default(),
         },
         seed: 0,
+        witness: false,
         drill: Phase {
             events,
             faults: vec![],

@@ -55,9 +55,16 @@ const RESTORE_EVERY: u64 = 7;
 /// How long an undisturbed restore takes until its guests boot.
 const RESTORE_MS: u64 = 1_500;
 
+/// One of so many seeds in a row has witnesses.
+const WITNESS_EVERY: u64 = 8;
+
+fn has_witness(seed: u64) -> bool {
+    seed % WITNESS_EVERY == 3
+}
+
 /// The schedule of a seed.
 pub fn schedule(seed: u64) -> Schedule {
-    if Rng::new(seed, "lost sites").chance(12) {
+    if Rng::new(seed, "lost sites").chance(if has_witness(seed) { 60 } else { 12 }) {
         with_a_lost_site(seed)
     } else {
         profile::apply(everyday::add_tasks(without_a_lost_site(seed)))
@@ -144,6 +151,7 @@ fn without_a_lost_site(seed: u64) -> Schedule {
             setup,
         },
         seed,
+        witness: has_witness(seed),
         drill,
         restore: (seed % RESTORE_EVERY == 1).then(|| restore(seed, nodes)),
         proof: Rng::new(seed, "proof").chance(10),
@@ -315,7 +323,8 @@ pub fn with_a_lost_site(seed: u64) -> Schedule {
     });
     let (last, site) = moves.next_back().unwrap_or((0, group.home.clone()));
     let site = site.as_str();
-    let at_ms = last + rng.between(0, 60_000);
+    // A witness is armed again about 40 s after a failover.
+    let at_ms = last + rng.between(0, if schedule.witness { 180_000 } else { 60_000 });
     let for_ms = rng.between(5_000, 150_000);
     let cluster: String = site.into();
     let lost = match Rng::new(seed, "what is lost").between(0, 99) {
@@ -350,7 +359,8 @@ pub fn with_a_lost_site(seed: u64) -> Schedule {
         at_ms: at_ms - early,
         what,
     }));
-    events.extend(lost.chain([event]));
+    let is_attended = !schedule.witness || Rng::new(seed, "attended").chance(30);
+    events.extend(lost.chain(is_attended.then_some(event)));
     profile::apply(everyday::add_tasks(schedule))
 }
 

@@ -19,6 +19,9 @@ pub struct Schedule {
     pub checkpoint: Checkpoint,
     /// Seed of the order of things and of the draws of wire faults, from the drill on.
     pub seed: u64,
+    /// Whether every group gets a witness that fails over by itself, before the drill.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub witness: bool,
     /// Once everything is protected; times count from then.
     pub drill: Phase,
     /// A restore of the first group when the zone is healthy again.

@@ -4,6 +4,7 @@ use farshore_api::conditions::replication::STALE;
 use farshore_api::ramen::DRPlacementControl;
 use farshore_api::{ProtectionRequest, ReplicationGroupStatus};
 use farshore_common::conditions;
+use farshore_workloads::board::witness::Witness;
 use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde::Serialize;
@@ -27,6 +28,8 @@ pub struct Detail {
     pub stale: Option<Stale>,
     pub last_data_sync: Option<Time>,
     pub last_resource_sync: Option<Time>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub witness: Option<Witness>,
     pub disks: Vec<Disk>,
     pub conditions: Vec<Condition>,
     pub operations: Vec<Object>,
@@ -99,6 +102,7 @@ impl Detail {
             sides,
             last_data_sync: instance.and_then(|it| it.last_data_sync.clone()),
             last_resource_sync: instance.and_then(|it| it.last_resource_sync.clone()),
+            witness: group.and_then(|it| it.witness.clone()),
             disks: of_vms.flatten().collect(),
             conditions: Vec::from_iter(conditions.into_iter().flatten().flatten().cloned()),
             operations: Vec::from_iter(inventory.operations(object).take(OPERATIONS).cloned()),

@@ -90,6 +90,12 @@ fn head(object: &Object, detail: &Detail, verbose: bool) -> String {
             format!("all values are at least {age} old: {cause}"),
         );
     }
+    if let Some(witness) = &detail.witness {
+        add(
+            "Witness:",
+            witness.summary(crate::cluster::host::clock().now()),
+        );
+    }
     add("Tested:", tested(object));
     if let Some(next) = &detail.next {
         add("Next:", format!("{}, run: {}", next.purpose, next.command));

@@ -198,6 +198,7 @@ impl Drbd {
         if let Some(record) = self.store.record(&state.name) {
             state.backing_bytes = devices::size(&self.options.root, &record.disk);
             state.owner = Some(record.owner);
+            state.term = record.term;
         }
         state
     }
@@ -283,6 +284,10 @@ impl Kernel for Host {
 
     fn kill_writers(&self, minors: &[i32]) -> Done<'_> {
         writers::kill(&self.drbd.options.root, minors.to_vec()).boxed()
+    }
+
+    fn pause_writers(&self, paused: &[i32], resumed: &[i32]) -> Done<'_> {
+        writers::pause(&self.drbd.options.root, paused.to_vec(), resumed.to_vec()).boxed()
     }
 
     fn verify(&self, resource: &str, step: VerifyStep) -> Done<'_> {

@@ -121,6 +121,7 @@ impl Resource {
         ResourceState {
             name: self.name,
             owner: None,
+            term: None,
             minor: device.map_or(0, |d| d.minor),
             role: self.role,
             disk_state: device.map_or(DiskState::Diskless, |d| d.disk_state),

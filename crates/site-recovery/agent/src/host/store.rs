@@ -30,6 +30,9 @@ pub(super) struct Record {
     /// Device of the data.
     pub disk: String,
     pub history: History,
+    /// The witness's term that it is configured for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<i64>,
 }
 
 pub(super) struct Store {
@@ -102,6 +105,7 @@ impl Store {
             local: config.local.clone(),
             peer: config.peer.clone(),
             disk: config.disk.clone(),
+            term: config.term,
             history: before.as_ref().map(|r| r.history).unwrap_or_default(),
         };
         if before.as_ref() != Some(&record) {

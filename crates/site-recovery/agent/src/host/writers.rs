@@ -1,4 +1,4 @@
-//! Kills the processes that write to a DRBD device. The agent's pod shares the node's process IDs for this.
+//! Kills, pauses and resumes the processes that write to a DRBD device. The agent's pod shares the node's process IDs for this.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -13,7 +13,57 @@ use crate::kernel::KernelError;
 const DRBD_MAJOR: u32 = 147;
 
 pub(super) async fn kill(root: &Path, minors: Vec<i32>) -> Result<(), KernelError> {
-    let processes = root.join("proc");
+    for pid in writers(root, &minors).await {
+        tracing::warn!(%pid, ?minors, "killing a process that writes to a frozen disk");
+        send(pid, Signal::KILL)?;
+    }
+    Ok(())
+}
+
+/// Signals need no access to the node's cgroups, and work alike with both their versions.
+pub(super) async fn pause(
+    root: &Path,
+    paused: Vec<i32>,
+    resumed: Vec<i32>,
+) -> Result<(), KernelError> {
+    let stopped = writers(root, &paused).await;
+    for &pid in &stopped {
+        tracing::warn!(%pid, ?paused, "pausing a process that writes to a frozen disk");
+        send(responsive_thread(root, pid), Signal::STOP)?;
+    }
+    let continued = writers(root, &resumed).await;
+    let mut continued = continued.into_iter().filter(|pid| !stopped.contains(pid));
+    continued.try_for_each(|pid| send(pid, Signal::CONT))
+}
+
+/// A signal stops all threads, but only once the thread that it was sent to runs. One that holds a write never does.
+fn responsive_thread(root: &Path, pid: Pid) -> Pid {
+    let threads = root.join(format!("proc/{pid}/task"));
+    let responds = |name: &String| {
+        let stat = std::fs::read_to_string(threads.join(name).join("stat")).unwrap_or_default();
+        let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
+        state.is_some_and(|state| state.starts_with(['R', 'S']))
+    };
+    let thread = entries(&threads).into_iter().find(responds);
+    thread
+        .and_then(|name| Pid::from_raw(name.parse().ok()?))
+        .unwrap_or(pid)
+}
+
+fn send(pid: Pid, signal: Signal) -> Result<(), KernelError> {
+    match kill_process(pid, signal) {
+        Ok(()) | Err(Errno::SRCH) => Ok(()),
+        Err(error) => Err(KernelError::Other(format!(
+            "cannot send a signal to process {pid}, which writes to a frozen disk: {error}"
+        ))),
+    }
+}
+
+async fn writers(root: &Path, minors: &[i32]) -> Vec<Pid> {
+    let (processes, mut found) = (root.join("proc"), Vec::new());
+    if minors.is_empty() {
+        return found;
+    }
     for name in entries(&processes) {
         // A node can have many thousands of open files.
         tokio::task::yield_now().await;
@@ -21,25 +71,12 @@ pub(super) async fn kill(root: &Path, minors: Vec<i32>) -> Result<(), KernelErro
             continue;
         };
         let files = processes.join(&name).join("fd");
-        let writes = |fd: &String| writes_to(&files.join(fd), &minors);
-        if pid == getpid() || !entries(&files).iter().any(writes) {
-            continue;
-        }
-        tracing::warn!(
-            pid = name,
-            ?minors,
-            "killing a process that writes to a frozen disk"
-        );
-        match kill_process(pid, Signal::KILL) {
-            Ok(()) | Err(Errno::SRCH) => {}
-            Err(error) => {
-                return Err(KernelError::Other(format!(
-                    "cannot kill process {name}, which writes to a frozen disk: {error}"
-                )));
-            }
+        let writes = |fd: &String| writes_to(&files.join(fd), minors);
+        if pid != getpid() && entries(&files).iter().any(writes) {
+            found.push(pid);
         }
     }
-    Ok(())
+    found
 }
 
 /// Whether a link in `/proc/<pid>/fd` is one of these devices, or a file on one, open for writing.

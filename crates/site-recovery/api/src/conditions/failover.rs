@@ -83,3 +83,6 @@ pub const GUESTS_READY: &str = "GuestsReady";
 pub const BOOTING: &str = "Booting";
 pub const READY: &str = "Ready";
 pub const GUEST_NOT_READY: &str = "GuestNotReady";
+
+/// An automatic failover has ended before it stopped anything, because the witness has released the source.
+pub const WITNESS_RELEASED: &str = "WitnessReleased";

@@ -16,7 +16,7 @@ mod table;
 mod tests;
 
 pub use running::{Activities, FAILOVER, Lock, Running, Standing};
-pub use table::{Verdict, verdict};
+pub use table::{Verdict, verdict, witness_need};
 
 /// Declares the enum and the list of its variants together, so that the list cannot miss one.
 macro_rules! activities {

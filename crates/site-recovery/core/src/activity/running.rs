@@ -9,11 +9,12 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
 };
+use farshore_site_recovery_witness::hub::Need;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::Activity::{self, *};
-use super::table::{Verdict, verdict};
+use super::table::{Verdict, verdict, witness_need};
 use crate::drbd::node_move::{self, NodeMove, Stage};
 use crate::drbd::options::Options;
 use crate::drbd::{self, hold, restore, verification};
@@ -330,6 +331,16 @@ impl Activities {
     /// The first activity that keeps `wanted` from beginning now.
     pub fn blocker(self, wanted: Activity) -> Option<Running> {
         self.0.into_iter().find(|it| it.blocks(wanted))
+    }
+
+    /// The activity that needs the most of a witness, if any disarms it. What is only presumed does not: a lost site
+    /// cannot be read.
+    pub fn disarming(self) -> Option<Running> {
+        let counts =
+            |it: &Running| !matches!(it.standing, Standing::Unread(_) | Standing::Checking);
+        let all = self.0.into_iter().filter(counts).rev();
+        all.max_by_key(|it| witness_need(it.activity))
+            .filter(|it| witness_need(it.activity) != Need::Nothing)
     }
 
     /// The activity, if it is known to have begun.

@@ -1,5 +1,7 @@
 //! The table. It has no wildcard arm, so a new activity does not compile until each of its pairs is decided.
 
+use farshore_site_recovery_witness::hub::Need;
+
 use super::Activity;
 
 /// What happens to an activity that is requested during another.
@@ -158,5 +160,18 @@ pub fn verdict(wanted: Activity, running: Activity) -> Verdict {
             | AddDisk | RemoveDisk | ResizeDisk | Point | Test | Pause | Verify | DrainPrimary
             | DrainStandby | StartVm | EditGroup => Allow,
         },
+    }
+}
+
+/// Whether an activity disarms the group's witness. What needs one copy for a while is refused in strict mode.
+#[deny(clippy::wildcard_enum_match_arm)]
+pub fn witness_need(activity: Activity) -> Need {
+    use Activity::*;
+    match activity {
+        Protect | Unprotect | PlannedFailover | Restore | HalfRestored | RoleChange
+        | MovePrimary | AddDisk | RemoveDisk | DrainPrimary => Need::End,
+        MoveStandby | Point | Test | Pause | DrainStandby => Need::OneCopy,
+        // An unplanned failover ends the term in its own way, which keeps the primary suspended.
+        UnplannedFailover | ResizeDisk | Verify | StartVm | EditGroup => Need::Nothing,
     }
 }

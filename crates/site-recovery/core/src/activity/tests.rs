@@ -1,5 +1,6 @@
 use farshore_common::Seen;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
+use farshore_site_recovery_witness::hub::Need;
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
@@ -129,10 +130,18 @@ fn the_reference_has_the_table() {
     );
     const MARK: &str = "<!-- The rest is generated. Run: UPDATE_DOCS=1 cargo test -p farshore-site-recovery-core --lib reference -->\n";
     let mut table = "\n## The table\n\n| request | is refused during | waits for | preempts |\n| --- | --- | --- | --- |\n".to_owned();
-    let mut terms = "\n## The activities\n\n| activity | meaning |\n| --- | --- |\n".to_owned();
+    let mut terms =
+        "\n## The activities\n\n| activity | meaning | a witness |\n| --- | --- | --- |\n"
+            .to_owned();
     for &wanted in Activity::ALL {
         let (title, meaning) = wanted.describe();
-        terms += &format!("| {title} | {meaning} |\n");
+        let witness = match super::witness_need(wanted) {
+            _ if wanted == UnplannedFailover => "is taken over",
+            Need::Nothing => "stays armed",
+            Need::OneCopy => "is disarmed first, if the sites are connected",
+            Need::End => "is disarmed",
+        };
+        terms += &format!("| {title} | {meaning} | {witness} |\n");
         let cells = [Verdict::Refuse, Verdict::Wait, Verdict::Preempt].map(|cell| {
             let running = Activity::ALL
                 .iter()

@@ -12,7 +12,9 @@ mod primary;
 
 use farshore_common::text::shell;
 use farshore_common::{Seen, conditions, meta};
-use farshore_site_recovery_api::conditions::resource::{AGENT_READY, KERNEL_UNREADABLE, PREPARED};
+use farshore_site_recovery_api::conditions::resource::{
+    AGENT_READY, KERNEL_UNREADABLE, PREPARED, STRICT_MODE,
+};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, components, labels};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef, names};
@@ -238,6 +240,10 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
             && peer_lacks
     });
     let is_standby = spec.role != Role::Primary;
+    // Quorum without strict mode is a witness's.
+    let is_armed = !options.strict
+        && conditions::is_true(&status.conditions, STRICT_MODE)
+        && status.connection_state == Some(ConnectionState::Connected);
     let (reason, why) = if let Some(other) = blocker(resource, facts) {
         (
             wait,
@@ -255,6 +261,12 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
             annotations::ALLOW_SINGLE_SITE
         );
         return Some(Denial::new(decide, "metadata.name", message));
+    } else if is_standby && is_armed {
+        let message = format!(
+            "node {} cannot be drained yet: the witness of {vm} is armed, and the VM would pause without its standby disks. The hub disarms it when the node is cordoned",
+            node(resource)
+        );
+        return Some(Denial::new(wait, "metadata.name", message));
     } else if deleted {
         (
             decide,

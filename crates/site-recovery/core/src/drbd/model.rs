@@ -83,6 +83,9 @@ pub struct ResourceConfig {
     /// In strict mode: whether I/O also waits while either disk is not UpToDate.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub two_copies: bool,
+    /// The witness's term for which it is strict. Not part of the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<i64>,
 }
 
 /// One side of a resource.
@@ -110,6 +113,9 @@ pub struct ResourceState {
     /// UID of the DRBDResource that it was configured for, where that is known.
     #[serde(default)]
     pub owner: Option<String>,
+    /// The witness's term that it was configured for. The node remembers it, so a site's old backup cannot end it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<i64>,
     /// Minor number.
     pub minor: i32,
     /// Role on this node.

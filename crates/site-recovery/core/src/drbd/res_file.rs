@@ -173,6 +173,7 @@ mod tests {
             net: Default::default(),
             resync_rate: Default::default(),
             strict: false,
+            term: None,
             two_copies: false,
         }
     }

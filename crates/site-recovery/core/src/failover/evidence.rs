@@ -234,6 +234,10 @@ fn current_status<'a>(side: &'a Side, vm: &VmRef) -> Option<&'a DRBDResourceStat
 
 /// The VMs whose disks on the target are not promoted yet, and may be from different moments.
 pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
+    // Under quorum, no write is acknowledged unless every earlier one is on the standby.
+    if super::witness::is_armed(seen) {
+        return Vec::new();
+    }
     let of = |member: &ProtectionRequest| {
         let vm = member.vm();
         let [primary, standby] =

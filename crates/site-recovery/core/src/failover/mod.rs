@@ -77,6 +77,7 @@ mod timeout;
 pub mod turn;
 pub mod unplanned;
 pub mod vm_status;
+mod witness;
 
 use std::time::Duration;
 

@@ -11,6 +11,7 @@ use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
 use farshore_site_recovery_api::failover_request::{FailoverRequest, FailoverState};
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_api::protection_group::{CurrentState, GroupMember};
+use farshore_site_recovery_api::witness::WitnessStatus;
 use farshore_site_recovery_api::zone::ZoneFailover;
 use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
@@ -40,6 +41,8 @@ pub struct Observed {
     pub zone: ProtectionZone,
     /// Its group on the hub.
     pub group: Option<ProtectionGroup>,
+    /// Its `status.witness`.
+    pub witness: Option<WitnessStatus>,
     /// The group's members, in the group's order.
     pub members: Vec<Arc<ProtectionRequest>>,
     /// ProtectionRequests of VMs that this failover began with and the group no longer names.

@@ -75,6 +75,9 @@ pub enum Step {
         /// Whether the side may be promoted in that epoch only with disks from one moment.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         consistent_only: bool,
+        /// The witness's term on which the promotion rests.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        takeover: Option<i64>,
     },
 }
 

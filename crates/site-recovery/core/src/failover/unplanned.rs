@@ -167,7 +167,10 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         return;
     }
     let (source, target) = (&seen.source.cluster, &seen.target.cluster);
-    let (missing, unknown) = data_at_risk(seen);
+    let (missing, unknown) = match super::witness::takeover(seen) {
+        Some(_) => Default::default(),
+        None => data_at_risk(seen),
+    };
     let (mut truth, mut why, mut sentence) = if !missing.is_empty() {
         (
             Truth::True,

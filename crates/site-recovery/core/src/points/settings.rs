@@ -127,7 +127,7 @@ mod tests {
             let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
             group.status.get_or_insert_default().conditions = vec![from_value(condition).unwrap()];
             let sent = for_sites(&given("@every 1d", "30d"), &group);
-            let copy = hub_copy::of_group(&group, Some(&sent), None).unwrap();
+            let copy = hub_copy::of_group(&group, Some(&sent), None, None, None).unwrap();
             group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
             Settings::of_mirror(&group).map(|it| it.retention.length().as_hours())
         };

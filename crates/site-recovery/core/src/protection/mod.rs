@@ -108,6 +108,9 @@ pub struct Observed {
     /// Whether the governing policy asks for strict mode.
     #[serde(default)]
     pub strict: bool,
+    /// Whether the VM's group has a witness.
+    #[serde(default)]
+    pub has_witness: bool,
     /// Its storage class for metadata and state claims, by cluster.
     #[serde(default)]
     pub metadata_classes: BTreeMap<String, String>,

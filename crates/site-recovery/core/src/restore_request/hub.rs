@@ -251,6 +251,7 @@ impl<'a> Repair<'a> {
                 annotations::REUSE_STANDBY,
                 annotations::FORCE_PRIMARY,
                 annotations::CONSISTENT_ONLY,
+                farshore_site_recovery_api::witness::TERM,
             ]) {
                 fields["metadata"]["annotations"][key] = Value::Null;
             }

@@ -6,3 +6,4 @@ mod admission;
 mod failover;
 mod replication;
 mod test_failover;
+mod witness;

@@ -21,10 +21,11 @@ pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict 
     if !of_rule.is_allowed() {
         return of_rule;
     }
-    let (groups, requests) = match points::changed(&asked) {
-        Some(_) => futures::future::join(cached(look), cached(look)).await,
-        None => (Vec::new(), Vec::new()),
-    };
+    let (groups, requests) =
+        match points::changed(&asked).is_some() || points::witnessed(&asked).is_some() {
+            true => futures::future::join(cached(look), cached(look)).await,
+            false => (Vec::new(), Vec::new()),
+        };
     let (verdict, asked) = points::judge(asked, &groups, &requests);
     if !verdict.is_allowed() {
         return verdict;

@@ -7,7 +7,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
+    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, witness,
 };
 use farshore_site_recovery_core::failover::step::Annotated;
 use farshore_site_recovery_core::failover::{Observed, Step};
@@ -151,11 +151,13 @@ async fn run(
             to,
             answers_for,
             consistent_only,
+            takeover,
         } => {
             let patch = json!({
                 "metadata": {"annotations": {
                     annotations::FORCE_PRIMARY: answers_for.map(|e| e.to_string()),
                     annotations::CONSISTENT_ONLY: consistent_only.then_some("true"),
+                    witness::TERM: takeover.map(|term| term.to_string()),
                 }},
                 "spec": {"sourceCluster": to},
             });

@@ -67,6 +67,7 @@ pub(super) async fn observe(
     let target_name = request.spec.target_cluster.clone();
     let mut seen = Observed {
         group: None,
+        witness: None,
         members: vec![],
         former: vec![],
         unresolved: vec![],
@@ -101,13 +102,16 @@ pub(super) async fn observe(
     if !needs.clusters {
         return Ok(seen);
     }
-    let groups = hub.objects().evidence(GROUP);
+    let groups = hub.objects::<Extended<ProtectionGroup>>().evidence(GROUP);
     let groups = groups.wake_on(&[
         "/metadata/generation",
         "/status/conditions",
         "/status/clusters",
+        "/status/witness",
     ]);
-    seen.group = groups.get(&group_name).await?;
+    if let Some(group) = groups.get(&group_name).await? {
+        (seen.group, seen.witness) = (Some(group.object), group.extension.status.witness);
+    }
     if let Some(group) = &seen.group {
         let all = reads::requests(hub, group, &[]).await?;
         (seen.members, seen.unresolved) = resolve_members(group, &all);

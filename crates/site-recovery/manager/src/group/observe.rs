@@ -75,6 +75,8 @@ pub async fn observe(
         others: others.await?,
         points: extension.spec.recovery_points,
         rule: extension.spec.rule,
+        witness: extension.spec.witness,
+        node_failover: extension.spec.node_failover,
         extensions,
         lease,
         failovers,

@@ -10,7 +10,9 @@ use farshore_site_recovery_api::conditions::{group, test};
 use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_api::{ProtectionGroup, ReplicationGroupStatus, TestFailover, names};
+use farshore_site_recovery_api::{
+    ProtectionGroup, ReplicationGroupStatus, TestFailover, names, witness,
+};
 use farshore_site_recovery_core::failover::lock;
 use farshore_site_recovery_core::surroundings::ADVISORY;
 use jiff::Timestamp;
@@ -24,6 +26,7 @@ pub(super) fn add(figures: &mut Figures, seen: &Seen, now: Timestamp) {
     replication(figures, seen);
     failovers(figures, seen, now);
     points(figures, seen);
+    witnesses(figures, seen);
     test_results(figures, seen);
     let groups = seen.groups.iter().map(|group| application(group, seen));
     figures.applications("site-recovery", &Vec::from_iter(groups));
@@ -193,6 +196,32 @@ fn points(figures: &mut Figures, seen: &Seen) {
                     .as_second(),
             )
         }),
+    );
+}
+
+fn witnesses(figures: &mut Figures, seen: &Seen) {
+    let zone = seen.zone.name_any();
+    let each = |type_: &str| {
+        let sample = |it: &ProtectionGroup| {
+            let found = conditions::get(&it.status.as_ref()?.conditions, type_)?;
+            let of = [
+                ("zone", &*zone),
+                ("group", &it.name_any()),
+                ("reason", &found.reason),
+            ];
+            Some((labels(of), i64::from(found.status == "True")))
+        };
+        Vec::from_iter(seen.groups.iter().filter_map(sample))
+    };
+    figures.gauge(
+        "siterecovery_witness_armed",
+        "Whether the group's witness is armed",
+        each(witness::ARMED),
+    );
+    figures.gauge(
+        "siterecovery_witness_failover_due",
+        "Whether the group's site is lost, and its standby can take over with every write",
+        each(witness::FAILOVER_DUE),
     );
 }
 

@@ -5,6 +5,7 @@ use farshore_site_recovery_api::meta::annotations::{
     CONSISTENT_ONLY, FORCE_PRIMARY, SOURCE_HASH, STANDBY_HASH,
 };
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
+use farshore_site_recovery_api::witness::TERM;
 use farshore_site_recovery_core::protection::{self, Decision, Observed, Step};
 use serde_json::Value;
 
@@ -83,7 +84,7 @@ fn changes_only_the_role(patch: &Value) -> bool {
     let annotations = patch["metadata"].get("annotations");
     only(&patch["spec"], &["role", "roleEpoch"])
         && only(&patch["metadata"], &["annotations", "resourceVersion"])
-        && annotations.is_none_or(|all| only(all, &[FORCE_PRIMARY, CONSISTENT_ONLY]))
+        && annotations.is_none_or(|all| only(all, &[FORCE_PRIMARY, CONSISTENT_ONLY, TERM]))
 }
 
 /// A role change that is not forced needs none: the old side's role carries the epoch that it answers, and the writes carry

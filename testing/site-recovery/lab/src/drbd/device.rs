@@ -54,7 +54,7 @@ impl Device {
             )));
         }
         resource.openers.insert(handle, by.to_string());
-        resource.writers_killed = false;
+        (resource.writers_killed, resource.writers_paused) = (false, false);
         let device = Self {
             shared: Arc::clone(shared),
             key: key.clone(),
@@ -69,6 +69,16 @@ impl Device {
     /// Size in 4 KiB blocks.
     pub fn size_blocks(&self) -> u64 {
         self.blocks
+    }
+
+    /// Tells whether the process that has it open is paused or was killed.
+    pub(crate) fn halt_probe(&self) -> Box<dyn Fn() -> bool + Send> {
+        let (shared, key, life) = (Arc::clone(&self.shared), self.key.clone(), self.life);
+        Box::new(move || {
+            let state = shared.lock();
+            let own = state.resources.get(&key).filter(|it| it.life == life);
+            own.is_some_and(|it| it.writers_paused || it.writers_killed)
+        })
     }
 
     /// Waits while strict mode holds a write. Its process cannot exit until then, even after SIGKILL.
@@ -181,7 +191,7 @@ fn begin(state: &mut State, key: &Key, life: u64, block: u64, data: Bytes) -> io
     let number = state.number();
     let own = alive(state, key, life)?;
     let good = own.disk() == DiskState::UpToDate;
-    if own.lacks_quorum() || own.suspended {
+    if own.lacks_quorum() || own.suspended || own.writers_paused {
         return Ok(Progress::Waiting);
     }
     if own.detached || state.fails(key) {

@@ -56,10 +56,7 @@ impl State {
                     .iter()
                     .zip(here)
                     .all(|((place, _), here)| here || self.node_up(place));
-            if refused
-                || now >= since + self.options.peer_timeout + connection.lag
-                || here == [false, false]
-            {
+            if refused || now >= since + self.timeout(connection) || here == [false, false] {
                 lost.push(*id);
             }
         }

@@ -240,6 +240,28 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn pause_writers(
+        &self,
+        paused: &[i32],
+        resumed: &[i32],
+    ) -> BoxFuture<'_, Result<(), KernelError>> {
+        let (paused, resumed) = (paused.to_vec(), resumed.to_vec());
+        Box::pin(async move {
+            self.change(|state| {
+                let here = state
+                    .resources
+                    .iter_mut()
+                    .filter(|((place, _), _)| *place == self.place);
+                for (_, own) in here {
+                    let minor = &own.config.minor;
+                    own.writers_paused =
+                        paused.contains(minor) || own.writers_paused && !resumed.contains(minor);
+                }
+                Ok(())
+            })
+        })
+    }
+
     fn kill_writers(&self, minors: &[i32]) -> BoxFuture<'_, Result<(), KernelError>> {
         let minors = minors.to_vec();
         Box::pin(async move {

@@ -71,6 +71,8 @@ pub(crate) struct Resource {
     pub(crate) fails_io: bool,
     /// Whether those who have it open were killed, and see no result of a write.
     pub(crate) writers_killed: bool,
+    /// Whether they are stopped by a signal.
+    pub(crate) writers_paused: bool,
     /// Whether it has been connected since its connection was configured.
     pub(crate) was_connected: bool,
     /// Whether it has given up its disk after an I/O error.
@@ -333,7 +335,8 @@ impl State {
                 || resource.config.shared_secret != config.shared_secret
                 || resource.config.protocol != config.protocol;
             let requorum = resource.config.strict != config.strict
-                || resource.config.two_copies != config.two_copies;
+                || resource.config.two_copies != config.two_copies
+                || resource.config.term != config.term;
             resource.config = config.clone();
             let was_alone = !std::mem::replace(&mut resource.wants_peer, true);
             if reconnect {
@@ -370,6 +373,7 @@ impl State {
                 life,
                 fails_io: false,
                 writers_killed: false,
+                writers_paused: false,
                 was_connected: false,
                 detached: false,
                 peer_up_to_date: false,
@@ -664,6 +668,7 @@ impl State {
         ResourceState {
             name: key.1.clone(),
             owner: None,
+            term: own.config.term,
             backing_bytes: None,
             minor: own.config.minor,
             role: own.role,
@@ -706,14 +711,27 @@ impl State {
         }
     }
 
+    /// The silence after which a connection is lost. Short pings, as a witness sets them, take their longest.
+    pub(super) fn timeout(&self, connection: &Connection) -> Duration {
+        let sides = connection
+            .sides
+            .iter()
+            .filter_map(|it| self.resources.get(it));
+        let pings = sides.map(|it| &it.config.net).map(|net| {
+            let tenths = 10 * net.ping_interval_seconds + net.ping_timeout_tenths;
+            Duration::from_millis(100) * tenths.unsigned_abs()
+        });
+        let pings = pings.max().unwrap_or(Duration::MAX);
+        self.options.peer_timeout.min(pings) + connection.lag
+    }
+
     /// When something happens next by itself.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        let timeout: Duration = self.options.peer_timeout;
         self.connections
             .values()
             .flat_map(|c| {
                 [
-                    c.silent_since.map(|s| s + timeout + c.lag),
+                    c.silent_since.map(|s| s + self.timeout(c)),
                     c.sync.as_ref().map(|s| s.next),
                     c.verifies_until,
                 ]

@@ -27,6 +27,7 @@ use farshore_simulation::outcome::Violation;
 use farshore_simulation::trace::Trace;
 use farshore_site_recovery_api::conditions::request::STRICT;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels, taints};
+use farshore_site_recovery_api::witness;
 use farshore_site_recovery_lab::guest::Verdict;
 use farshore_site_recovery_lab::guests::Guests;
 use farshore_site_recovery_lab::user::{GRACE_PERIOD, Vm};
@@ -681,6 +682,8 @@ impl Inner {
         let lack = self.lack(request, text(request, "/spec/sourceCluster"), whole);
         let namespace = text(request, "/metadata/namespace");
         let holder = self.model.holder(namespace, group);
+        let holder_is_automatic =
+            holder.is_some_and(|f| f["metadata"]["annotations"][witness::TERM].is_string());
         let conditions = holder.and_then(|f| f["status"]["conditions"].as_array());
         let denied = |c: &Value| c["type"] == "DataAtRisk" && c["status"] == "False";
         if let Some(lack) = &lack
@@ -699,7 +702,13 @@ impl Inner {
             let what = format!("{} failed over in strict mode, but {lack}", key(request));
             self.broken("strict-loses-nothing", &what);
         }
-        if lack.is_some() || running {
+        // No person has accepted a price. Two guests that run are then a violation of one-place, too.
+        if holder_is_automatic {
+            if let Some(lack) = lack {
+                let what = format!("{} failed over automatically, but {lack}", key(request));
+                self.broken("witness-loses-nothing", &what);
+            }
+        } else if lack.is_some() || running {
             self.left_behind.insert(group.to_owned());
         }
     }

@@ -7,6 +7,7 @@ mod incidents;
 mod recovery;
 mod restore;
 mod unprotection;
+mod witness;
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -154,10 +155,16 @@ impl SiteRecoveryRun<'_> {
     /// From then on to the end.
     async fn run_schedule(&self, schedule: &Schedule) -> Result<(), Broken> {
         let drill = &schedule.drill;
+        if schedule.witness {
+            self.add_witnesses().await?;
+        }
         self.disturb(schedule.seed, drill).await;
         self.heal(drill).await;
         self.recover().await?;
         self.finish_tasks(drill).await?;
+        if schedule.witness {
+            self.until_armed().await?;
+        }
         self.quiet().await?;
         self.checker.at_rest();
         if let Some(restore) = &schedule.restore {

@@ -48,6 +48,7 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
     let strict = seen.options().strict && seen.series == Series::V9 && !is_joining(seen, volume);
     Some(ResourceConfig {
         strict,
+        term: seen.term().filter(|_| strict),
         two_copies: strict && super::strict::needs_two_copies(seen, &name),
         name,
         owner: seen.resource.metadata.uid.clone().unwrap_or_default(),
@@ -71,7 +72,7 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
         disk: known.data.clone()?,
         meta_disk: known.meta.clone()?,
         size_bytes: volume.size_bytes,
-        net: spec.net.clone(),
+        net: super::witness::net(seen),
         resync_rate: spec.resync_rate.clone(),
     })
 }

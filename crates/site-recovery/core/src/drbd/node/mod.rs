@@ -28,6 +28,7 @@ mod tests;
 mod verify;
 mod volume;
 mod watch;
+pub mod witness;
 
 use std::time::Duration;
 
@@ -442,6 +443,11 @@ fn tear_down(seen: &Observed, plan: &mut Plan) {
     plan.steps.extend(roles::hand_over(seen));
     // A guest that is frozen would never let go of the device.
     if resource.spec.role == Role::Primary {
+        if seen.term().is_some() && seen.kernel.values().any(|s| s.is_frozen()) {
+            let message =
+                "The disks stay suspended until the witness has decided which site continues.";
+            return plan.hold("NoQuorum", message.into());
+        }
         let frozen = seen.kernel.values().filter(|s| s.is_frozen());
         plan.steps.extend(frozen.flat_map(strict::thaw));
     } else {

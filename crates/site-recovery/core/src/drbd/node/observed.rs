@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, DRBDVolumeSpec};
+use farshore_site_recovery_api::witness::{WitnessOrder, WitnessReport};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,12 @@ use super::super::skew::Interruption;
 pub struct Observed {
     /// The resource, as it is now.
     pub resource: DRBDResource,
+    /// Its `spec.witness`.
+    #[serde(default)]
+    pub order: Option<WitnessOrder>,
+    /// What [`super::witness::TermWatch`] reports.
+    #[serde(default)]
+    pub witness: Option<WitnessReport>,
     /// The pod that keeps the volumes attached to this node.
     #[serde(default)]
     pub anchor: Option<Anchor>,
@@ -88,6 +95,8 @@ impl Observed {
         let mut options = Options::of(&self.resource);
         // The manager asks for the same, but a restore ends without it.
         options.strict = options.strict && !crate::drbd::restore::awaits_resync(&self.resource);
+        // A witness's term is strict mode that the hub can end.
+        options.strict |= self.term().is_some();
         options
     }
 }

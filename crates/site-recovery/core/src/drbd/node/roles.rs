@@ -14,7 +14,9 @@ use super::super::model::{ResourceState, Series};
 use super::super::node_move::{self, NodeMove};
 use super::super::skew::Skew;
 use super::observed::is_stale;
-use super::{Observed, Plan, Step, WAITING, kernel_name, label, restore, strict, was_up_to_date};
+use super::{
+    Observed, Plan, Step, WAITING, kernel_name, label, restore, strict, was_up_to_date, witness,
+};
 use crate::refs;
 
 /// Epoch of the first roles; in it no failover has happened yet.
@@ -71,7 +73,22 @@ pub(super) fn promote(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     if states.len() < spec.volumes.len() {
         return;
     }
-    if let Some(why) = not_one_moment(seen, &states) {
+    let takeover = witness::takeover(seen);
+    let is_alone = |s: &&ResourceState| {
+        s.role != Role::Primary && s.connection_state != ConnectionState::Connected
+    };
+    let is_first = !crate::drbd::is_promoted(&seen.resource);
+    if let Some(Err(why)) = takeover.filter(|_| is_first && states.iter().any(is_alone)) {
+        return plan.hold(
+            "AwaitsWitness",
+            format!(
+                "Cannot promote the disks of {} without their peer: {why}. A failover with force: true promotes them anyway.",
+                label(&seen.resource)
+            ),
+        );
+    }
+    // In a term, no write was acknowledged unless every earlier one is here.
+    if let Some(why) = not_one_moment(seen, &states).filter(|_| takeover != Some(Ok(()))) {
         return plan.hold(
             request::DISKS_SKEWED,
             format!(

@@ -58,7 +58,8 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> SnapshotHold {
             && s.disk_state == DiskState::UpToDate
     });
     match asked {
-        Some(asked) if whole => SnapshotHold::Begin(asked.clone()),
+        // The witness releases the primary first.
+        Some(asked) if whole && seen.term().is_none() => SnapshotHold::Begin(asked.clone()),
         _ => SnapshotHold::None,
     }
 }

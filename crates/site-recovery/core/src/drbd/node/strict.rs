@@ -168,6 +168,13 @@ pub(super) fn cause(seen: &Observed, state: &ResourceState) -> String {
 
 /// How to go on without the peer.
 pub(super) fn remedy(seen: &Observed) -> String {
+    if seen.term().is_some() {
+        return format!(
+            "The witness decides which site continues. See the condition WitnessArmed on the hub. Run: kubectl -n {} describe protectiongroup {}",
+            names::zone_namespace(&seen.resource.spec.zone),
+            seen.order.as_ref().map_or("", |it| &it.group)
+        );
+    }
     format!(
         "Writes on one site alone are lost if that site fails. To allow them, on the hub. Run: kubectl -n {} annotate protectionrequest {} {}=true",
         names::zone_namespace(&seen.resource.spec.zone),

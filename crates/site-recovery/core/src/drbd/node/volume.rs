@@ -96,7 +96,8 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
             ),
         );
     }
-    if resource.spec.paused {
+    // The witness releases the primary first.
+    if resource.spec.paused && seen.term().is_none() && state.term.is_none() {
         if state.connection_state != ConnectionState::StandAlone {
             plan.steps.push(Step::Disconnect(name));
         }

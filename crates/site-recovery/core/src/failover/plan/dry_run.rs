@@ -94,6 +94,7 @@ pub fn take(seen: &mut Observed, step: &Step) {
             to,
             answers_for,
             consistent_only,
+            ..
         } => {
             let name = Some(protection_request);
             let members = seen.members.iter_mut().chain(&mut seen.former);

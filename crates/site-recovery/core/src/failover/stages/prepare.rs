@@ -5,6 +5,7 @@ use std::time::Duration;
 use farshore_common::{Cause, ObjectRef, Problem, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
+use farshore_site_recovery_witness::hub::Clearance;
 
 use super::{Next, Stage, Wait, passed_hooks, restore, safety_unknown};
 use crate::activity::{Activity, Lock};
@@ -13,7 +14,9 @@ use crate::failover::journal::Failure;
 use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
-use crate::failover::{PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, overlap, readiness, timeout, turn};
+use crate::failover::{
+    PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, overlap, readiness, timeout, turn, witness,
+};
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
 const LEASES_AGAIN: Duration = Duration::from_secs(1);
@@ -103,6 +106,9 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
             rolled_back: None,
             resumable: None,
         };
+    }
+    if witness::clearance(seen) == Clearance::Refuse {
+        return super::stop::called_off(stage);
     }
     let overlap = overlap::find(seen, stage.now);
     let refusal = overlap

@@ -21,7 +21,7 @@ use crate::failover::evidence::{all_primary, group_reports, is_in_sync, is_prima
 use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::{Failure, Journal, VMS_POWERED_OFF};
 use crate::failover::step::Step;
-use crate::failover::unplanned;
+use crate::failover::{unplanned, witness};
 
 /// Reasons of `RolesFlipped`: this request changed every role itself, from equal disks, or continues
 /// one that had changed some.
@@ -39,6 +39,9 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
         .filter(|m| m.request.is_none_or(|r| !unplanned::flipped(seen, r)))
         .collect();
     if !to_flip.is_empty() {
+        if let Some(next) = super::stop::wait_for_witness(stage) {
+            return next;
+        }
         if let Err(problem) = unplanned::source_released(seen) {
             // The source was started again: no role changes until it is stopped.
             return wait_after_role_change(stage, problem, |problem| {
@@ -67,6 +70,7 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
                 to: to.clone(),
                 answers_for: unplanned::answers_for(seen, request),
                 consistent_only: unplanned::is(seen) && !seen.request.spec.force,
+                takeover: witness::takeover(seen),
             })
         };
         let steps = to_flip.iter().filter_map(flip).collect();

@@ -199,6 +199,7 @@ fn return_roles(stage: &Stage) -> Vec<Step> {
                 to: seen.source.cluster.clone(),
                 answers_for: None,
                 consistent_only: false,
+                takeover: None,
             })
         })
         .collect()

@@ -10,21 +10,44 @@ use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::FailoverState as State;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
+use farshore_site_recovery_witness::hub::Clearance;
 use jiff::SignedDuration;
 
 use super::{Next, Stage, restore, safety_unknown, set_desired_state};
 use crate::drbd::skew::Skew;
 use crate::failover::evidence::{skewed, source_stopped};
-use crate::failover::journal::Journal;
+use crate::failover::journal::{Failure, Journal};
 use crate::failover::preflight::{self};
 use crate::failover::safety::{self, Verdict};
 use crate::failover::step::Step;
-use crate::failover::{PREFLIGHT_LIMIT, grace, unplanned};
+use crate::failover::{PREFLIGHT_LIMIT, grace, unplanned, witness};
 use crate::{refs, remedy};
+
+/// Stays until the witness has ruled out a release of the source, or ends an automatic failover that it calls off.
+pub(super) fn wait_for_witness(stage: &Stage) -> Option<Next> {
+    let seen = stage.seen;
+    match witness::clearance(seen) {
+        Clearance::Go(_) => None,
+        Clearance::Wait => {
+            let problem = Problem::new("The term has not ended", "the witness has not decided")
+                .run(seen.hub_command(&format!("describe protectiongroup {}", seen.group_name())));
+            Some(stage.progress("Waiting for the witness".into(), problem, vec![]))
+        }
+        Clearance::Refuse => Some(called_off(stage)),
+    }
+}
+
+pub(super) fn called_off(stage: &Stage) -> Next {
+    Next::Fail {
+        cause: Failure::new(reason::WITNESS_RELEASED, witness::refusal(stage.seen)),
+        rolled_back: None,
+        resumable: None,
+    }
+}
 
 /// Tells the source's mirror to stop, and waits until it says that it has.
 pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
-    if let Some(next) = restore::stop_target(stage) {
+    if let Some(next) = wait_for_witness(stage).or_else(|| restore::stop_target(stage)) {
         return next;
     }
     let seen = stage.seen;

@@ -130,6 +130,8 @@ impl<'a> Hub<'a> {
                     group,
                     points.as_ref(),
                     self.seen.rule.as_ref(),
+                    self.seen.witness.as_ref(),
+                    self.seen.node_failover.as_ref(),
                 )),
             ),
         ];

@@ -29,6 +29,7 @@ use farshore_site_recovery_api::protection_group::{
 };
 use farshore_site_recovery_api::recovery_points::{GroupStatusExtension, PointSettings};
 use farshore_site_recovery_api::rule::Rule;
+use farshore_site_recovery_api::witness::{NodeFailover, Witness};
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
@@ -56,6 +57,12 @@ pub struct Observed {
     /// Its `spec.rule`, which the sites keep for a rebuilt hub.
     #[serde(default)]
     pub rule: Option<Rule>,
+    /// The same of its `spec.witness`.
+    #[serde(default)]
+    pub witness: Option<Witness>,
+    /// The same of its `spec.nodeFailover`.
+    #[serde(default)]
+    pub node_failover: Option<NodeFailover>,
     /// The later fields of its status, and of its mirrors'.
     #[serde(default)]
     pub extensions: crate::points::report::Extensions,

@@ -60,6 +60,8 @@ fn observed() -> Observed {
         ]},
     });
     Observed {
+        witness: None,
+        node_failover: None,
         group: group(json!([
             {"protectionRequestRef": "db01"},
             {"vmRef": {"namespace": "shop", "name": "app01"}, "startOrder": 1},

@@ -1,4 +1,4 @@
-//! `io: threads` on the replicated disks of a strict VM.
+//! `io: threads` on the replicated disks of a strict VM, and of one with a witness.
 //!
 //! A suspended DRBD device blocks the thread that submits a request. With `io: native`, KubeVirt's choice for a block
 //! device, that is QEMU's main loop, which also serves the monitor, the console and the guest agent.
@@ -32,7 +32,7 @@ struct Record {
 /// Sets or removes `io` as the policy asks, where neither the owner nor the preference chose one. KubeVirt applies it at
 /// the next start. While the preference is unknown, the VM stays as it is.
 pub(crate) fn follow(ctx: &RequestContext, machine: &mut Value) {
-    if !ctx.seen.strict {
+    if !ctx.seen.strict && !ctx.seen.has_witness {
         return restore(machine);
     }
     let Some(preference) = ctx.s.preference() else {

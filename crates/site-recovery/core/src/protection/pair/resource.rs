@@ -7,7 +7,7 @@ use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
-use farshore_site_recovery_api::{DRBDResource, LocalRef};
+use farshore_site_recovery_api::{DRBDResource, LocalRef, witness};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -235,7 +235,14 @@ pub(crate) fn changes(
         }
         let forced = (is_forced && spec.role == Role::Primary).then(|| epoch.to_string());
         let consistent_only = forced.is_some() && roles::is_consistent_only(&ctx.seen.request);
+        let takeover = crate::witness::stored::term_of(&ctx.seen.request.metadata);
         let mut notes = vec![
+            (
+                witness::TERM,
+                takeover
+                    .filter(|_| forced.is_some())
+                    .map(|term| term.to_string()),
+            ),
             (
                 annotations::CONSISTENT_ONLY,
                 consistent_only.then(|| "true".into()),

@@ -80,8 +80,7 @@ pub(crate) fn set_options(
         && which == Which::Target
         && is_strict_vm_off(ctx.seen)
         && (options.vm_off || ctx.seen.lock.is_absent());
-    options.power_off = options.strict
-        && which == Which::Source
+    options.power_off = which == Which::Source
         && holder == Some(Activity::UnplannedFailover)
         && is_frozen_in_shutdown(ctx.s);
     let needs_disks = ctx

@@ -107,6 +107,7 @@ pub fn observed() -> Observed {
             .insert(name.into(), Seen::Present(from_json(claim(name, "Block"))));
     }
     Observed {
+        has_witness: false,
         request: request("db01", "db01"),
         zone: Some(zone()),
         zone_namespace_uid: "zone-uid".into(),

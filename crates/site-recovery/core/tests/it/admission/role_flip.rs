@@ -174,6 +174,7 @@ fn told(
         ..protection::Side::empty()
     };
     let mut seen = protection::Observed {
+        has_witness: false,
         request,
         zone: Some(zone()),
         zone_namespace_uid: "uid".into(),

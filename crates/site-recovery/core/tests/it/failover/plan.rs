@@ -162,6 +162,7 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         to: "west".into(),
         answers_for: None,
         consistent_only: false,
+        takeover: None,
     };
     let mut long = Plan {
         steps: (0..200).map(flip).collect(),

@@ -56,6 +56,7 @@ impl World {
     pub fn new() -> Self {
         let members: Vec<ProtectionRequest> = vms().iter().map(|vm| request(vm, "east")).collect();
         let seen = Observed {
+            witness: None,
             request: from(json!({
                 "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
                 "metadata": {"name": "shop-1", "namespace": NAMESPACE, "uid": UID, "generation": 1, "resourceVersion": "10"},

@@ -52,7 +52,7 @@ async fn rebuilt_from(lab: &SiteRecoveryLab, cluster: &str) -> Rebuilt {
 }
 
 /// The hub forgets the zone and all in it, and gets back what one site has. The other's credential is gone.
-async fn rebuild_hub(lab: &SiteRecoveryLab, from: &str, vms: &[Vm]) {
+pub(super) async fn rebuild_hub(lab: &SiteRecoveryLab, from: &str, vms: &[Vm]) {
     let rebuilt = rebuilt_from(lab, from).await;
     let lost = rebuilt.lost.clone().unwrap();
     for process in ["tsr-manager", "protectionzone"] {
@@ -93,7 +93,7 @@ async fn rebuild_hub(lab: &SiteRecoveryLab, from: &str, vms: &[Vm]) {
     }
 }
 
-async fn bring_back(lab: &SiteRecoveryLab, site: &str, vms: &[Vm]) {
+pub(super) async fn bring_back(lab: &SiteRecoveryLab, site: &str, vms: &[Vm]) {
     lab.set_site(site, true).await.unwrap();
     user(lab).create_credentials().await.unwrap();
     user(lab).zone_condition("Ready", "True").await.unwrap();

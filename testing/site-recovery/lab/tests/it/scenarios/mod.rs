@@ -60,6 +60,7 @@ mod verification;
 mod waits;
 mod whole_vm;
 mod wire;
+mod witness;
 mod zone;
 
 use std::time::Duration;

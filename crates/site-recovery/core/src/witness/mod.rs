@@ -1,0 +1,320 @@
+//! The witness of a group, on the hub. [`farshore_site_recovery_witness`] decides; this module gives it the facts, and
+//! turns its answer into writes and conditions.
+
+mod lost_node;
+mod observed;
+mod obstacles;
+pub mod preview;
+mod report;
+pub mod stored;
+
+use std::time::Duration;
+
+use farshore_common::{Note, meta};
+use farshore_site_recovery_api::conditions::request::RECOVERABLE;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::witness::{self as api, Witness, WitnessFailover, WitnessStatus};
+use farshore_site_recovery_api::{FailoverRequest, VmRef};
+use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Which};
+use farshore_site_recovery_witness::{Holder, Order, Record, State, Term};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use lost_node::LostNodes;
+use observed::Pair;
+pub use observed::{Observed, Resource, Site};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use crate::PREVENTS_START;
+use crate::activity::{Activity, Lock};
+use crate::drbd::options::Options;
+use crate::group::hub::lock_holder;
+
+/// How long the replicas must have been in sync, with nothing to disarm the witness, before a term begins.
+pub const CALM: SignedDuration = SignedDuration::from_secs(30);
+/// Between two looks while a decision may depend on what no watch reports: time, or a site that has stopped responding.
+const SOON: Duration = Duration::from_secs(1);
+const LATER: Duration = Duration::from_secs(10);
+
+/// What one process remembers of one group. All of it can be lost: its successor begins a new term.
+#[derive(Clone, Debug, Default)]
+pub struct Memory {
+    /// Identifies this run of the process.
+    process: String,
+    /// The group's UID.
+    group: String,
+    latest: Option<Record>,
+    calm_since: Option<Timestamp>,
+    /// The last term whose FailoverRequest was created. One that a user deletes is not created again.
+    requested: Term,
+    lost_nodes: LostNodes,
+}
+
+impl Memory {
+    /// `process` must differ between any two runs of a manager, on any hub.
+    pub fn new(process: String) -> Self {
+        Self {
+            process,
+            ..Self::default()
+        }
+    }
+
+    /// It differs between groups, so that a VM's order from another group is never taken for this one's.
+    fn holder(&self) -> Holder {
+        let digest = Sha256::digest(format!("{}/{}", self.process, self.group));
+        digest
+            .iter()
+            .take(8)
+            .fold(0, |all, byte| all << 8 | Holder::from(*byte))
+    }
+
+    /// Notes a step that has succeeded.
+    pub fn done(&mut self, step: &Step) {
+        match step {
+            Step::FailOver { term, .. } => self.requested = *term,
+            Step::Move { vm, .. } => self.lost_nodes.move_requested(vm),
+            Step::Order { .. } | Step::EndSingleSite { .. } => {}
+        }
+    }
+
+    /// Notes a record that was read or written.
+    pub fn saw(&mut self, status: Option<&WitnessStatus>) {
+        let record = status.map(stored::record);
+        if record.is_some_and(|new| self.latest.is_none_or(|old| old.precedes(new))) {
+            self.latest = record;
+        }
+    }
+}
+
+/// One write. The steps of a decision need no sequence.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Patches a DRBDResource, unless it has changed since it was read.
+    Order {
+        cluster: String,
+        namespace: String,
+        name: String,
+        patch: Value,
+    },
+    /// Creates the term's FailoverRequest.
+    FailOver { term: Term, request: Value },
+    /// Removes `allow-single-site` from a ProtectionRequest.
+    EndSingleSite { request: String },
+    /// Sets `replace-node` on a ProtectionRequest.
+    Move {
+        request: String,
+        vm: VmRef,
+        annotation: String,
+        note: Note,
+    },
+}
+
+/// What to write. The status comes first, and is conditional.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Decision {
+    /// The group's `status.witness`.
+    pub status: Option<WitnessStatus>,
+    /// All its conditions.
+    pub conditions: Vec<Condition>,
+    /// The other writes.
+    pub steps: Vec<Step>,
+    /// The events of the group.
+    pub notes: Vec<Note>,
+    /// When to look again. None if nothing of a witness is wanted or left.
+    pub requeue: Option<Duration>,
+}
+
+/// Decides.
+pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision {
+    let uid = seen.group.as_ref().map_or("", |it| meta::uid(&it.metadata));
+    if memory.group != uid {
+        *memory = Memory::new(std::mem::take(&mut memory.process));
+        memory.group = uid.into();
+    }
+    memory.saw(seen.status());
+    let pairs = seen.pairs();
+    memory.lost_nodes.look(seen, &pairs, now);
+    let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
+    let obstacle = obstacles::find(seen, &pairs, holder.map(Lock::held_by).as_ref(), now);
+    let record = seen.status().map(stored::record);
+    let is_quiet = obstacle.is_none()
+        && holder.is_none()
+        && record.is_none_or(|it| it.state == State::Released)
+        && obstacles::out_of_sync(&pairs).is_none();
+    memory.calm_since = is_quiet.then(|| memory.calm_since.unwrap_or(now));
+
+    let vms = Vec::from_iter(pairs.iter().map(|pair| hub::Vm {
+        primary: pair.primary.side(),
+        standby: pair.standby.side(),
+        is_member: pair.request.is_some(),
+        is_strict: is_strict(pair),
+        is_node_lost: (memory.lost_nodes.of(seen, &pair.vm)).is_some_and(|(_, due)| due <= now),
+    }));
+    let used = seen
+        .failovers
+        .iter()
+        .filter_map(|it| stored::term_of(&it.metadata));
+    let facts = Facts {
+        me: memory.holder(),
+        record,
+        latest: memory.latest,
+        // A term that a user has written by hand may be anything.
+        used_term: used.filter(|it| *it < i32::MAX.into()).max().unwrap_or(0),
+        need: obstacle.as_ref().map_or(Need::Nothing, |it| it.need),
+        is_single_site_allowed: pairs.iter().any(allows_single_site),
+        is_calm: memory.calm_since.is_some_and(|since| now >= since + CALM),
+        may_fail_over: would_not_start(seen).is_none(),
+        failover: holder.and_then(running_failover),
+        vms: &vms,
+    };
+    let mut status = seen.status().cloned();
+    let mut steps = Vec::new();
+    match hub::decide(&facts) {
+        hub::Decision::Record(new) => {
+            let status = status.insert(stored::with_record(seen.status(), new));
+            if let Some(first) = pairs.first().filter(|_| new.state == State::Arming) {
+                status.active_cluster = first.primary.cluster.into();
+            }
+        }
+        hub::Decision::Orders(orders) => {
+            let step =
+                |(at, which, new): (usize, Which, Order)| order(seen, &pairs[at], which, new);
+            steps.extend(orders.into_iter().filter_map(step));
+            steps.extend(fail_over(seen, &facts, &pairs, memory));
+        }
+    }
+    if holder.is_none() {
+        steps.extend(memory.lost_nodes.moves(seen, &pairs));
+    }
+    if facts.is_calm {
+        // Strict mode withdraws the permission by itself, when it has been used.
+        let used = pairs.iter().filter(|it| allows_single_site(it));
+        let used = used
+            .filter_map(|it| it.request)
+            .filter(|it| !crate::is_strict(it));
+        steps.extend(used.map(|it| Step::EndSingleSite {
+            request: meta::name(&it.metadata).into(),
+        }));
+    }
+    let view = report::View {
+        seen,
+        pairs: &pairs,
+        facts: &facts,
+        obstacle: obstacle.as_ref(),
+        lost_nodes: &memory.lost_nodes,
+        now,
+    };
+    let mut decision = view.report(status, steps);
+    decision.requeue = requeue(seen, &facts, memory, &decision, now);
+    decision
+}
+
+fn is_strict(pair: &Pair) -> bool {
+    pair.primary
+        .resource
+        .is_some_and(|it| Options::of(it).strict)
+}
+
+fn allows_single_site(pair: &Pair) -> bool {
+    pair.annotation(ALLOW_SINGLE_SITE) == "true"
+}
+
+/// Why a failover would leave the VMs off, as a clause.
+fn would_not_start(seen: &Observed) -> Option<String> {
+    let group = seen.group.as_ref()?;
+    if group.spec.desired_state != DesiredState::Running {
+        return Some("the group is stopped".into());
+    }
+    seen.members.iter().find_map(|member| {
+        let found = member.condition(RECOVERABLE)?;
+        (found.status == "False" && PREVENTS_START.contains(&&*found.reason))
+            .then(|| format!("VM {} would not start ({})", member.vm(), found.reason))
+    })
+}
+
+/// How the witness counts an unplanned request.
+pub(crate) fn failover_of(request: &FailoverRequest) -> Failover {
+    stored::term_of(&request.metadata).map_or(Failover::Manual, Failover::Automatic)
+}
+
+/// A rollback needs the source to be released, so it does not count.
+fn running_failover(holder: &FailoverRequest) -> Option<Failover> {
+    let state = holder.status.as_ref()?.state?;
+    let is_unplanned = Lock::held_by(holder).activity == Activity::UnplannedFailover;
+    let has_begun =
+        (FailoverState::StoppingOnSource..=FailoverState::RunningPostHooks).contains(&state);
+    (is_unplanned && has_begun).then(|| failover_of(holder))
+}
+
+fn order(seen: &Observed, pair: &Pair, which: Which, order: Order) -> Option<Step> {
+    let place = match which {
+        Which::Primary => pair.primary,
+        Which::Standby => pair.standby,
+    };
+    let metadata = &place.resource?.metadata;
+    let hold_down = seen
+        .settings()
+        .map_or(Witness::default().hold_down_seconds, |it| {
+            it.hold_down_seconds
+        });
+    let mut new = json!(stored::stored_order(&seen.name, order, hold_down));
+    // A merge patch removes only what it names.
+    new["holder"] = json!(stored::holder_text(order.holder));
+    Some(Step::Order {
+        cluster: place.cluster.into(),
+        namespace: meta::namespace(metadata).into(),
+        name: meta::name(metadata).into(),
+        patch: json!({"metadata": {"resourceVersion": metadata.resource_version}, "spec": {"witness": new}}),
+    })
+}
+
+/// The name of a term's automatic request. The group's UID keeps it apart from those of a hub that was lost.
+fn request_name(seen: &Observed, memory: &Memory, term: Term) -> String {
+    let short = |text: &str, length| String::from_iter(text.chars().take(length));
+    let group = short(&seen.name, 36);
+    format!("{group}-witness-{term}-{}", short(&memory.group, 5))
+}
+
+fn fail_over(seen: &Observed, facts: &Facts, pairs: &[Pair], memory: &Memory) -> Option<Step> {
+    let term = facts.record?.term;
+    let is_automatic = seen.settings()?.failover == WitnessFailover::Automatic;
+    let is_requested = memory.requested == term || facts.used_term == term;
+    if !is_automatic || is_requested || facts.failover.is_some() || !hub::is_failover_due(facts) {
+        return None;
+    }
+    let first = pairs.first()?;
+    let request = json!({
+        "apiVersion": "siterecovery.trilio.io/v1alpha1",
+        "kind": "FailoverRequest",
+        "metadata": {"name": request_name(seen, memory, term), "annotations": {api::TERM: term.to_string()}},
+        "spec": {
+            "protectionGroupRef": {"name": seen.name},
+            "targetCluster": first.standby.cluster,
+            "failoverType": "unplanned",
+            "reason": format!("The witness has lost the VMs on {}.", first.primary.cluster),
+        },
+    });
+    Some(Step::FailOver { term, request })
+}
+
+fn requeue(
+    seen: &Observed,
+    facts: &Facts,
+    memory: &Memory,
+    decision: &Decision,
+    now: Timestamp,
+) -> Option<Duration> {
+    let is_in_doubt = seen.sites.values().any(Site::has_disconnected);
+    if !decision.steps.is_empty() || seen.primary_of_open_term().is_some() && is_in_doubt {
+        return Some(SOON);
+    }
+    if let Some(since) = memory.calm_since.filter(|_| !facts.is_calm) {
+        return Some((since + CALM).duration_since(now).unsigned_abs());
+    }
+    let group = seen.group.as_ref();
+    let is_wanted = seen.settings().is_some()
+        || group.is_some_and(|it| it.extension.spec.node_failover.is_some());
+    (is_wanted || decision.status.is_some() || !report::is_over(seen, facts)).then_some(LATER)
+}

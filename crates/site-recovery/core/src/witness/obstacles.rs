@@ -1,0 +1,199 @@
+//! What keeps a group's witness from being armed.
+
+use farshore_common::{Seen, conditions, meta, words};
+use farshore_site_recovery_api::conditions::{request, resource};
+use farshore_site_recovery_api::drbd::Protocol;
+use farshore_site_recovery_api::drbd_resource::DRBDResourcePhase;
+use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_site_recovery_api::witness::{OrderMode, reasons};
+use farshore_site_recovery_witness::hub::Need;
+use jiff::Timestamp;
+
+use super::lost_node::{has_lost_node, is_off};
+use super::observed::{Observed, Pair, Resource};
+use super::stored;
+use crate::activity::{Activities, Activity, Lock, witness_need};
+use crate::replication::is_stale;
+
+/// Why the witness is to be disarmed.
+pub(super) struct Obstacle {
+    pub need: Need,
+    pub reason: &'static str,
+    /// Sentences.
+    pub message: String,
+}
+
+fn unsupported(message: String) -> Option<Obstacle> {
+    Some(Obstacle {
+        need: Need::End,
+        reason: reasons::NOT_SUPPORTED,
+        message,
+    })
+}
+
+fn changing(need: Need, message: String) -> Option<Obstacle> {
+    Some(Obstacle {
+        need,
+        reason: reasons::ACTIVITY,
+        message,
+    })
+}
+
+/// The first of those that need the most.
+pub(super) fn find(
+    seen: &Observed,
+    pairs: &[Pair],
+    lock: Option<&Lock>,
+    now: Timestamp,
+) -> Option<Obstacle> {
+    let lock = lock.cloned().map_or(Seen::Absent, Seen::Present);
+    let of_pairs = pairs.iter().flat_map(|pair| {
+        [
+            of_data(pair),
+            of_activities(pair, &lock, now),
+            of_requests(seen, pair),
+            of_agent(pair),
+        ]
+    });
+    let all = [of_group(seen, pairs), of_idle_members(seen, pairs)]
+        .into_iter()
+        .chain(of_pairs)
+        .flatten();
+    all.reduce(|first, next| if next.need > first.need { next } else { first })
+}
+
+fn of_group(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
+    if seen.settings().is_none() {
+        return changing(Need::End, "The witness is being removed.".into());
+    }
+    if let Some((cluster, _)) = seen.sites.iter().find(|(_, site)| site.is_hub) {
+        return unsupported(format!(
+            "The hub runs on {cluster}, and would be lost with it. A witness needs a hub in a third place."
+        ));
+    }
+    if !seen.unresolved.is_empty() || seen.members.is_empty() {
+        let message = "Not every member is protected. See the condition MembersProtected.";
+        return changing(Need::End, message.into());
+    }
+    if let Some(left) = pairs.iter().find(|it| it.request.is_none()) {
+        return changing(Need::End, format!("VM {} has left the group.", left.vm));
+    }
+    let first = pairs.first()?.primary.cluster;
+    pairs.iter().find(|it| it.primary.cluster != first)?;
+    changing(Need::End, "The members are on different clusters.".into())
+}
+
+/// A member that is off and has lost its node causes no failover, and would keep the term open for good.
+fn of_idle_members(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
+    let is_cut = |it: &&Pair| it.standby.side().replica().is_some_and(|it| !it.has_peer);
+    let first = pairs.iter().find(is_cut)?;
+    let is_idle = |it: &Pair| is_off(seen, &it.vm) && has_lost_node(it);
+    pairs.iter().filter(is_cut).all(is_idle).then(|| Obstacle {
+        need: Need::End,
+        reason: reasons::NOT_IN_SYNC,
+        message: format!("VM {} is powered off, and has lost its node.", first.vm),
+    })
+}
+
+/// Nothing would pause that guest before its successor starts.
+fn of_agent(pair: &Pair) -> Option<Obstacle> {
+    let down = pair.primary.resource.filter(|it| is_stale(it))?;
+    Some(Obstacle {
+        need: Need::OneCopy,
+        reason: reasons::AGENT_DOWN,
+        message: format!(
+            "The agent of node {} on {} is down, so it could not pause VM {}.",
+            down.spec.node_name.as_deref().unwrap_or_default(),
+            pair.primary.cluster,
+            pair.vm
+        ),
+    })
+}
+
+/// Why the standby may lack a write although DRBD has quorum.
+fn of_data(pair: &Pair) -> Option<Obstacle> {
+    let (vm, of) = (&pair.vm, pair.request?);
+    let has = |type_, status| of.condition(type_).is_some_and(|it| it.status == status);
+    let is_legacy = |it: &Resource| {
+        let status = it.status.as_ref();
+        status.is_some_and(|it| conditions::is_true(&it.conditions, resource::LEGACY_MODULE))
+    };
+    let cause = if of.spec.replication_protocol != Protocol::C {
+        "replicates asynchronously. A witness needs protocol C"
+    } else if pair.resources().any(is_legacy) {
+        "is on a node with DRBD 8.4, which has no quorum. A witness needs DRBD 9"
+    } else if of.status.as_ref().is_some_and(|it| it.bypassed) {
+        "has bypassed DRBD. See its ProtectionRequest"
+    } else if has(request::UNREPLICATED_VOLUME, "True") || has(request::UNREPLICATED_STATE, "True")
+    {
+        "has a disk without a replica. See its ProtectionRequest"
+    } else if has(request::REPLICAS_VERIFIED, "False") {
+        "has replicas that differ. See its ProtectionRequest"
+    } else {
+        return None;
+    };
+    unsupported(format!("VM {vm} {cause}."))
+}
+
+fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Obstacle> {
+    let (primary, standby) = (pair.primary.seen(), pair.standby.seen());
+    let running = Activities::on_hub(lock, pair.request?, primary, standby, now).disarming()?;
+    Some(Obstacle {
+        need: witness_need(running.activity),
+        reason: match running.activity {
+            Activity::Point | Activity::Test => reasons::HELD,
+            _ => reasons::ACTIVITY,
+        },
+        message: format!("VM {} disarms the witness: {}.", pair.vm, running.cause()),
+    })
+}
+
+/// What cannot begin before the witness is disarmed.
+fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
+    let vm = &pair.vm;
+    if !pair.annotation(REPLACE_NODE).is_empty() {
+        let message = format!("VM {vm} has the annotation replace-node.");
+        return changing(witness_need(Activity::MoveStandby), message);
+    }
+    if let Some((name, Some(node))) = pair.standby.node()
+        && crate::placement::Node::of(node).cordoned
+    {
+        let message = format!(
+            "Node {name} on {}, which has the standby of VM {vm}, is cordoned. Uncordon it, or move the standby.",
+            pair.standby.cluster
+        );
+        return changing(witness_need(Activity::DrainStandby), message);
+    }
+    let order = pair.standby.resource?.extension.spec.witness.as_ref()?;
+    if order.mode != OrderMode::Enforce {
+        return None;
+    }
+    // A term has one automatic request, so one that did not take over must not leave the term open.
+    let mut failovers = seen.failovers.iter();
+    if let Some(used) = failovers.find(|it| stored::term_of(&it.metadata) == Some(order.term)) {
+        let name = meta::name(&used.metadata);
+        let message = format!("FailoverRequest {name} has used term {}.", order.term);
+        return changing(Need::OneCopy, message);
+    }
+    seen.settings()
+        .filter(|it| it.hold_down_seconds != order.hold_down_seconds)?;
+    changing(Need::OneCopy, "The hold-down has changed.".into())
+}
+
+/// The VMs whose replicas are not known to be in sync in their roles, as a sentence.
+pub(super) fn out_of_sync(pairs: &[Pair]) -> Option<String> {
+    let is_in_sync = |it: &&Resource| {
+        let phase = it.status.as_ref().and_then(|it| it.phase);
+        phase == Some(DRBDResourcePhase::Ready) && !is_stale(it) && stored::replica(it).has_role
+    };
+    let behind = pairs
+        .iter()
+        .filter(|it| it.resources().filter(is_in_sync).count() < 2);
+    let behind = Vec::from_iter(behind.map(|it| it.vm.to_string()));
+    (!behind.is_empty()).then(|| {
+        format!(
+            "The replicas of VM {} are not in sync.",
+            words::list(&behind)
+        )
+    })
+}
