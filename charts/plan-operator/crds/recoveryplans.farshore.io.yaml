@@ -44,6 +44,12 @@ spec:
               The steps that recover a service or a whole site, with their dependencies. A
               RecoveryRun executes them.
             properties:
+              automatic:
+                description: >-
+                  Starts an unplanned run, as the plan's author, when one of its ProtectionGroups
+                  has the condition FailoverDue. A workload that could lose data waits for an
+                  approval.
+                type: boolean
               primary:
                 description: "The site that normally runs the workloads: the target of a failback."
                 properties:

@@ -70,6 +70,9 @@ spec:
                   - step
                   type: object
                 type: array
+              automatic:
+                description: Set by the operator on a run that an automatic plan has started.
+                type: boolean
               before:
                 description: >-
                   Each workload starts from its newest recovery point before this time. A restore

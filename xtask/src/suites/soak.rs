@@ -233,6 +233,7 @@ fn demos(shell: &mut Shell) -> Result<()> {
             "ramen",
             "worst-night",
             "ransomware",
+            "unattended",
         ],
     )
 }

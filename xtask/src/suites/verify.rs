@@ -52,7 +52,13 @@ pub(super) const PARTS: &[Part] = &[
     Part::new("demos", "the demos that the gate does not run", |shell| {
         shell.demos(
             "embedded",
-            &["testudo", "ramen", "worst-night", "ransomware"],
+            &[
+                "testudo",
+                "ramen",
+                "worst-night",
+                "ransomware",
+                "unattended",
+            ],
         )
     }),
     Part::new(
@@ -106,6 +112,9 @@ pub(super) const PARTS: &[Part] = &[
         "the seeds after the gate's, of each simulation",
         |shell| shell.simulate("dev", &SEEDS),
     ),
+    Part::new("model", "every scope of the witness's model", |shell| {
+        run(&mut shell.cargo(crate::mutants::MODEL))
+    }),
     Part::new(
         "upgrade",
         "today's operators on the state that each release has stored",

@@ -28,6 +28,10 @@ pub struct PlanSpecExtension {
     /// The steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<ExtendedStep>,
+    /// Starts an unplanned run, as the plan's author, when one of its ProtectionGroups has the condition FailoverDue. A
+    /// workload that could lose data waits for an approval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
 }
 
 /// A step with its later fields.
@@ -107,6 +111,9 @@ pub struct RunSpecExtension {
     /// In a restore: no workload keeps its present data as an undo point.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_undo_point: bool,
+    /// Set by the operator on a run that an automatic plan has started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
 }
 
 /// The later fields of a RecoveryRun's status.

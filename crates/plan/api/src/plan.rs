@@ -417,6 +417,8 @@ pub mod condition {
     pub const VERIFIED: &str = "Verified";
     /// Both sites have a copy, from which a lost hub is rebuilt.
     pub const COPIED: &str = "Copied";
+    /// With `spec.automatic`: the loss of a site would start a run.
+    pub const AUTOMATIC: &str = "Automatic";
 }
 
 /// Reasons of a plan's conditions.
@@ -433,4 +435,10 @@ pub mod reason {
     pub const COPIED: &str = "Copied";
     pub const NOT_COPIED: &str = "NotCopied";
     pub const SUPERSEDED: &str = "Superseded";
+    pub const ARMED: &str = "Armed";
+    pub const NOT_ARMED: &str = "NotArmed";
+    /// The plan has no author, or its author may not run it.
+    pub const NOT_AUTHORIZED: &str = "NotAuthorized";
+    /// A failover is due, and has its run.
+    pub const RUN_STARTED: &str = "RunStarted";
 }

@@ -18,12 +18,16 @@ pub struct ExtendedSpec {
     pub released: RecoveryPlanSpec,
     /// The steps' field `dns`.
     pub dns: DnsSteps,
+    /// The field `automatic`.
+    pub automatic: bool,
 }
 
 #[derive(Serialize, Deserialize)]
 struct Manifest {
     primary: Site,
     recovery: Site,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    automatic: bool,
     steps: Vec<ExtendedStep>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     test: Option<TestSchedule>,
@@ -39,14 +43,17 @@ impl From<&Extended<RecoveryPlan>> for ExtendedSpec {
         Self {
             released: plan.spec.clone(),
             dns: dns_steps(&plan.extension.spec.steps),
+            automatic: plan.extension.spec.automatic,
         }
     }
 }
 
 impl From<RecoveryPlanSpec> for ExtendedSpec {
     fn from(released: RecoveryPlanSpec) -> Self {
-        let dns = DnsSteps::new();
-        Self { released, dns }
+        Self {
+            released,
+            ..Self::default()
+        }
     }
 }
 
@@ -54,6 +61,7 @@ impl From<Manifest> for ExtendedSpec {
     fn from(manifest: Manifest) -> Self {
         Self {
             dns: dns_steps(&manifest.steps),
+            automatic: manifest.automatic,
             released: RecoveryPlanSpec {
                 primary: manifest.primary,
                 recovery: manifest.recovery,
@@ -65,7 +73,13 @@ impl From<Manifest> for ExtendedSpec {
 }
 
 impl From<ExtendedSpec> for Manifest {
-    fn from(ExtendedSpec { released, dns }: ExtendedSpec) -> Self {
+    fn from(
+        ExtendedSpec {
+            released,
+            dns,
+            automatic,
+        }: ExtendedSpec,
+    ) -> Self {
         let steps = released.steps.into_iter().map(|step| ExtendedStep {
             dns: dns.get(&step.name).cloned(),
             step,
@@ -73,6 +87,7 @@ impl From<ExtendedSpec> for Manifest {
         Self {
             primary: released.primary,
             recovery: released.recovery,
+            automatic,
             steps: steps.collect(),
             test: released.test,
         }

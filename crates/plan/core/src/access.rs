@@ -10,6 +10,7 @@ use crate::facts::{
     ACCESS_REVIEW, DNS_ENDPOINT, DR_TEST, DRILL, DRPC, FAILOVER, Facts, GROUP, Key, OPERATION,
     Query, TEST,
 };
+use crate::graph::is_in;
 use crate::steps::drpc::test::not_tested;
 use crate::validate::{site_namespace, workloads};
 
@@ -80,6 +81,20 @@ pub(crate) fn to_run(
             .extend(["create", "patch"].map(|verb| (verb, Key::new(DNS_ENDPOINT, namespace, ""))));
     }
     needed
+}
+
+/// What the author of an automatic plan needs, whichever site is lost.
+pub(crate) fn to_run_automatically(
+    plan: &RecoveryPlanSpec,
+    namespace: &str,
+    facts: &Facts,
+) -> Vec<Access> {
+    let steps = plan.steps.iter().filter(|it| is_in(it, Mode::Unplanned));
+    let to_both = |step| {
+        [&plan.primary, &plan.recovery]
+            .map(|site| to_run(step, namespace, Mode::Unplanned, site, facts))
+    };
+    steps.flat_map(to_both).flatten().collect()
 }
 
 /// Asks the hub's authorizer. A denial counts before what could not be asked.

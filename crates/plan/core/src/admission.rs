@@ -83,6 +83,11 @@ pub fn plan(change: &Change<SubmittedPlan>, user: &User, facts: &Facts) -> Admis
             validate::plan(spec).map_err(|why| invalid(&why.field, why.why))?;
             let needed = access::to_plan(spec, meta::namespace(&new.metadata));
             authorize(user, &needed, "spec", facts)?;
+            if spec.automatic {
+                let needed =
+                    access::to_run_automatically(spec, meta::namespace(&new.metadata), facts);
+                authorize(user, &needed, "spec.automatic", facts)?;
+            }
             let is_restored = matches!(change, Change::Create { .. })
                 && !meta::annotation(&new.metadata, RESTORED).is_empty();
             (
@@ -119,6 +124,14 @@ pub fn run_at(
     {
         let before = new.spec.before.as_ref().map(|time| time.0);
         points::require_past(before, now).map_err(|why| invalid(&why.field, why.why))?;
+        if new.extension.spec.automatic {
+            return Err(invalid("spec.automatic", "is set by the operator"));
+        }
+    }
+    if let Change::Update { old, new } = change
+        && old.extension.spec.automatic != new.extension.spec.automatic
+    {
+        return Err(invalid("spec.automatic", "cannot change"));
     }
     let field = "spec.skipUndoPoint";
     let released = match change {
@@ -146,7 +159,7 @@ pub fn run_at(
 pub fn run(change: &Change<RecoveryRun>, user: &User, operator: &str, facts: &Facts) -> Admission {
     let (old, new, mut patch) = match change {
         Change::Delete { .. } => return Ok(Vec::new()),
-        // A scheduled test: it names the plan's author, and its own check reports what that user lacks.
+        // A scheduled test or an automatic run: it names the plan's author, and its own check reports what that user lacks.
         Change::Create { .. } if user.username == operator => return Ok(Vec::new()),
         Change::Create { new } => (None, new, create(new, user, facts)?),
         Change::Update { old, new } => (Some(old), new, update(old, new, user)?),

@@ -5,6 +5,7 @@
 
 mod access;
 pub mod admission;
+mod automatic;
 pub mod changes;
 pub mod checks;
 pub mod copies;
@@ -12,6 +13,7 @@ mod dns;
 mod facts;
 pub mod graph;
 pub mod needs;
+mod own_run;
 mod points;
 mod predict;
 pub mod preview;

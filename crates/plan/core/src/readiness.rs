@@ -9,15 +9,16 @@ use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{
     Check, Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
-use farshore_plan_api::run::{Action, Phase, State, User};
+use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::spec::ExtendedSpec;
-use farshore_plan_api::{AUTHOR, RecoveryPlan, RecoveryRun, SCHEDULED};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
-use serde_json::json;
-use sha2::{Digest, Sha256};
+use serde_json::{Value, json};
 
+use crate::automatic::trigger::{self, Writes};
 use crate::dns::endpoint;
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
+use crate::own_run::{author, own_run, run_name};
 use crate::{changes, checks, copies, graph, predict};
 
 /// The engines' objects are watched; this is for the sites.
@@ -57,16 +58,11 @@ pub fn decide(
     out.status.observed_generation = plan.metadata.generation;
     out.status.measured_milliseconds = predict::measured(plan, Mode::Unplanned, facts);
     let history = predict::history(plan, facts);
-    let (ready, verified) = match graph::resolve_extended(&spec, facts) {
+    let resolved = graph::resolve_extended(&spec, facts);
+    let (ready, verified) = match &resolved {
         Ok(resolved) => {
-            let (target, all) = checks::readiness(
-                &resolved,
-                &spec.dns,
-                (namespace, name),
-                facts,
-                settings,
-                now,
-            );
+            let (target, all) =
+                checks::readiness(resolved, &spec.dns, (namespace, name), facts, settings, now);
             let ready = match checks::summary(&all) {
                 None => (true, reason::CHECKS_PASSED, passed(&target.name, &all)),
                 Some(problem) if all.iter().any(checks::blocks) => {
@@ -74,7 +70,7 @@ pub fn decide(
                 }
                 Some(problem) => (false, reason::WARNINGS, problem),
             };
-            let mut tasks = graph::tasks(&resolved, Mode::Unplanned, false);
+            let mut tasks = graph::tasks(resolved, Mode::Unplanned, false);
             out.status.prediction = Some(predict::predict(
                 &mut tasks,
                 &out.status.measured_milliseconds,
@@ -84,7 +80,7 @@ pub fn decide(
             out.status.checks = all;
             (
                 ready,
-                verified(plan, &resolved, &history, facts, &mut out.status),
+                verified(plan, resolved, &history, facts, &mut out.status),
             )
         }
         Err(why) => {
@@ -121,12 +117,23 @@ pub fn decide(
         );
     }
     copies::report_credentials(plan, &mut out.status.conditions, facts, now);
-    let knows_runs = facts
-        .list::<serde_json::Value>(RUN, namespace)
-        .present()
-        .is_some();
+    let knows_runs = facts.list::<Value>(RUN, namespace).present().is_some();
     if knows_runs && !copies::is_refusal(copied) {
         test_on_schedule(plan, &history, &mut out, now);
+    }
+    if !spec.automatic {
+        conditions::remove(&mut out.status.conditions, condition::AUTOMATIC);
+    } else if knows_runs {
+        let resolved = match copies::is_refusal(copied) {
+            true => Err("Another hub has taken the plan over.".into()),
+            false => resolved.as_ref().map_err(|why| format!("{why}.")),
+        };
+        let mut writes = Writes {
+            conditions: &mut out.status.conditions,
+            commands: &mut out.commands,
+            notes: &mut out.notes,
+        };
+        trigger::decide(plan, resolved, &history, facts, &mut writes, now);
     }
     let is_idle = knows_runs && history.iter().all(RecoveryRun::has_ended);
     out.commands.extend(match copies::is_refusal(copied) {
@@ -135,6 +142,14 @@ pub fn decide(
         false => endpoint::keep(&plan.metadata, &spec.dns, is_idle, facts),
     });
     out
+}
+
+/// For a decision whose commands have failed: the test or automatic run that it has started is created again.
+pub fn keep_due(status: &mut RecoveryPlanStatus, stored: Option<&RecoveryPlanStatus>) {
+    status.next_schedule_time = stored.and_then(|it| it.next_schedule_time.clone());
+    let before = stored.and_then(|it| conditions::get(&it.conditions, condition::AUTOMATIC));
+    conditions::remove(&mut status.conditions, condition::AUTOMATIC);
+    status.conditions.extend(before.cloned());
 }
 
 /// The message of a plan that is ready.
@@ -252,7 +267,7 @@ fn test_on_schedule(
     out: &mut Decision,
     now: Timestamp,
 ) {
-    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let namespace = meta::namespace(&plan.metadata);
     let is_scheduled = |run: &&RecoveryRun| {
         run.spec.mode == Mode::Test && !meta::label(&run.metadata, SCHEDULED).is_empty()
     };
@@ -278,23 +293,11 @@ fn test_on_schedule(
     let Some(tick) = announced.filter(|tick| tick.0 <= now && schedule.is_some()) else {
         return;
     };
-    let short = match name.len() {
-        ..=40 => name.into(),
-        _ => format!(
-            "{}{:.8x}",
-            format!("{name:.32}").replace('.', "-"),
-            Sha256::digest(name)
-        ),
-    };
-    let key = Key::new(
-        RUN,
-        namespace,
-        &format!("{short}-test-{}", tick.0.as_second()),
-    );
+    let name = run_name(plan, &format!("test-{}", tick.0.as_second()));
     out.status.last_schedule_time = Some(tick);
     let running = history
         .iter()
-        .find(|run| !run.has_ended() && meta::name(&run.metadata) != key.name);
+        .find(|run| !run.has_ended() && meta::name(&run.metadata) != name);
     if let Some(running) = running {
         let message = format!(
             "Skipped the scheduled test: run {} has not ended.",
@@ -302,19 +305,14 @@ fn test_on_schedule(
         );
         return out.notes.push(Note::warning("TestSkipped", message));
     }
-    let Ok(author) = serde_json::from_str::<User>(meta::annotation(&plan.metadata, AUTHOR)) else {
+    let Some(author) = author(plan) else {
         let message = "Skipped the scheduled test: the plan has no author, as after `pgctl recover`. Change its spec as a user who may run the test.";
         return out.notes.push(Note::warning("TestSkipped", message));
     };
-    let owner = json!({ "apiVersion": PLAN.api_version, "kind": PLAN.kind, "name": name, "uid": plan.metadata.uid });
-    let mut run = json!({
-        "apiVersion": RUN.api_version, "kind": RUN.kind,
-        "metadata": { "name": key.name, "labels": { SCHEDULED: "true" }, "ownerReferences": [owner] },
-        "spec": {
-            "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "mode": Mode::Test,
-            "planUid": plan.metadata.uid, "reason": "Scheduled test", "requestedBy": author,
-        },
-    });
+    let (key, mut run) = own_run(plan, Mode::Test, &name, &author, "Scheduled test");
+    let owner = json!({ "apiVersion": PLAN.api_version, "kind": PLAN.kind, "name": plan.metadata.name, "uid": plan.metadata.uid });
+    run["metadata"]["labels"] = json!({ SCHEDULED: "true" });
+    run["metadata"]["ownerReferences"] = json!([owner]);
     if test.is_some_and(|test| test.newest_points) {
         run["spec"]["before"] = json!(meta::time(now));
     }

@@ -94,6 +94,15 @@ pub(crate) fn workloads_before<'a>(steps: &'a [Step], step: &'a Step) -> Vec<&'a
 /// The first mistake.
 pub fn plan(spec: &ExtendedSpec) -> Result<(), Invalid> {
     released_fields(spec)?;
+    let has_group = |it: &Step| {
+        it.protection_group.is_some()
+            && (it.modes.is_empty() || it.modes.contains(&Mode::Unplanned))
+    };
+    require(
+        !spec.automatic || spec.steps.iter().any(has_group),
+        "spec.automatic",
+        "needs a step with protectionGroup in unplanned runs: only a group's witness can tell that a site is lost",
+    )?;
     let mut names = BTreeMap::new();
     for (index, step) in spec.steps.iter().enumerate() {
         let (at, own) = (format!("spec.steps[{index}]"), spec.dns.get(&step.name));

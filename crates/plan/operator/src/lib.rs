@@ -117,9 +117,7 @@ async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Resul
     let done = facts::execute(frame, &plan.metadata, &decision.commands).await;
     let mut status = decision.status;
     if done.is_err() {
-        // The test stays due.
-        let stored = plan.status.as_ref();
-        status.next_schedule_time = stored.and_then(|s| s.next_schedule_time.clone());
+        readiness::keep_due(&mut status, plan.status.as_ref());
     }
     frame.write_status(&mut plan.object, &status).await?;
     frame.publish(&plan, &decision.notes).await;

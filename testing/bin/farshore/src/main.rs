@@ -188,6 +188,8 @@ enum Story {
     WorstNight,
     /// A VM and a namespace are scrambled, and a plan restores their recovery points.
     Ransomware,
+    /// A site loses power, and a client is served by the other with no one awake.
+    Unattended,
 }
 
 #[derive(clap::Args)]
@@ -273,8 +275,16 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             let mut interrupts = Interrupts::listen()?;
             let all = story == Story::WorstNight;
             let engines = Engines {
-                site_recovery: all || matches!(story, Story::SiteRecovery | Story::Ransomware),
-                testudo: all || matches!(story, Story::Testudo | Story::Ransomware),
+                site_recovery: all
+                    || matches!(
+                        story,
+                        Story::SiteRecovery | Story::Ransomware | Story::Unattended
+                    ),
+                testudo: all
+                    || matches!(
+                        story,
+                        Story::Testudo | Story::Ransomware | Story::Unattended
+                    ),
                 ramen: all || story == Story::Ramen,
             };
             if all {
@@ -480,6 +490,7 @@ async fn demo(lab: &CombinedLab, story: Story, dir: &Path, begun: Instant) -> an
         Story::Ramen => ramen::demo::run(lab.ramen_user()?, dir, begun).await,
         Story::WorstNight => plan::demo::run(lab, dir, begun).await,
         Story::Ransomware => plan::demo::ransomware::run(lab, dir, begun).await,
+        Story::Unattended => Ok(plan::demo::unattended::run(lab, dir, begun).await?.0),
     }
 }
 

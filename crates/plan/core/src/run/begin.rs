@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use super::{Decision, end};
 use crate::facts::{Facts, Key, LEVELS, PLAN};
 use crate::steps::request::unreadable;
-use crate::{changes, checks, graph, points, predict, syncs};
+use crate::{automatic, changes, checks, graph, points, predict, syncs};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
@@ -41,7 +41,12 @@ pub(crate) fn target<'a>(
     }
 }
 
-pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: Timestamp) {
+pub(super) fn begin(
+    run: &Extended<RecoveryRun>,
+    facts: &Facts,
+    out: &mut Decision,
+    now: Timestamp,
+) {
     out.status.start_time.get_or_insert(MicroTime(now));
     let (phase, message) = if run.spec.abort || run.metadata.deletion_timestamp.is_some() {
         (Phase::Aborted, "Aborted before it began.".into())
@@ -53,7 +58,7 @@ pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: T
     end::end(out, run, phase, message, now);
 }
 
-fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), String> {
+fn lay_out(run: &Extended<RecoveryRun>, facts: &Facts, out: &mut Decision) -> Result<(), String> {
     let (spec, namespace) = (&run.spec, meta::namespace(&run.metadata));
     let key = Key::new(PLAN, namespace, &spec.plan_ref.name);
     let plan: Extended<RecoveryPlan> = match facts.get(&key) {
@@ -75,7 +80,10 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     }
     let measured = predict::measured(&plan, spec.mode, facts);
     let whole = ExtendedSpec::from(&plan);
-    let plan = graph::resolve_extended(&whole, facts).map_err(|why| why.to_string())?;
+    let mut plan = graph::resolve_extended(&whole, facts).map_err(|why| why.to_string())?;
+    if run.extension.spec.automatic {
+        automatic::run::add_approvals(&mut plan);
+    }
     // The members of a DisasterGroup, the points, and what a test has tested, are fixed here for good.
     let is_needed =
         |key: &Key| key.kind == LEVELS || matches!(spec.mode, Mode::Test | Mode::Restore);
@@ -100,7 +108,11 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
             task.owners.push(user.clone());
         }
     }
-    let message = format!("{} run to {}, requested by {user}.", spec.mode, target.name);
+    let by = match run.extension.spec.automatic {
+        true => "started automatically as",
+        false => "requested by",
+    };
+    let message = format!("{} run to {}, {by} {user}.", spec.mode, target.name);
     out.notes.push(Note::normal("Started", &message));
     out.extension.dns = whole.dns;
     let status = &mut out.status;

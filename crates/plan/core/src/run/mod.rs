@@ -29,7 +29,7 @@ use crate::steps::job::Cancelled;
 use crate::steps::request::was_on_target;
 use crate::steps::work::{self, Work};
 use crate::steps::{self, Context, Halt, Scope};
-use crate::{copies, graph, timeout};
+use crate::{automatic, copies, graph, timeout};
 
 /// Sites are not watched, and timeouts wake no one.
 const POLL: Duration = Duration::from_secs(2);
@@ -163,6 +163,9 @@ impl<'a> Round<'a> {
         // The engines refuse this hub too, but its Jobs would still run.
         if let Some(why) = plan.present().and_then(copies::refused) {
             return Some(why.into());
+        }
+        if let Some(why) = automatic::run::called_off(self.run, &self.scope) {
+            return Some(why);
         }
         let others = self.others();
         // Its check has passed, so its user may run this plan.

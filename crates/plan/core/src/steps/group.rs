@@ -12,7 +12,9 @@ use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::restore_request::reasons::VM_GONE;
 use farshore_site_recovery_api::test_failover::TestPhase;
-use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover, restore};
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, TestFailover, restore, witness,
+};
 use serde_json::{Value, json};
 
 use super::point::verify;
@@ -22,7 +24,7 @@ use super::request::{
 };
 use super::restore::Stop;
 use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
-use crate::timeout;
+use crate::{automatic, timeout};
 
 /// The least timeout that a FailoverRequest accepts.
 const SHORTEST_FAILOVER: i32 = 60;
@@ -130,6 +132,9 @@ fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
     let mut request = cx.manifest(key, task, spec);
     if let Some(point) = cx.scope.point(cx.step) {
         request["metadata"]["annotations"][restore::POINT] = point.name.as_str().into();
+    }
+    if let Some(term) = automatic::run::term(cx.run, &cx.scope, cx.step) {
+        request["metadata"]["annotations"][witness::TERM] = term.to_string().into();
     }
     if cx.run.extension.spec.skip_undo_point {
         request["metadata"]["annotations"][restore::SKIP_UNDO_POINT] = "true".into();

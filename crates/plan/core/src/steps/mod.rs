@@ -16,6 +16,7 @@ use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::DisasterGroup;
 pub(crate) use request::{Context, Halt, Outcome, Scope};
 
+use crate::automatic;
 use crate::facts::{Facts, Key, LEVELS};
 use crate::graph::{is_move, is_workload};
 use crate::validate::workloads_before;
@@ -189,6 +190,9 @@ fn approval(cx: &Context, task: &Task) -> Outcome {
     let given = run.spec.approvals.iter().find(|a| a.step == step.name);
     if let Some(by) = given.and_then(|given| given.by.as_ref()) {
         return Ok(format!("Approved by {by}."));
+    }
+    if let Some(why) = automatic::run::needless(&cx.scope, step) {
+        return Err(Halt::Unchanged(why));
     }
     let question = step.approval.as_ref().and_then(|a| a.message.as_deref());
     let until = task.deadline();

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails where it unwraps")]
 
 mod admission;
+mod automatic;
 mod dns;
 mod points;
 mod readiness;

@@ -2,6 +2,7 @@
 
 pub mod ransomware;
 mod runs;
+pub mod unattended;
 mod writes;
 
 use std::path::Path;

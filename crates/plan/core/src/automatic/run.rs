@@ -1,0 +1,113 @@
+//! How an automatic run differs from a user's: it accepts no loss of data by itself.
+
+use farshore_common::conditions;
+use farshore_common::extension::Extended;
+use farshore_plan_api::RecoveryRun;
+use farshore_plan_api::plan::{Approval, Mode, RecoveryPlanSpec, Step};
+use farshore_plan_api::run::{Action, State, Task};
+use farshore_site_recovery_api::witness::{ARMED, FAILOVER_DUE, WitnessState, reasons};
+
+use super::{Group, due_since, group_of};
+use crate::graph::{is_in, is_workload};
+use crate::steps::{self, Scope};
+
+/// Begins the name of the approval that a workload's step gets.
+const ACCEPT_LOSS: &str = "accept-loss.";
+/// The longest timeout of a step. Its approver may be asleep.
+const APPROVAL_SECONDS: i32 = 86_400;
+
+/// Gives each workload of a resolved plan its approval. They all wait from the start, so that one visit can give them.
+pub(crate) fn add_approvals(plan: &mut RecoveryPlanSpec) {
+    let mut approvals = Vec::new();
+    for step in &mut plan.steps {
+        if !is_workload(step) || !is_in(step, Mode::Unplanned) {
+            continue;
+        }
+        let name = format!("{ACCEPT_LOSS}{}", step.name);
+        let message = match step.protection_group {
+            Some(_) => {
+                "is not due for a failover, which could lose data. It needs no approval once it is due"
+            }
+            None => "loses the writes since its last sync",
+        };
+        step.depends_on.push(name.clone());
+        approvals.push(Step {
+            name,
+            timeout_seconds: APPROVAL_SECONDS,
+            approval: Some(Approval {
+                message: Some(format!("Step {} {message}.", step.name)),
+                ..Approval::default()
+            }),
+            ..Step::default()
+        });
+    }
+    plan.steps.splice(..0, approvals);
+}
+
+/// Why one of those approvals is not needed. None for any that the plan's author has written.
+pub(crate) fn needless(scope: &Scope, approval: &Step) -> Option<String> {
+    let name = approval.name.strip_prefix(ACCEPT_LOSS)?;
+    let step = scope.plan.steps.iter().find(|it| it.name == name)?;
+    let group = group_of(step, scope.facts)?;
+    let target = &scope.target.name;
+    if steps::locations(step, scope.facts).contains(target) {
+        return Some(format!("Not needed: the group is on {target}."));
+    }
+    due_since(&group).map(|_| format!("Not needed: {target} has every acknowledged write."))
+}
+
+/// The witness's term, if the step's request may run only as its takeover. Site Recovery checks that again.
+pub(crate) fn term(run: &Extended<RecoveryRun>, scope: &Scope, step: &Step) -> Option<i64> {
+    let approval = format!("{ACCEPT_LOSS}{}", step.name);
+    let is_accepted = run.spec.approvals.iter().any(|it| it.step == approval);
+    let witness = group_of(step, scope.facts).and_then(|it| it.extension.status.witness);
+    // No term is 0, so such a request is refused.
+    (run.extension.spec.automatic && !is_accepted).then(|| witness.map_or(0, |it| it.term))
+}
+
+/// Why the run is aborted.
+pub(crate) fn called_off(run: &Extended<RecoveryRun>, scope: &Scope) -> Option<String> {
+    if !run.extension.spec.automatic {
+        return None;
+    }
+    let steps = scope
+        .plan
+        .steps
+        .iter()
+        .filter(|it| it.protection_group.is_some());
+    let groups = Vec::from_iter(steps.map(|step| group_of(step, scope.facts)));
+    let target = &scope.target.name;
+    // The run that this starts must not wait behind an approval.
+    let has_lost_target = |group: &Group| {
+        let witness = group.extension.status.witness.as_ref();
+        due_since(group).is_some() && witness.is_some_and(|it| it.active_cluster == *target)
+    };
+    if groups.iter().flatten().any(has_lost_target) {
+        return Some(format!("A failover from {target} is due now."));
+    }
+    let may_have_moved = |it: &Task| {
+        it.action == Action::Failover
+            && !matches!(
+                it.state,
+                State::Pending | State::Failed | State::Skipped | State::Unchanged
+            )
+    };
+    let is_taken_on = !run.spec.approvals.is_empty() || run.tasks().iter().any(may_have_moved);
+    let has_passed = groups
+        .iter()
+        .all(|it| it.as_ref().is_some_and(needs_no_takeover));
+    (has_passed && !is_taken_on)
+        .then(|| format!("No failover from {} is due any more.", scope.source()))
+}
+
+/// That no failover is due is not enough: the hub may have failed to read the standby once.
+fn needs_no_takeover(group: &Group) -> bool {
+    let all = group.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let is_connected = conditions::is_true(all, ARMED)
+        && conditions::get(all, FAILOVER_DUE).is_some_and(|it| it.reason == reasons::NOT_DUE);
+    match group.extension.status.witness.as_ref().map(|it| it.state) {
+        Some(WitnessState::Armed) => is_connected,
+        Some(WitnessState::TakenOver) => false,
+        _ => true,
+    }
+}
