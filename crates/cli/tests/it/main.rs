@@ -25,3 +25,4 @@ mod tools;
 mod upgrade;
 mod verdicts;
 mod whatif;
+mod witness;

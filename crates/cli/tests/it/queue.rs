@@ -8,13 +8,14 @@ use std::sync::{Condvar, Mutex};
 const EMBEDDED_LABS_PER_CORE: usize = 4;
 
 /// How the names of the tests of about a minute or more begin, the longest first. The order affects only the duration of a run.
-const LONGEST: [&str; 17] = [
+const LONGEST: [&str; 18] = [
     "night::",
     "tools::pgctl::",
     "runbook::",
     "plans::",
     "setup::the_",
     "dr::",
+    "witness::",
     "points::",
     "link::",
     "five_commands::",
