@@ -70,6 +70,8 @@ pub const GLOBAL_DELETION: &str = "GlobalDeletion";
 pub const FOREIGN_PVCS: &str = "ForeignPVCs";
 /// Primary VRG: True while a failover waits only for PVCs that have no replica, else absent.
 pub const REPLICAS_MISSING: &str = "ReplicasMissing";
+/// Primary VRG: True if it has retained what VolSync had received of the PVCs that its failover left out, else absent.
+pub const REPLICAS_RETAINED: &str = "ReplicasRetained";
 /// VRG: the volumes' handles on the other cluster are known. Absent if the storage reports none.
 pub const DESTINATION_INFO_AVAILABLE: &str = "DestinationInfoAvailable";
 /// VRG: False while a read or a write of its operator fails, else absent.

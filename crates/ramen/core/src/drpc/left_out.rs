@@ -4,7 +4,7 @@
 use farshore_common::meta::annotation;
 use farshore_common::words::list_by;
 use farshore_common::{Note, ObjectRef, Problem, conditions};
-use farshore_ramen_api::conditions::{PVCS_LEFT_OUT, REPLICAS_MISSING};
+use farshore_ramen_api::conditions::{PVCS_LEFT_OUT, REPLICAS_MISSING, REPLICAS_RETAINED};
 use farshore_ramen_api::meta::annotations::{ACCEPT_DATA_LOSS, LEFT_OUT_VOLUMES};
 
 use super::site::DesiredState;
@@ -58,11 +58,16 @@ pub(super) fn report(pass: &mut Pass, home: &Site, peer: &Site) {
     let volumes = list_by(&home.left_out, |it| it.volume_name.clone());
     let fact = format!("The failover to {} left out PVC {pvcs}", home.name);
     let volume = ObjectRef::new("PersistentVolume", "", &first.volume_name).on(&peer.name);
+    let (only, received) = match home.last_condition(REPLICAS_RETAINED) {
+        Some(said) => ("", format!("On {}, {}", home.name, said.message)),
+        None => (" only", String::new()),
+    };
     let message = Problem::new(fact, "it had no replica")
         .advise(format!(
-            "Its data is only on {}, where PV {volumes} is retained until you delete it",
+            "Its data is{only} on {}, where PV {volumes} is retained until you delete it",
             peer.name
         ))
+        .advise(received)
         .run(volume.describe_command())
         .to_string();
     if !conditions::is_true(&pass.report.conditions, PVCS_LEFT_OUT) {

@@ -44,7 +44,7 @@ pub(super) fn has_no_replica(pass: &mut Pass, unit: &ReplicationRef, claim: &Pvc
 }
 
 /// Sets ReplicasMissing for these PVCs, and records them if their loss is accepted.
-pub(super) fn record(pass: &mut Pass, claims: &[&Pvc], cause: &str) {
+pub(super) fn record(pass: &mut Pass, claims: &[&Pvc], cause: &str, advice: &str) {
     let o = pass.o;
     if claims.is_empty() {
         return pass.report.remove(REPLICAS_MISSING);
@@ -52,7 +52,8 @@ pub(super) fn record(pass: &mut Pass, claims: &[&Pvc], cause: &str) {
     let problem = Problem::new(
         format!("PVC {} has no replica", list_by(claims, path)),
         cause,
-    );
+    )
+    .advise(advice);
     pass.report
         .set(REPLICAS_MISSING, true, "NeverSynced", problem);
     if meta::annotation(&o.vrg.metadata, ACCEPT_DATA_LOSS).is_empty() {
@@ -73,6 +74,12 @@ pub(super) fn record(pass: &mut Pass, claims: &[&Pvc], cause: &str) {
 pub(super) fn has_volume(o: &Observed, volume: &str) -> bool {
     let mut all = o.added.left_out_pvcs.iter();
     all.any(|it| it.volume_name == volume && it.epoch == epoch(&o.vrg.metadata))
+}
+
+/// Whether the present failover goes without the PVC of this name. The application may have created it again since.
+pub(super) fn has_pvc(o: &Observed, namespace: &str, name: &str) -> bool {
+    let mut all = o.added.left_out_pvcs.iter();
+    all.any(|it| it.namespace == namespace && it.name == name && it.epoch == epoch(&o.vrg.metadata))
 }
 
 /// Forgets the PVs that an earlier failover left out and this restore brings back.
@@ -148,7 +155,7 @@ pub(super) fn keep(pass: &mut Pass, claim: &Pvc) -> Verdict {
 pub(super) fn release(pass: &mut Pass, claim: &Pvc) {
     let o = pass.o;
     let message = format!(
-        "PV {} is retained because a failover left out PVC {}. It has the only copy of that data. Delete it when you no longer need it.",
+        "PV {} is retained because a failover left out PVC {}. It has the only complete copy of that data. Delete it when you no longer need it.",
         pvc::volume_name(claim),
         path(claim)
     );

@@ -173,7 +173,7 @@ fn replicate<'a>(
         without_replica.clear();
     }
     let cause = "no first sync was reported, and the storage refuses the promotion";
-    left_out::record(pass, &without_replica, cause);
+    left_out::record(pass, &without_replica, cause, "");
     let mut waits = left_out::remove(pass);
     pass.write(replication::prune(o, &needed).0);
     for claim in leaving {

@@ -1,5 +1,5 @@
 use farshore_common::snapshot::SNAPSHOT;
-use farshore_ramen_api::conditions::VOLSYNC_READY;
+use farshore_ramen_api::conditions::{REPLICAS_MISSING, REPLICAS_RETAINED, VOLSYNC_READY};
 use farshore_ramen_api::volsync::{ENABLE, SUBMARINER};
 
 use super::*;
@@ -368,4 +368,67 @@ fn a_failover_does_not_start_on_a_volume_that_is_no_clone_of_the_snapshot() {
             assert_eq!(written(&decision, REPLICATION_SOURCE), None);
         }
     }
+}
+
+/// The target of a failover whose replica has lost its snapshot.
+fn without_snapshot() -> Observed {
+    let mut o = site(Role::Primary, Some(Action::Failover), "east", json!({}));
+    o.added.rd_info[0].pvc.volume_name = "pv-on-west".into();
+    o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete");
+    o
+}
+
+#[test]
+fn a_failover_offers_a_replica_without_a_snapshot_and_starts_from_the_users_snapshot_of_it() {
+    let mut o = without_snapshot();
+    let decision = decide(&o, now());
+    let said = says(&decision, REPLICAS_MISSING);
+    assert!(said.contains("PVC ns/data-vs-replica has what"), "{said}");
+    assert_eq!(decision.steps, []);
+
+    let owner = json!({labels::OWNER_NAMESPACE: "ns", labels::OWNER_NAME: "app"});
+    for (key, value) in owner.as_object().unwrap() {
+        assert!(said.contains(&format!("{key}={}", object::text(value))));
+    }
+    o.volsync.snapshots = vec![typed(json!({
+        "metadata": {"namespace": "ns", "name": "mine", "labels": owner},
+        "spec": {"source": {"persistentVolumeClaimName": "data-vs-replica"}}, "status": {"readyToUse": true},
+    }))];
+    let decision = decide(&o, now());
+    let claim = written(&decision, PERSISTENT_VOLUME_CLAIM).unwrap();
+    assert_eq!(claim["spec"]["dataSource"]["name"], "mine");
+}
+
+#[test]
+fn the_replica_of_a_pvc_that_is_left_out_is_deleted_only_once_its_volume_is_retained() {
+    let mut o = without_snapshot();
+    let marks = o.vrg.metadata.annotations.as_mut().unwrap();
+    marks.insert(annotations::ACCEPT_DATA_LOSS.into(), "east".into());
+    o.added = decide(&o, now()).added;
+    let placed = |o: &Observed| {
+        let mut o = o.clone();
+        let marks = o.vrg.metadata.annotations.as_mut().unwrap();
+        marks.remove(annotations::AWAITS_APPLICATION);
+        o
+    };
+    for o in [o.clone(), placed(&o)] {
+        let decision = decide(&o, now());
+        let patch = written(&decision, kinds::PERSISTENT_VOLUME).unwrap();
+        assert_eq!(patch["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+        assert!(patch["metadata"]["annotations"][annotations::RETAINED].is_null());
+        assert_eq!(deleted(&decision, PERSISTENT_VOLUME_CLAIM), [""; 0]);
+        assert_ne!(decision.status.state, Some(State::Primary));
+    }
+
+    o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Retain");
+    let decision = decide(&o, now());
+    assert_eq!(decision.status.state, Some(State::Primary));
+    (o.vrg.status, o.added) = (Some(decision.status), decision.added);
+    let decision = decide(&placed(&o), now());
+    assert_eq!(
+        deleted(&decision, PERSISTENT_VOLUME_CLAIM),
+        ["data-vs-replica"]
+    );
+    assert_eq!(written(&decision, kinds::PERSISTENT_VOLUME), None);
+    assert!(says(&decision, REPLICAS_RETAINED).contains("PV pv is retained"));
 }

@@ -24,7 +24,7 @@ mod source;
 
 use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
-use farshore_ramen_api::conditions::VOLSYNC_READY;
+use farshore_ramen_api::conditions::{REPLICAS_RETAINED, VOLSYNC_READY};
 use jiff::SignedDuration;
 
 pub(super) use destination::{receive, remove};
@@ -42,6 +42,9 @@ const SETUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 /// Sets VolSyncReady, and tells the hub which key this cluster has.
 pub(super) fn report(pass: &mut Pass) {
     let o = pass.o;
+    if pass.added.left_out_pvcs.is_empty() {
+        pass.report.remove(REPLICAS_RETAINED);
+    }
     let is_unused = parts::sources(&pass.added).is_empty() && pass.added.rd_info.is_empty();
     if is_unused || !o.may_use_volsync() {
         (pass.added.vol_sync, pass.added.rd_info) = (None, Vec::new());

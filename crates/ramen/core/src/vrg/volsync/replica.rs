@@ -1,7 +1,7 @@
 //! The PVC that receives, and how a volume passes between it and the application's PVC.
 
 use farshore_common::object::{is_deleted, name, phase, text, uid};
-use farshore_common::quantity;
+use farshore_common::{Note, quantity};
 use farshore_ramen_api::meta::annotations::ORIGINAL_VOLUME;
 use farshore_ramen_api::volsync::VolSyncPvc;
 use serde_json::{Value, json};
@@ -98,6 +98,31 @@ pub(super) fn delete(pass: &mut Pass, replica: &Pvc) {
     let volume = volume.filter(|it| it["spec"]["claimRef"]["uid"] == uid(replica));
     pass.write(volume.and_then(pvc::unmark));
     pass.write([Write::delete(PERSISTENT_VOLUME_CLAIM, replica)]);
+}
+
+/// The volume of the replica. It has all that this cluster has received.
+pub(super) fn volume<'a>(parts: &Parts<'a>) -> Option<&'a Value> {
+    let volume = parts.o.volume(parts.replica?)?;
+    is_own(parts, volume).then_some(volume)
+}
+
+/// Makes the volume outlive the replica of a PVC that a failover leaves out. If the other cluster is lost, that is the last
+/// copy. Returns whether this takes a write.
+pub(super) fn retain_left_out(pass: &mut Pass, parts: &Parts) -> bool {
+    let Some(volume) = volume(parts) else {
+        return false;
+    };
+    let Some(write) = pvc::retain_for_good(volume) else {
+        return false;
+    };
+    let message = format!(
+        "PV {} is retained because a failover left out PVC {}. It has what VolSync had received. Delete it when you no longer need that data.",
+        name(volume),
+        parts.pvc.path()
+    );
+    pass.notes.push(Note::warning("VolumeRetained", message));
+    pass.write([write]);
+    true
 }
 
 /// Deletes all that this cluster has received of a PVC. Returns whether nothing is left.

@@ -1,10 +1,12 @@
 //! Gives the application its PVCs before a cluster becomes primary.
 
-use farshore_common::object::{creation_time, find, is_deleted, name};
-use farshore_common::quantity;
+use farshore_common::object::{creation_time, find, is_deleted, name, path};
 use farshore_common::snapshot::data_source;
+use farshore_common::words::list_by;
+use farshore_common::{meta, quantity};
 use farshore_ramen_api::Action;
-use farshore_ramen_api::meta::{annotations, finalizers};
+use farshore_ramen_api::conditions::REPLICAS_RETAINED;
+use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use farshore_ramen_api::volsync::VolSyncPvc;
 use jiff::SignedDuration;
 use serde_json::{Value, json};
@@ -15,7 +17,7 @@ use super::{replica, snapshots};
 use crate::Write;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::stored::Pvc;
-use crate::vrg::{Pass, left_out, pvc};
+use crate::vrg::{Observed, Pass, left_out, pvc};
 
 /// How long a failover waits for a snapshot that is newer than the last ready one.
 const SNAPSHOT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -36,10 +38,18 @@ pub(in crate::vrg) fn restore(
 ) -> usize {
     let o = pass.o;
     let (mut restored, mut missing) = (0, Vec::<Pvc>::new());
+    let (mut without_snapshot, mut retained) = (Vec::new(), Vec::new());
     for parts in o.volsync_pvcs() {
-        if !o.namespaces().contains(&&*parts.pvc.namespace)
-            || left_out::has_volume(o, &parts.pvc.volume_name)
-        {
+        if !o.namespaces().contains(&&*parts.pvc.namespace) {
+            continue;
+        }
+        if left_out::has_volume(o, &parts.pvc.volume_name) {
+            // Before the application starts: from then on, several steps would delete the replica.
+            if replica::retain_left_out(pass, &parts) {
+                let own = parts.pvc.path();
+                coming.push(format!("the replica of PVC {own} is being retained"));
+            }
+            retained.extend(replica::volume(&parts).map(|it| (name(it), parts.pvc.path())));
             continue;
         }
         match one(pass, &parts) {
@@ -53,14 +63,41 @@ pub(in crate::vrg) fn restore(
                 let mut claim = manifest(&parts);
                 claim["spec"]["volumeName"] = json!(parts.pvc.volume_name);
                 missing.extend(serde_json::from_value(claim).ok());
+                if replica::volume(&parts).is_some() {
+                    without_snapshot.extend(parts.replica);
+                }
             }
         }
     }
     if o.reads_volsync() && o.vrg.spec.action == Some(Action::Failover) {
-        let cause = "VolSync has not delivered a snapshot that is ready";
-        left_out::record(pass, &Vec::from_iter(&missing), cause);
+        let cause = "this cluster has no snapshot of it that is ready";
+        let advice = offer_replicas(o, &without_snapshot);
+        left_out::record(pass, &Vec::from_iter(&missing), cause, &advice);
+    }
+    if o.awaits_application() && !retained.is_empty() {
+        let message = format!(
+            "PV {} is retained with what VolSync had received of PVC {}, which may be inconsistent or empty",
+            list_by(&retained, |(volume, _)| (*volume).into()),
+            list_by(&retained, |(_, pvc)| pvc.clone())
+        );
+        pass.report.set(REPLICAS_RETAINED, true, "LeftOut", message);
     }
     restored
+}
+
+/// How to start from replicas that have no snapshot. Only the user can choose that: a destination reports the same while it
+/// listens and while it writes, so nothing shows whether a transfer was interrupted.
+fn offer_replicas(o: &Observed, replicas: &[&Pvc]) -> String {
+    if replicas.is_empty() {
+        return String::new();
+    }
+    let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
+    format!(
+        "PVC {} has what VolSync has received, which may be inconsistent or empty. To start from it, create a VolumeSnapshot of it with the labels {}={namespace} and {}={name}. If you accept the data loss instead, its PV is retained",
+        list_by(replicas, |it| path(*it)),
+        labels::OWNER_NAMESPACE,
+        labels::OWNER_NAME
+    )
 }
 
 fn one(pass: &mut Pass, parts: &Parts) -> Outcome {

@@ -19,7 +19,7 @@ use crate::kinds::{PERSISTENT_VOLUME_CLAIM, REPLICATION_SOURCE};
 use crate::stored::Pvc;
 use crate::vrg::summary::PvcState;
 use crate::vrg::verdict::Verdict;
-use crate::vrg::{POLL, Pass, pvc};
+use crate::vrg::{POLL, Pass, left_out, pvc};
 
 /// How long a restored PVC may wait for the application's first pod.
 const FIRST_POD_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
@@ -50,8 +50,12 @@ pub(in crate::vrg) fn send(
         if !is_sent {
             movers::delete(pass, REPLICATION_SOURCE, parts.source);
         }
-        // A clone can depend on its snapshot for a while, and until the first sync the other cluster has nothing newer.
-        let is_spent = o.is_home() && (!is_sent || !syncs(&parts).is_empty());
+        let is_spent = if left_out::has_pvc(o, &parts.pvc.namespace, &parts.pvc.name) {
+            o.is_home() && !replica::retain_left_out(pass, &parts)
+        } else {
+            // A clone can depend on its snapshot for a while, and until the first sync the other cluster has nothing newer.
+            o.is_home() && (!is_sent || !syncs(&parts).is_empty())
+        };
         let is_left = match is_spent {
             true => !replica::discard(pass, &parts),
             false => parts.replica.is_some() || !parts.snapshots.is_empty(),

@@ -490,3 +490,52 @@ async fn a_new_destination_does_not_publish_the_image_of_an_interrupted_one() ->
     assert!(user.lose_east(&app).await? < 90);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_has_lost_its_snapshot_is_used_on_request_or_else_retained_in_virtual_time()
+-> Result<()> {
+    for is_used in [true, false] {
+        let (user, app) = protected(SNAPSHOTS).await?;
+        user.copies_from("east", &app).await?;
+        let claims = user.objects("west", PVC, &app.namespace);
+        let replica = claims.get("shop-0-vs-replica").await?;
+        let volume = text(&replica["spec"]["volumeName"]);
+        let snapshots = user.objects("west", SNAPSHOT, &app.namespace);
+        let lost = snapshots.list("").await?.remove(0);
+        user.fault("east down").await?;
+        snapshots.delete(name_of(&lost)).await?;
+        user.ask(&app, "Failover", "west").await?;
+        user.hears(&app, "Available", "False", &["shop-0-vs-replica"])
+            .await?;
+        if is_used {
+            let owner = json!({
+                "ramendr.openshift.io/owner-namespace-name": app.namespace,
+                "ramendr.openshift.io/owner-name": app.name,
+            });
+            let metadata = json!({ "name": "by-hand", "labels": owner });
+            snapshots
+                .create(json!({ "metadata": metadata, "spec": lost["spec"] }))
+                .await?;
+            user.fail_over(from_ref(&app), "west").await?;
+            user.lost_on("west");
+            continue;
+        }
+        user.annotate(&app, ACCEPT, "west").await?;
+        user.hears(&app, "PVCsLeftOut", "True", &[volume]).await?;
+        user.fault("east up").await?;
+        user.settled(from_ref(&app), "FailedOver").await?;
+        user.hears(&app, "PVCsLeftOut", "True", &[volume]).await?;
+        user.disable(from_ref(&app)).await?;
+        pass(30).await;
+        let kept = user.objects("west", PV, "").get(volume).await?;
+        assert_eq!(kept["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+        assert_eq!(kept["status"]["phase"], "Released");
+        // The empty volume is the loss that was accepted.
+        let broken = user.ramen.oracle.take_violations();
+        assert!(
+            broken.iter().all(|how| how.contains("in place of its own")),
+            "{broken:?}"
+        );
+    }
+    Ok(())
+}
