@@ -51,6 +51,16 @@ pub(crate) fn shares_storage(policy: &DRPolicy) -> bool {
     policy.status.as_ref().and_then(|status| status.dr_type) == Some(DrType::Metro)
 }
 
+/// What it means that a DRPC reports no sync time. Only storage that keeps its own schedule need not report one.
+pub(crate) fn without_sync_time(policy: Option<&DRPolicy>) -> &'static str {
+    match policy {
+        Some(policy) if policy.spec.interval() == UNSCHEDULED => {
+            "Ask the storage system how far its replica is behind."
+        }
+        _ => "A PVC may have no complete replica or snapshot on the target.",
+    }
+}
+
 impl Request<'_> {
     /// Whether the application was last placed on the target.
     pub fn keeps(self, drpc: &DRPlacementControl) -> bool {
@@ -147,7 +157,7 @@ pub fn assess(
             let synced = leaving.iter().map(|it| it.recovery_point());
             match synced.min().flatten() {
                 Some(time) => format!("All writes after {}.", words::moment(time.0)),
-                None => "Unknown. Ask the storage system how far its replica is behind.".into(),
+                None => format!("Unknown. {}", without_sync_time(policy)),
             }
         }
     };
@@ -289,5 +299,20 @@ pub fn steps(drpc: &DRPlacementControl, asked: Request) -> Vec<String> {
             ),
             start,
         ],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_storage_with_its_own_schedule_can_be_asked_for_its_lag() {
+        for (interval, expected) in [(UNSCHEDULED, true), ("5m", false)] {
+            let spec = json!({"schedulingInterval": interval, "drClusters": ["east", "west"]});
+            let policy = serde_json::from_value(json!({"metadata": {}, "spec": spec})).unwrap();
+            let advice = without_sync_time(Some(&policy));
+            assert_eq!(advice.starts_with("Ask the storage"), expected);
+        }
     }
 }

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::loss::{Lost, Places};
 use super::outcome::Verdict::{self, Blocked, Degraded, Recoverable, Unknown};
 use super::outcome::{DataLoss, Estimate, Outcome};
-use crate::assess::ramen::{Request, check_member, policy, shares_storage};
+use crate::assess::ramen::{Request, check_member, policy, shares_storage, without_sync_time};
 use crate::board::HubObjects;
 use crate::board::objects::id_of;
 use crate::board::rows::Engine;
@@ -152,7 +152,8 @@ fn workload(
         } else {
             out.data_loss = DataLoss::since(drpc.recovery_point().map(|at| at.0), now);
             if out.data_loss == DataLoss::Unknown {
-                out.cause(None, &own, "No sync time is reported. Ask the storage system how far its replica is behind.");
+                let meaning = without_sync_time(Some(policy));
+                out.cause(None, &own, format!("No sync time is reported. {meaning}"));
             }
         }
         if let Some((verdict, why)) = holder.filter(|(verdict, _)| *verdict < out.verdict) {

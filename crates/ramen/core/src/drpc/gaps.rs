@@ -67,10 +67,7 @@ pub(super) fn first_sync(home: &Site) -> Option<Cause> {
     if unsynced.is_empty() {
         return None;
     }
-    let state = format!(
-        "waits for the first sync of PVC {}",
-        syncing::names(&unsynced)
-    );
+    let state = format!("waits for {}", syncing::awaited(home, &unsynced));
     Some(Cause::of(home.object(), state))
 }
 

@@ -257,10 +257,16 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
         .as_ref()
         .is_some_and(|spec| spec.scheduling_interval != UNSCHEDULED);
     if scheduled && has_pvcs && status.last_group_sync_time.is_none() {
-        let pvcs = match &syncing::unsynced(home)[..] {
+        let (new, sent) = syncing::split_unsynced(home, &syncing::unsynced(home));
+        let sentence = |pvcs: &[_], state: &str| match pvcs {
             [] => String::new(),
-            all => format!(". PVC {} has not synced yet", syncing::names(all)),
+            all => format!(". PVC {} {state}", syncing::names(all)),
         };
+        let pvcs = sentence(&new, "has not synced yet")
+            + &sentence(
+                &sent,
+                "has synced, but the standby has no ready snapshot of it",
+            );
         return progressing(format!(
             "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met{pvcs}"
         ));

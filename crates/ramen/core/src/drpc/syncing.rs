@@ -67,6 +67,32 @@ pub(super) fn unsynced(home: &Site) -> Vec<&ProtectedPvc> {
         .collect()
 }
 
+/// Splits such PVCs into those that have never synced, and those that VolSync has sent. The standby has no ready snapshot of
+/// the latter: it is being taken, has failed, or was deleted.
+pub(super) fn split_unsynced<'a>(
+    home: &Site,
+    unsynced: &[&'a ProtectedPvc],
+) -> (Vec<&'a ProtectedPvc>, Vec<&'a ProtectedPvc>) {
+    unsynced.iter().copied().partition(|pvc| {
+        let mut sources = home.volsync.iter().flat_map(|it| &it.sources);
+        !sources.any(|it| it.pvc.is(&pvc.namespace, &pvc.name) && !it.syncs.is_empty())
+    })
+}
+
+/// What such PVCs wait for, as the object of a sentence.
+pub(super) fn awaited(home: &Site, unsynced: &[&ProtectedPvc]) -> String {
+    let (new, sent) = split_unsynced(home, unsynced);
+    let mut all = Vec::new();
+    if !new.is_empty() {
+        all.push(format!("the first sync of PVC {}", names(&new)));
+    }
+    if !sent.is_empty() {
+        let sent = names(&sent);
+        all.push(format!("a ready snapshot of PVC {sent} on the standby"));
+    }
+    all.join(" and ")
+}
+
 /// Whether a first sync has lasted longer than its size explains. With a schedule, the VRG reports that as an error.
 fn is_first_sync_overdue(home: &Site, now: Timestamp) -> bool {
     let pending = unsynced(home);
@@ -156,7 +182,10 @@ pub(super) fn report(pass: &mut Pass, added: &mut DrpcStatusExtension) {
     let message = match sync.reason {
         FINAL_SYNC => format!("Sending the last writes of PVC {names}."),
         RESYNC => format!("Resyncing PVC {names} (up to {size})."),
-        _ => format!("Waiting for the first sync of PVC {names} (up to {size})."),
+        _ => format!(
+            "Waiting for {} (up to {size}).",
+            awaited(sync.home, &sync.pending)
+        ),
     };
     let old = conditions::get(&pass.report.conditions, SYNCING);
     let continues = old.is_some_and(|it| it.reason == sync.reason);

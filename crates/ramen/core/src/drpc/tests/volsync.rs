@@ -129,3 +129,25 @@ fn an_application_of_an_earlier_release_uses_volsync_only_on_request() {
     assert_eq!(is_on(&mut env), [true; 2]);
     assert_eq!(env.says(UNSUPPORTED), "");
 }
+
+#[test]
+fn a_pvc_that_has_synced_and_lacks_a_snapshot_is_not_said_to_wait_for_its_first_sync() {
+    for (has_synced, protected, syncing) in [
+        (false, "has not synced yet", "the first sync of"),
+        (true, "has no ready snapshot", "a ready snapshot of"),
+    ] {
+        let mut env = replicating(None);
+        let east = env.site("east");
+        if !has_synced {
+            east.volsync.as_mut().unwrap().sources[0].syncs.clear();
+        }
+        let Seen::Present(vrg) = &mut east.view else {
+            unreachable!()
+        };
+        vrg.spec.async_.as_mut().unwrap().scheduling_interval = "5m".into();
+        env.shown("east").protected_pvcs[0].conditions = vec![of(condition("DataReady", 1))];
+        env.step();
+        env.assert_says(PROTECTED, "False", protected);
+        env.assert_says(SYNCING, "True", syncing);
+    }
+}
