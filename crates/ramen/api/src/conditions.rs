@@ -33,6 +33,10 @@ pub const STALLED: &str = "Stalled";
 pub const SYNCING: &str = "Syncing";
 /// DRPC: its relocation has failed, and the application returns to the source. Absent after an edit of the spec.
 pub const ROLLED_BACK: &str = "RolledBack";
+/// DRPC: True if its last action was called off before it placed the application on the other cluster, else absent.
+pub const CANCELLED: &str = "Cancelled";
+/// DRPC: True if its last action placed the application with the annotation `accept-data-loss`, else absent.
+pub const DATA_LOSS_ACCEPTED: &str = "DataLossAccepted";
 /// DRPC: True if the last failover went without PVCs that had no replica, else absent.
 pub const PVCS_LEFT_OUT: &str = "PVCsLeftOut";
 /// DRPC, VRG: fields are set that have no effect.

@@ -6,6 +6,7 @@ use farshore_common::hub::{self, Access, Hub, Stored, only, portable};
 use farshore_common::object::{annotation, has_finalizer, is_deleted, items, label, name};
 use farshore_common::object::{namespace, text};
 use farshore_common::{Cause, Seen, meta, words};
+use farshore_ramen_api::conditions::{CANCELLED, DATA_LOSS_ACCEPTED};
 use farshore_ramen_api::conditions::{CLEAN, FENCED};
 use farshore_ramen_api::hub_copy::{
     ACCESS_STORED_AT, Application, COPY, EPOCH, HubCopy, RECOVERING, SAVED_AT, SLOT, SUPERSEDED_BY,
@@ -368,6 +369,13 @@ fn record(drpc: &Value) -> Value {
     if known.is_object() {
         copy["status"]["resourceConditions"]["resourceMeta"] =
             only(known, |key| key != "generation");
+    }
+    // Nothing could derive these again.
+    let lasting = items(&drpc["status"]["conditions"])
+        .filter(|it| it["type"] == CANCELLED || it["type"] == DATA_LOSS_ACCEPTED);
+    let lasting = Vec::from_iter(lasting.map(|it| only(it, |key| key != "observedGeneration")));
+    if !lasting.is_empty() {
+        copy["status"]["conditions"] = lasting.into();
     }
     copy
 }

@@ -152,12 +152,13 @@ fn is_conclusive(status: &TestStatus) -> bool {
     status.has_result() && !undecided.contains(&status.reason.as_str())
 }
 
-/// Ramen cannot test what the storage mirrors, so its last completed failover or relocation counts too.
+/// Ramen cannot test what the storage mirrors, so its last failover or relocation counts too, if that has recovered the
+/// application on the other cluster with all of its PVCs.
 fn own_tests(objects: &HubObjects, newest_first: &[Operation]) -> BTreeMap<String, Operation> {
     let conclusive = dr_tests(objects, is_conclusive);
     let counts = |operation: &&Operation| match operation.engine {
         Engine::Ramen if operation.sort == Sort::Test => conclusive.contains(&operation.id),
-        Engine::Ramen => operation.verdict.health == Health::Ok,
+        Engine::Ramen => operation.verdict.health == Health::Ok && !operation.is_noop,
         _ if operation.from_point => false,
         _ => operation.sort == Sort::Test && operation.verdict.health != Health::Busy,
     };

@@ -518,6 +518,7 @@ fn tested_application(relocated_at: Option<&str>, tests: &[&Value]) -> Board {
     let conditions = ["Available", "PeerReady", "Protected"].map(|it| condition(it, "True"));
     let status = json!({
         "phase": "Deployed", "progression": "Completed", "conditions": conditions, "actionStartTime": relocated_at,
+        "relocations": relocated_at.map(|_| 1),
         "preferredDecision": {"clusterName": "east"}, "primary": {"cluster": "east", "epoch": 1, "stage": "Placed"},
         "resourceConditions": {"resourceMeta": {"protectedpvcs": ["data"]}}, "lastGroupSyncTime": THEN,
     });
@@ -796,4 +797,33 @@ fn a_group_reports_the_vms_outside_it_and_without_members_has_no_replica() {
     );
     assert_eq!(verdict.message.as_deref(), Some("VMsOutsideGroup is True."));
     assert_eq!(subject("empty").exposure, Exposure::Everything);
+}
+
+#[test]
+fn a_failover_counts_as_a_test_only_if_it_has_recovered_the_application_with_its_data() {
+    for (failovers, also, state, is_test, has_rto) in [
+        (1, None, "FailedOver", true, true),
+        (0, None, "FailedOver", false, false),
+        (1, Some("Cancelled"), "Cancelled", false, false),
+        (1, Some("PVCsLeftOut"), "FailedOver", false, true),
+        (1, Some("DataLossAccepted"), "FailedOver", false, true),
+    ] {
+        let types = ["Available", "PeerReady", "Protected"].into_iter();
+        let conditions = types.chain(also).map(|type_| condition(type_, "True"));
+        let status = json!({
+            "phase": "FailedOver", "progression": "Completed", "failovers": failovers,
+            "actionStartTime": THEN, "actionDuration": "1s", "lastGroupSyncTime": THEN,
+            "conditions": Value::from_iter(conditions),
+            "resourceConditions": {"resourceMeta": {"namespace": "a", "protectedpvcs": ["data"]}},
+        });
+        let mut objects = HubObjects::default();
+        application(&mut objects, "a/wiki", json!("Failover"), status);
+        let wiki = board(&objects).applications.remove(0).subject;
+        let drpc = objects.find::<DRPlacementControl>("a", "wiki").unwrap();
+        let shown = &drpc.details().unwrap().workloads[0];
+        assert_eq!(wiki.last_test.is_some(), is_test, "{also:?}");
+        assert_eq!(wiki.category == Category::Verified, is_test, "{also:?}");
+        assert_eq!(shown.rto_seconds.is_some(), has_rto, "{also:?}");
+        assert_eq!(shown.verdict.state, state);
+    }
 }

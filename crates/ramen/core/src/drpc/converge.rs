@@ -17,8 +17,8 @@ use serde_json::json;
 use super::placement::Entry;
 use super::site::DesiredState;
 use super::{
-    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, left_out,
-    namespaces, objects, refused, routine,
+    Observed, Outcome, Pass, Placement, Site, Step, at, desired_vrg, failover, last_action,
+    left_out, namespaces, objects, refused, routine,
 };
 use crate::report::holds;
 
@@ -208,6 +208,9 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
         return at(phase, Progression::WaitingForResourceRestore, problem);
     }
     primary.stage = Stage::Placed;
+    if primary.action.is_some() {
+        last_action::placing_on(pass, name);
+    }
     pass.place_on(name);
     match primary.action {
         Some(Action::Failover) => *pass.status.failovers.get_or_insert(0) += 1,

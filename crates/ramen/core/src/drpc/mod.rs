@@ -24,6 +24,7 @@ pub mod downtime;
 mod failover;
 mod gaps;
 mod ignored;
+mod last_action;
 mod left_out;
 mod namespaces;
 mod objects;
@@ -455,6 +456,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             "Initialization",
         );
     }
+    last_action::update(&mut pass);
     start_clock(&mut pass);
     consensus::forget_old(&mut pass);
     let outcome = if o.drpc.metadata.deletion_timestamp.is_some() {

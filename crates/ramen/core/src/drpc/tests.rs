@@ -1,5 +1,5 @@
 use farshore_common::Seen;
-use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_ramen_api::conditions::{CANCELLED, DATA_LOSS_ACCEPTED, GLOBAL_ACTION, READY_TO_MOVE};
 use farshore_ramen_api::meta::labels;
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use serde_json::json;
@@ -391,6 +391,43 @@ fn a_former_primary_that_was_never_demoted_is_a_target_only_with_consent() {
     env.annotate(annotations::ACCEPT_DATA_LOSS, "east");
     env.run();
     assert_eq!(env.o.placement.active(), ["east"]);
+    env.assert_says(DATA_LOSS_ACCEPTED, "True", "east");
+    env.deaf.clear();
+    env.run();
+    env.ask(FAILOVER, "west");
+    env.run();
+    assert_eq!(env.says(DATA_LOSS_ACCEPTED), "");
+}
+
+#[test]
+fn an_action_that_never_placed_the_application_is_cancelled_until_the_next_one() {
+    type Obstacle = fn(&mut DrpcEnv);
+    let obstacles: [Obstacle; 2] = [|env| env.deaf.push("west"), |env| env.lose("west")];
+    for obstacle in obstacles {
+        for (action, removes_first) in [(FAILOVER, false), (FAILOVER, true), (RELOCATE, false)] {
+            let mut env = DrpcEnv::deployed();
+            obstacle(&mut env);
+            env.ask(action, "west");
+            env.run();
+            if removes_first {
+                env.ask(None, "east");
+                env.run();
+            }
+            env.ask(action, "east");
+            env.deaf.clear();
+            env.run();
+            assert_eq!(env.status().progression, Some(Progression::Completed));
+            env.assert_says(CANCELLED, "True", "stays on east");
+
+            env.ask(FAILOVER, "west");
+            env.run();
+            // Renaming an action that has placed the application cancels nothing.
+            env.ask(RELOCATE, "west");
+            env.run();
+            assert_eq!(env.o.placement.active(), ["west"]);
+            assert_eq!(env.says(CANCELLED), "");
+        }
+    }
 }
 
 #[test]

@@ -74,6 +74,9 @@ response_types! {
         /// Whether it tests or restores a recovery point. That shows neither whether a failover would work, nor how long it takes.
         #[serde(skip)]
         pub from_point: bool,
+        /// Whether it found the workload on its target already, and so shows nothing either.
+        #[serde(skip)]
+        pub is_noop: bool,
         /// The time of each step that is done, by its name.
         #[serde(skip)]
         pub step_seconds: BTreeMap<String, i64>,
@@ -179,7 +182,7 @@ pub(super) fn all(objects: &HubObjects) -> Vec<Operation> {
 /// The newest operation of a sort on a subject that went well.
 pub fn last_good<'a>(all: &'a [Operation], subject: &str, sort: Sort) -> Option<&'a Operation> {
     all.iter()
-        .filter(|o| !o.from_point)
+        .filter(|o| !o.from_point && !o.is_noop)
         .find(|o| o.sort == sort && o.subject == subject && o.verdict.health == Health::Ok)
 }
 
@@ -212,6 +215,7 @@ impl Operation {
             start_time: None,
             end_time: None,
             from_point: false,
+            is_noop: false,
             step_seconds: BTreeMap::new(),
         }
     }

@@ -1,6 +1,8 @@
 //! The last action of a DRPlacementControl: it keeps no record of earlier ones.
 
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY, ROLLED_BACK};
+use farshore_api::ramen::conditions::{
+    AVAILABLE, CANCELLED, DATA_LOSS_ACCEPTED, PEER_READY, PVCS_LEFT_OUT, ROLLED_BACK,
+};
 use farshore_api::ramen::drpc::{Phase, Progression, Stage};
 use farshore_api::ramen::{Action, DRPlacementControl};
 use farshore_common::conditions;
@@ -15,7 +17,7 @@ use super::{
 };
 use crate::board::objects::id_of;
 use crate::board::rows::Engine;
-use crate::board::{Health, unmet};
+use crate::board::{Health, met, unmet};
 
 const FAILOVER: [&str; 3] = [
     "Wait for the group and run checks",
@@ -63,9 +65,18 @@ impl OperationRecord for DRPlacementControl {
             Some(primary) if primary.cluster == target => names.len() - 2,
             _ => 0,
         };
+        let cancelled = met(all, &[CANCELLED]);
+        let lossy = met(all, &[PVCS_LEFT_OUT]).or(met(all, &[DATA_LOSS_ACCEPTED]));
+        // An action that names the cluster of the first deployment has that deployment's times.
+        let placements = status.failovers.unwrap_or(0) + status.relocations.unwrap_or(0);
+        let is_noop = cancelled.is_some() || (ended && placements == 0);
         let verdict = match unmet(all, &[AVAILABLE, PEER_READY]) {
             Some(said) if back.is_some() => Health::Warning.is(ROLLED_BACK).by(said),
-            _ if ended => Health::Ok.is(phase),
+            _ if ended => match (cancelled, lossy) {
+                (Some(said), _) => Health::Warning.is(CANCELLED).by(said),
+                (None, Some(said)) => Health::Warning.is(phase).by(said),
+                (None, None) => Health::Ok.is(phase),
+            },
             Some(waits) => Health::Busy
                 .is(status
                     .progression
@@ -96,7 +107,8 @@ impl OperationRecord for DRPlacementControl {
             .filter(|_| ours)
             .map(Time);
         let (rpo_seconds, rpo_note) = match (action, &point) {
-            _ if at + 1 < names.len() => (None, None),
+            _ if is_noop || at + 1 < names.len() => (None, None),
+            _ if lossy.is_some() => (None, lossy.map(|said| said.message.clone())),
             (Action::Relocate, _) if ours || status.failovers.unwrap_or(0) == 0 => (Some(0), None),
             (Action::Relocate, _) => (None, Some("A relocation loses no data. If an earlier failover had already placed the application there, the times shown are that failover's.".into())),
             (Action::Failover, Some(time)) => (
@@ -120,7 +132,11 @@ impl OperationRecord for DRPlacementControl {
             workloads: vec![Workload {
                 name: path(&self.metadata),
                 verdict: verdict.clone(),
-                rto_seconds: seconds(start, placed),
+                rto_seconds: if is_noop {
+                    None
+                } else {
+                    seconds(start, placed)
+                },
                 rpo_seconds,
                 rpo_note,
             }],
@@ -130,6 +146,7 @@ impl OperationRecord for DRPlacementControl {
                 target_cluster: Some(target.into()),
                 verdict,
                 ended,
+                is_noop,
                 requested_by: operation.requested_by.clone().filter(|_| ours),
                 creation_time: start.cloned(),
                 start_time: start.cloned(),
