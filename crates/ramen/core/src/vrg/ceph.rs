@@ -6,6 +6,9 @@ use serde_json::Value;
 /// For a forced promotion that does not end.
 pub(super) const STOP_MIRROR: &str = "Ceph's forced promotion hangs if the other site was lost during a transfer. Stop rbd-mirror on this site, and start it again when the volumes are primary";
 
+/// For a volume that [`needs_flattening`].
+pub(super) const FLATTEN: &str = "Ceph mirrors a cloned or restored volume only with the class parameter flattenMode: force. Parameters are immutable, so create a second VolumeReplicationClass with it on both sites, and annotate that with replication.storage.openshift.io/is-default-class=true. Ramen then recreates the VolumeReplication";
+
 /// Whether a PV is an image of Ceph RBD. Rook puts its namespace in front of the driver's name.
 pub(super) fn is_rbd(volume: &Value) -> bool {
     text(&volume["spec"]["csi"]["driver"]).ends_with("rbd.csi.ceph.com")
@@ -57,4 +60,27 @@ pub(super) fn has_no_replica(replication: &Value) -> bool {
     (is_missing || is_incomplete(replication) || mentions(replication, &phrases))
         && !has_timed_out(replication)
         && !mentions(replication, &["pool not found"])
+}
+
+/// Whether Ceph refuses to begin mirroring an image because of its parent. The image has no replica then.
+pub(super) fn needs_flattening(replication: &Value) -> bool {
+    let status = &replication["status"];
+    // csi-addons leaves this condition in place when a later promotion succeeds.
+    if status["state"] == "Primary" || !status["lastSyncTime"].is_null() {
+        return false;
+    }
+    let mut conditions = items(&status["conditions"]);
+    let Some(refusal) = conditions.find(|it| it["type"] == "Validated" && it["status"] == "False")
+    else {
+        return false;
+    };
+    [refusal, status].iter().any(|it| {
+        let message = text(&it["message"]);
+        message.contains("is not enabled for mirroring") || message.contains("parent is in trash")
+    })
+}
+
+/// Whether a VolumeReplicationClass detaches an image from its parent before it mirrors it.
+pub(super) fn flattens(class: &Value) -> bool {
+    class["spec"]["parameters"]["flattenMode"] == "force"
 }

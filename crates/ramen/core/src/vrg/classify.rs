@@ -1,8 +1,12 @@
 //! How each PVC is replicated, by its StorageClass and the VRG's peer classes.
 
-use farshore_common::object::{annotation, find, label, name, path, text};
+use farshore_common::object::{
+    annotation, creation_time, find, label, name, namespace, path, text,
+};
 use farshore_common::words::list_by;
-use farshore_ramen_api::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
+use farshore_ramen_api::meta::labels::{
+    CONSISTENCY_GROUP, GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID,
+};
 use farshore_ramen_api::meta::{annotations, global_vgr};
 use farshore_ramen_api::policy::PeerClass;
 use farshore_ramen_api::volsync;
@@ -10,7 +14,7 @@ use farshore_ramen_api::vrg::AsyncSpec;
 use serde_json::Value;
 
 use super::Observed;
-use crate::kinds::{Kind, VGR_CLASS, VR_CLASS};
+use crate::kinds::{Kind, VGR_CLASS, VR, VR_CLASS};
 use crate::peer_classes::{Wanted, is_offloaded, same_storage};
 use crate::stored::Pvc;
 
@@ -129,7 +133,10 @@ pub(super) fn one<'a>(o: &'a Observed, claim: &'a Pvc) -> Result<ClassifiedPvc<'
             text(&storage["provisioner"])
         ));
     }
-    let choose = |kind, classes, key| choose(kind, classes, storage, replicated, key);
+    let choose = |kind, classes, key| {
+        let fitting = fitting(kind, classes, storage, replicated, key)?;
+        choose(o, claim, storage, kind, &fitting)
+    };
     let Some(peer) = peer else {
         return Ok(ClassifiedPvc {
             class: Some(choose(VR_CLASS, &o.classes.replication, None)?),
@@ -200,14 +207,14 @@ fn without_peer(o: &Observed, storage: &Value, peers: &[PeerClass]) -> String {
     }
 }
 
-/// The one class that fits. With `key`, it must share that label and its storage with the StorageClass.
-fn choose<'a>(
+/// The classes that fit, at least one. With `key`, they must share that label and their storage with the StorageClass.
+fn fitting<'a>(
     kind: Kind,
     classes: &'a [Value],
     storage: &Value,
     spec: &AsyncSpec,
     key: Option<&str>,
-) -> Result<&'a Value, String> {
+) -> Result<Vec<&'a Value>, String> {
     if let Some(key) = key.filter(|key| label(storage, key).is_empty()) {
         return Err(format!(
             "StorageClass {} lacks the label {key}",
@@ -227,40 +234,76 @@ fn choose<'a>(
         .iter()
         .filter(|class| wanted.fits(class, storage) && related(class))
         .collect();
-    let defaults: Vec<&Value> = fitting
+    if !fitting.is_empty() {
+        return Ok(fitting);
+    }
+    let mut needs = vec![
+        format!("the provisioner {}", text(&storage["provisioner"])),
+        format!("the schedulingInterval {}", spec.scheduling_interval),
+    ];
+    let own = key.into_iter().flat_map(|key| [STORAGE_ID, key]);
+    needs.extend(own.map(|key| format!("the label {key}={}", label(storage, key))));
+    let selected = spec
+        .replication_class_selector
+        .match_labels
         .iter()
-        .copied()
-        .filter(|class| annotation(class, annotations::DEFAULT_CLASS) == "true")
-        .collect();
-    match (&fitting[..], &defaults[..]) {
-        ([one], _) | (_, [one]) => Ok(one),
-        ([], _) => {
-            let mut needs = vec![
-                format!("the provisioner {}", text(&storage["provisioner"])),
-                format!("the schedulingInterval {}", spec.scheduling_interval),
-            ];
-            let own = key.into_iter().flat_map(|key| [STORAGE_ID, key]);
-            needs.extend(own.map(|key| format!("the label {key}={}", label(storage, key))));
-            let selected = spec
-                .replication_class_selector
-                .match_labels
-                .iter()
-                .flatten();
-            needs.extend(selected.map(|(key, value)| {
-                format!("the label {key}={value} of replicationClassSelector")
-            }));
-            Err(format!(
-                "no {} found to match provisioner and schedule of StorageClass {} (it needs {})",
-                kind.kind,
-                name(storage),
-                needs.join(", ")
-            ))
-        }
+        .flatten();
+    needs.extend(
+        selected.map(|(key, value)| format!("the label {key}={value} of replicationClassSelector")),
+    );
+    Err(format!(
+        "no {} found to match provisioner and schedule of StorageClass {} (it needs {})",
+        kind.kind,
+        name(storage),
+        needs.join(", ")
+    ))
+}
+
+/// One of the classes that fit. Only the start of a new replication needs the user's choice between them.
+fn choose<'a>(
+    o: &Observed,
+    claim: &Pvc,
+    storage: &Value,
+    kind: Kind,
+    fitting: &[&'a Value],
+) -> Result<&'a Value, String> {
+    let all = || fitting.iter().copied();
+    let is_default = |class: &&Value| annotation(*class, annotations::DEFAULT_CLASS) == "true";
+    if let ([one], _) | (_, [one]) = (fitting, &Vec::from_iter(all().filter(is_default))[..]) {
+        return Ok(one);
+    }
+    let used = class_in_use(o, claim, storage, kind);
+    if let Some(class) = all().find(|class| used == Some(name(*class))) {
+        return Ok(class);
+    }
+    // The target of a failover has no replication yet. Each class can promote the volume, and the oldest was there first.
+    let oldest = all().min_by_key(|class| (creation_time(*class), name(*class)));
+    match oldest {
+        Some(class) if o.holds(claim) || o.awaits_application() => Ok(class),
         _ => Err(format!(
             "multiple {}es found ({}), and not exactly one has the annotation {}",
             kind.kind,
-            list_by(&fitting, |class| name(class).into()),
+            list_by(fitting, |class| name(class).into()),
             annotations::DEFAULT_CLASS
         )),
+    }
+}
+
+/// The class of this kind that the PVC's replication names, or that of the group which it would join.
+fn class_in_use<'a>(o: &'a Observed, claim: &Pvc, storage: &Value, kind: Kind) -> Option<&'a str> {
+    let is_its_own = |found: &&Value| {
+        let is_here = o.owns(*found) && namespace(*found) == namespace(claim);
+        if found["kind"] == VR.kind {
+            return is_here && name(*found) == name(claim);
+        }
+        let group = &found["spec"]["source"]["selector"]["matchLabels"][CONSISTENCY_GROUP];
+        (is_here || o.global() == Some(name(*found)))
+            && group == label(storage, GROUP_REPLICATION_ID)
+    };
+    let spec = &o.replications.iter().find(is_its_own)?["spec"];
+    match kind {
+        VGR_CLASS => spec["volumeGroupReplicationClassName"].as_str(),
+        _ => (spec["volumeReplicationClass"].as_str())
+            .or(spec["volumeReplicationClassName"].as_str()),
     }
 }

@@ -12,6 +12,7 @@ use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_
 use farshore_ramen_api::meta::labels;
 use farshore_ramen_api::vrg::{PvcGroup, Role};
 use jiff::SignedDuration;
+use serde_json::Value;
 
 use super::classify::{self, ClassifiedPvc};
 use super::pvc::{self, Volume};
@@ -22,7 +23,8 @@ use super::{
     Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, relocation,
     restore, upload, volsync,
 };
-use crate::kinds::VGR;
+use crate::Write;
+use crate::kinds::{VGR, VR};
 use crate::report::holds;
 use crate::stored::Pvc;
 
@@ -158,6 +160,8 @@ fn replicate<'a>(
             let mut line = PvcState::new(pass, pvc, verdict, unit.find(o));
             if hangs {
                 line.advice = ceph::STOP_MIRROR;
+            } else if unit.kind == VR && unit.find(o).is_some_and(ceph::needs_flattening) {
+                line.advice = ceph::FLATTEN;
             }
             lines.push(line);
         }
@@ -331,6 +335,10 @@ fn promote(
                 group_of(found)
             ));
         }
+        Some(found) if is_replaced_by_flattening(o, found, pvc) => (
+            Some(Write::delete(VR, found)),
+            Verdict::Waiting(format!("{unit} is being recreated with flattenMode: force")),
+        ),
         Some(found) => {
             unit.end_stuck_deletion(pass, found);
             let unsynced = summary::unsynced_bytes(pass, pvcs, found);
@@ -349,6 +357,19 @@ fn promote(
         Some(_) => {}
     }
     verdict
+}
+
+/// Whether a VolumeReplication must be recreated, because its class is immutable and the PVC now has one that flattens.
+/// Ceph has never mirrored the image, so the deletion removes no replica.
+fn is_replaced_by_flattening(o: &Observed, found: &Value, pvc: &ClassifiedPvc) -> bool {
+    let is_better = |class: &Value| {
+        ceph::flattens(class) && found["spec"]["volumeReplicationClass"] != name(class)
+    };
+    o.is_home()
+        && found["kind"] == VR.kind
+        && !is_deleted(found)
+        && ceph::needs_flattening(found)
+        && pvc.class.is_some_and(is_better)
 }
 
 fn was_ready(pass: &Pass, claim: &Pvc) -> bool {

@@ -181,3 +181,80 @@ fn an_error_is_dated_from_its_own_start() {
         );
     }
 }
+
+/// Adds a newer class of each kind that also fits, and sorts first.
+fn add_flattening_class(o: &mut Observed, is_default: bool) {
+    for all in [&mut o.classes.replication, &mut o.classes.group_replication] {
+        let mut class = all[0].clone();
+        all[0]["metadata"]["creationTimestamp"] = json!(now());
+        class["metadata"]["name"] = json!("flatten");
+        class["metadata"]["creationTimestamp"] = json!(later());
+        class["metadata"]["annotations"] =
+            json!({annotations::DEFAULT_CLASS: is_default.to_string()});
+        class["spec"]["parameters"]["flattenMode"] = json!("force");
+        all.insert(0, class);
+    }
+}
+
+#[test]
+fn a_second_class_leaves_a_protected_pvc_with_the_class_of_its_replication() {
+    for (grouped, field) in [
+        (false, "volumeReplicationClass"),
+        (true, "volumeReplicationClassName"),
+    ] {
+        for used in ["vrc", "flatten"] {
+            let mut o = running(grouped);
+            o.replications[0]["spec"][field] = json!(used);
+            add_flattening_class(&mut o, false);
+            assert_says(&decide(&o, now()), DATA_READY, "True", &[]);
+            let chosen = classify::one(&o, &o.claims[0]).unwrap().class;
+            assert_eq!(object::name(chosen.unwrap()), used);
+        }
+    }
+}
+
+#[test]
+fn a_second_class_holds_up_a_new_pvc_and_no_failover() {
+    let mut o = refused(&running(false), "");
+    o.replications.clear();
+    add_flattening_class(&mut o, false);
+    let decision = decide(&o, now());
+    let spec = &written(&decision, kinds::VR).unwrap()["spec"];
+    assert_eq!(spec["volumeReplicationClass"], "vrc");
+
+    let mut o = running(false);
+    o.replications.clear();
+    edit(&mut o.claims[0], |it| {
+        it["metadata"]["finalizers"] = json!([])
+    });
+    add_flattening_class(&mut o, false);
+    assert_says(&decide(&o, now()), DATA_READY, "False", &["multiple"]);
+}
+
+#[test]
+fn a_clone_that_ceph_never_mirrored_is_recreated_once_the_default_class_flattens() {
+    let refusal = "failed to enable mirroring on image \"a\": parent image \"b\" is not enabled for mirroring";
+    for (message, state, is_default, expected) in [
+        (refusal, "Unknown", true, true),
+        (refusal, "Unknown", false, false),
+        (refusal, "Primary", true, false),
+        ("no licence", "Unknown", true, false),
+    ] {
+        let mut o = running(false);
+        let validated = json!({"type": "Validated", "status": "False", "reason": "PrerequisiteNotMet", "message": message, "observedGeneration": 3});
+        let found = &mut o.replications[0];
+        found["spec"]["volumeReplicationClass"] = json!("vrc");
+        found["status"] =
+            json!({"state": state, "observedGeneration": 3, "conditions": [validated]});
+        let is_advised = says(&decide(&o, now()), DATA_READY).contains("flattenMode: force");
+        assert_eq!(is_advised, message == refusal && state == "Unknown");
+        add_flattening_class(&mut o, is_default);
+        assert_eq!(deletes(&decide(&o, now()), kinds::VR), expected);
+        if expected {
+            o.replications.clear();
+            let decision = decide(&o, now());
+            let spec = &written(&decision, kinds::VR).unwrap()["spec"];
+            assert_eq!(spec["volumeReplicationClass"], "flatten");
+        }
+    }
+}
