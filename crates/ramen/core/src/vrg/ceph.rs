@@ -39,6 +39,12 @@ pub(super) fn is_copying(replication: &Value) -> bool {
     mentions(replication, &["empty local snapshot timestamp"])
 }
 
+/// Whether a resync has deleted the image. Ceph recreates it when it reaches the other site, and until then csi-addons'
+/// repeated demotion fails.
+pub(super) fn is_being_recreated(replication: &Value) -> bool {
+    replication["spec"]["autoResync"] == true && mentions(replication, &["image not found"])
+}
+
 /// Whether a promotion has timed out, or still holds ceph-csi's lock of the volume.
 pub(super) fn has_timed_out(replication: &Value) -> bool {
     let phrases = ["deadline exceeded", "operation with the given Volume ID"];

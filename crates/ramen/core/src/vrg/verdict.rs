@@ -136,6 +136,10 @@ impl ReplicationRef {
                 let state = "is demoted, and waits for the storage on both sites";
                 return Verdict::Waiting(self.says(state, &[&status["message"]]));
             }
+            if arrived && role == Role::Secondary && ceph::is_being_recreated(answer) {
+                let state = "is demoted, and waits for the storage to recreate the volume from the other site";
+                return Verdict::Waiting(self.says(state, &[&status["message"]]));
+            }
             return Verdict::Failed(self.says(
                 &format!("cannot become {}", role.achieved()),
                 &[&failed["message"], &status["message"]],

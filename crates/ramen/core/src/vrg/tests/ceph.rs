@@ -167,6 +167,24 @@ fn a_demoted_image_without_a_snapshot_time_is_waited_for_and_never_taken_for_a_r
 }
 
 #[test]
+fn a_missing_image_is_waited_for_only_after_a_demotion_that_resyncs() {
+    for (action, state, expected) in [
+        (Action::Failover, "Secondary", "False Progressing"),
+        (Action::Failover, "Primary", "False Error"),
+        (Action::Relocate, "Secondary", "False Error"),
+    ] {
+        let mut o = demoted(action);
+        o.volumes[0]["spec"]["csi"]["driver"] = json!("rbd.csi.ceph.com");
+        o.replications[0]["status"]["state"] = json!(state);
+        let message = "volume 0001 not found: image not found";
+        fail(&mut o.replications[0], "FailedToDemote", message);
+        let decision = decide(&o, now());
+        assert_says(&decision, DATA_READY, expected, &[message]);
+        assert!(!deletes(&decision, kinds::VR), "{action} {state}");
+    }
+}
+
+#[test]
 fn an_error_is_dated_from_its_own_start() {
     let mut o = demoted(Action::Relocate);
     report(&mut o, "Degraded", "True");
