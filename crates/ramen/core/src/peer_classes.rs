@@ -148,10 +148,19 @@ pub(super) fn why_none(clusters: [(&str, &Classes); 2], wanted: Wanted) -> Strin
             [&a.replication, &b.replication],
         ),
     };
+    let without_snapshots = [(first, a, here), (second, b, there)]
+        .into_iter()
+        .find(|(_, of, storage)| !of.snapshot.iter().any(|it| same_storage(it, storage)));
+    let for_volsync = match without_snapshots {
+        Some((cluster, ..)) if !is_offloaded(here) => {
+            format!("; for VolSync, it has no VolumeSnapshotClass with its storageid on {cluster}")
+        }
+        _ => String::new(),
+    };
     let mut sides = [(first, classes[0], here), (second, classes[1], there)].into_iter();
     match sides.find(|(_, classes, storage)| wanted.ids(classes, storage, key).is_empty()) {
         Some((cluster, ..)) => format!(
-            "StorageClass {class} on {cluster} has no {} with its provisioner and storageid, and schedulingInterval {interval:?}, that has the label {key} and matches spec.replicationClassSelector",
+            "StorageClass {class} on {cluster} has no {} with its provisioner and storageid, and schedulingInterval {interval:?}, that has the label {key} and matches spec.replicationClassSelector{for_volsync}",
             kind.kind
         ),
         None => format!(

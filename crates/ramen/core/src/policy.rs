@@ -367,6 +367,10 @@ mod tests {
                 observed("7m", "mirrored", Value::Null),
                 "mirrored on east has no VolumeReplicationClass with its provisioner and storageid, and schedulingInterval \"7m\"",
             ),
+            (
+                observed("7m", "mirrored", Value::Null),
+                "no VolumeSnapshotClass with its storageid on east",
+            ),
             (one_sided, "StorageClass mirrored is missing on west"),
         ] {
             assert!(message(&o).contains(words), "{}", message(&o));

@@ -201,9 +201,41 @@ fn without_peer(o: &Observed, storage: &Value, peers: &[PeerClass]) -> String {
         None if o.vrg.spec.sync.is_some() => format!(
             "no peerClass has StorageClass {class}, so the clusters do not share it (use one DRPC and DRPolicy for shared and one for replicated storage)"
         ),
+        None if is_for_volsync(o, storage) => {
+            let mut snapshot_classes = o.classes.snapshot.iter();
+            let cause = match snapshot_classes.any(|it| same_storage(it, storage)) {
+                true => format!(
+                    "on the other cluster it is missing, or has no VolumeSnapshotClass with its label {STORAGE_ID}"
+                ),
+                false => format!(
+                    "on this cluster it has no VolumeSnapshotClass for VolSync, and no VolumeReplicationClass, with the label {STORAGE_ID}={id}"
+                ),
+            };
+            format!("no peerClass has StorageClass {class}: {cause}")
+        }
         None => format!(
             "no peerClass has StorageClass {class}, so the clusters do not replicate it at this interval"
         ),
+    }
+}
+
+/// Whether only VolSync could replicate a StorageClass, because this cluster has no replication class for its storage.
+fn is_for_volsync(o: &Observed, storage: &Value) -> bool {
+    let mut classes = o.classes.replication.iter();
+    o.may_use_volsync() && !is_offloaded(storage) && !classes.any(|it| same_storage(it, storage))
+}
+
+impl Observed {
+    /// Whether a PVC's StorageClass has no peer class. The VolumeSnapshotClasses must then be read, to name what is missing.
+    pub fn lacks_peer_class(&self) -> bool {
+        let Some(spec) = &self.vrg.spec.async_ else {
+            return false;
+        };
+        let has_peer = |claim: &Pvc| {
+            let mut peers = spec.peer_classes.iter();
+            peers.any(|peer| peer.storage_class_name == claim.class())
+        };
+        self.may_use_volsync() && !self.members().all(has_peer)
     }
 }
 

@@ -53,6 +53,9 @@ pub(super) async fn vrg(
     }
     if o.is_primary() && !o.is_deleted() {
         o.classes = config::replication_classes(&frame.cached()).await?;
+        if o.lacks_peer_class() {
+            o.classes.snapshot = config::classes_of(frame, kinds::SNAPSHOT_CLASS).await?;
+        }
     }
     if o.reads_volsync() {
         Box::pin(super::volsync::observe(frame, &mut o)).await?;

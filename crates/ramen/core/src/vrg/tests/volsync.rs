@@ -432,3 +432,25 @@ fn the_replica_of_a_pvc_that_is_left_out_is_deleted_only_once_its_volume_is_reta
     assert_eq!(written(&decision, kinds::PERSISTENT_VOLUME), None);
     assert!(says(&decision, REPLICAS_RETAINED).contains("PV pv is retained"));
 }
+
+#[test]
+fn a_class_that_never_had_a_peer_names_the_cluster_without_a_snapshot_class() {
+    for (is_here, cluster) in [(false, "on this cluster"), (true, "on the other cluster")] {
+        let mut o = site(Role::Primary, None, "east", json!({}));
+        assert!(!o.lacks_peer_class());
+        o.vrg.spec.async_.as_mut().unwrap().peer_classes[0].storage_class_name = "other".into();
+        o.added.rd_info.clear();
+        o.claims = vec![typed(
+            json!({"metadata": {"namespace": "ns", "name": "data"}, "spec": {"storageClassName": "sc"}}),
+        )];
+        assert!(o.lacks_peer_class());
+        if !is_here {
+            o.classes.snapshot.clear();
+        }
+        let said = says(&decide(&o, now()), DATA_READY);
+        assert!(
+            said.contains(cluster) && said.contains("has no VolumeSnapshotClass"),
+            "{said}"
+        );
+    }
+}
