@@ -1,8 +1,9 @@
 //! `kubectl dr unprotect`.
 
-use farshore_common::words;
+use farshore_common::{conditions, words};
 
 use farshore_api::ramen::DRPlacementControl;
+use farshore_api::ramen::conditions::PEER_READY;
 use farshore_api::testudo::DisasterInstance;
 use farshore_client::dependents;
 use serde_json::Value;
@@ -64,7 +65,7 @@ impl Unprotect {
                 Err(Exit::Usage.because(why))
             });
             let members = Vec::from_iter(inventory.members(object).map(|member| &member.reference));
-            let (old, step, warning) = match object.kind {
+            let (old, step, warnings) = match object.kind {
                 Kind::ProtectionRequest => {
                     return usage("name the VMs of each zone in a command of their own".into());
                 }
@@ -74,7 +75,7 @@ impl Unprotect {
                 Kind::DisasterInstance => (
                     same(inventory.resource::<DisasterInstance>(object)?, Value::Null),
                     "Delete the instance. The application and its standby stay as they are.",
-                    Some("This deletes its syncs and their backups.".to_owned()),
+                    vec!["This deletes its syncs and their backups.".to_owned()],
                 ),
                 Kind::Drpc => {
                     let drpc: &DRPlacementControl = inventory.resource(object)?;
@@ -82,7 +83,8 @@ impl Unprotect {
                     let warning = drpc.global_group().map(|group| {
                         format!("The DRPC stays until all of global group {group} are deleted. Volumes that stay on the group's storage turn read-only at its next failover.")
                     });
-                    (same(drpc, Value::Null), step, warning)
+                    let warnings = warning.into_iter().chain(retained_volumes(drpc));
+                    (same(drpc, Value::Null), step, warnings.collect())
                 }
                 Kind::ProtectionGroup => {
                     let delete = cx.hub.command(&format!(
@@ -103,7 +105,7 @@ impl Unprotect {
             };
             let mut proposal = Proposal::new(name, format!("Stop protecting {name}"));
             proposal.steps.push(step.into());
-            proposal.warnings.extend(warning);
+            proposal.warnings.extend(warnings);
             proposal.writes.push(Write::Delete(old));
             let warnings = dependents::of_workload(&cx.hub.cluster.client, &object.id).await;
             proposal.warnings.extend(warnings);
@@ -118,5 +120,37 @@ impl Unprotect {
             skips_blocked: false,
         };
         submit(&cx.hub, &proposals, how).await
+    }
+}
+
+/// A former primary keeps its volumes until it has become a replica, because they may have writes that never crossed.
+fn retained_volumes(drpc: &DRPlacementControl) -> Option<String> {
+    drpc.primary()?.action?;
+    if conditions::is_true(drpc.conditions(), PEER_READY) {
+        return None;
+    }
+    Some("The old cluster is not a replica yet, so the application's PVs there are retained. They may have writes that were never replicated. Delete them and their volumes when you no longer need that data.".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::fixtures::{condition, drpc};
+    use super::*;
+
+    #[test]
+    fn unprotecting_before_the_resync_has_ended_warns_of_the_retained_volumes() {
+        for (action, peer_ready, expected) in [
+            (json!("Failover"), "False", true),
+            (json!("Failover"), "True", false),
+            (Value::Null, "False", false),
+        ] {
+            let mut shop = drpc("shop");
+            shop["status"]["primary"]["action"] = action;
+            shop["status"]["conditions"] = json!([condition(PEER_READY, peer_ready, "Any", "")]);
+            let shop = serde_json::from_value(shop).unwrap();
+            assert_eq!(retained_volumes(&shop).is_some(), expected);
+        }
     }
 }
