@@ -306,6 +306,24 @@ fn an_instance_on_the_target_must_run_and_is_reprotected_by_its_last_failover() 
 }
 
 #[test]
+fn a_failover_with_accepted_data_loss_reports_no_rpo() {
+    for is_accepted in [false, true] {
+        let mut world = World::new([step("it", &[], apps(&["one"]))]);
+        world.start("Unplanned");
+        world.place("one", "west");
+        if is_accepted {
+            let all = ["Available", "DataLossAccepted"].map(|it| condition(it, "True", "Fine"));
+            world.put(&drpc("one"), json!({ "status": { "conditions": all } }));
+        }
+        world.start_pod("one", "True");
+        world.pass(1);
+        assert_eq!(world.states(), "Completed failover/it=Completed");
+        let loss = world.task("failover/it").data_loss.as_ref().unwrap();
+        assert_eq!(loss.seconds.is_none(), is_accepted);
+    }
+}
+
+#[test]
 fn each_drpc_of_a_step_is_judged_by_itself_and_by_its_pods() {
     fn first_has_arrived(world: &mut World) {
         world.put(

@@ -8,7 +8,9 @@ use farshore_common::{CauseKind, Seen, conditions, meta, words};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
-use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY, PROTECTED, ROLLED_BACK};
+use farshore_ramen_api::conditions::{
+    AVAILABLE, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, ROLLED_BACK,
+};
 use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::meta::annotations::{RELOCATION_TIMEOUT, STEP_TIMEOUT};
 use farshore_ramen_api::{Action as DrAction, DRPlacementControl, DRPolicy};
@@ -265,8 +267,25 @@ pub(super) fn advance(cx: &mut Context, task: &mut Task, all: &[ObjectRef]) -> O
         let is_read = |member: &Member| !matches!(member.drpc, Err(Halt::Wait(_)));
         task.data_loss = data_at_risk(&cx.scope, all).filter(|_| members.iter().all(is_read));
     }
+    if task.action == Action::Failover
+        && let Some(loss) = accepted_loss(cx, &members)
+    {
+        task.data_loss = Some(loss);
+    }
     let tally = tally(cx, task, &members);
     conclude(cx, task, &members, tally)
+}
+
+/// The last sync does not limit the loss of an application that the run has started with `accept-data-loss`.
+fn accepted_loss(cx: &Context, members: &[Member]) -> Option<DataLoss> {
+    members.iter().find_map(|member| {
+        let drpc = member.drpc.as_ref().ok()?;
+        let said = drpc.condition(DATA_LOSS_ACCEPTED)?;
+        (is_own(cx, drpc) && runs_on(drpc, &cx.scope.target.name)).then(|| DataLoss {
+            seconds: None,
+            message: quote(&member.key, Some(&said.message)),
+        })
+    })
 }
 
 /// The pods on the target, as far as the step still waits for them.
@@ -390,7 +409,7 @@ fn conclude(cx: &Context, task: &mut Task, members: &[Member], tally: Tally) -> 
         return Err(Halt::Unchanged(report));
     }
     if task.action == Action::Start {
-        task.data_loss = Some(no_loss());
+        task.data_loss = Some(accepted_loss(cx, members).unwrap_or_else(no_loss));
     }
     Ok(match task.action {
         Action::Stop => format!("The applications on {source} have stopped."),
