@@ -5,11 +5,11 @@ use anyhow::ensure;
 use crate::api::{Api, CORE, is_ready};
 use crate::layout::{self, Cluster, Engine, Node, STORE, STORE_KEYS};
 use crate::shell::{progress, until, user};
-use crate::{daemons, kubevirt, network, nodes, topolvm};
+use crate::{ceph, daemons, kubevirt, network, nodes, topolvm};
 
-/// Starts all clusters for the first time. `install_volsync` is called for each in the story `--volsync`.
+/// Starts all clusters for the first time. `install_storage` is called for each in Ramen's stories with nodes.
 pub async fn create(
-    install_volsync: impl AsyncFn(Cluster) -> anyhow::Result<()>,
+    install_storage: impl AsyncFn(Cluster) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let engine = Engine::current();
     progress(&format!(
@@ -30,8 +30,8 @@ pub async fn create(
     }
     let all = engine.clusters().iter().map(async |&cluster| {
         start_control_plane(cluster).await?;
-        if layout::VOLSYNC.is_set() {
-            install_volsync(cluster).await?;
+        if layout::ramen_has_nodes() {
+            install_storage(cluster).await?;
         } else if cluster != Cluster::Hub {
             let name = cluster.name();
             user(&format!(
@@ -49,7 +49,11 @@ pub async fn create(
         progress(&format!("Cluster {} is ready", cluster.name()));
         anyhow::Ok(())
     });
-    futures::future::try_join_all(all).await.map(drop)
+    futures::future::try_join_all(all).await?;
+    if layout::CEPH.is_set() {
+        ceph::pair().await?;
+    }
+    Ok(())
 }
 
 /// Starts a cluster from what its disks hold.
@@ -93,7 +97,7 @@ pub async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
             "--cluster-signing-cert-file ../pki/ca.crt --cluster-signing-key-file ../pki/ca.key
              --controllers '*,-node-lifecycle-controller'",
         )
-    } else if layout::VOLSYNC.is_set() {
+    } else if layout::ramen_has_nodes() {
         // That controller would evict the pods of the stand-in. Without it, nothing removes a new node's taint.
         (
             "--disable-admission-plugins TaintNodesByCondition",
@@ -123,7 +127,7 @@ pub async fn start_control_plane(cluster: Cluster) -> anyhow::Result<()> {
          --enable-aggregator-routing --kubelet-preferred-address-types InternalIP {server_flags}"
     );
     daemons::start(cluster, "kube-apiserver", &apiserver)?;
-    if layout::VOLSYNC.is_set() {
+    if layout::ramen_has_nodes() {
         start_site_store(cluster)?;
     }
     daemons::start(cluster, "relay", &format!("farshore-bed relay {name}"))?;
@@ -168,6 +172,9 @@ async fn start_the_rest(cluster: Cluster) -> anyhow::Result<()> {
     }
     if cluster != Cluster::Hub && topolvm::is_used() {
         topolvm::start(cluster).await?;
+    }
+    if layout::CEPH.is_set() {
+        ceph::start(cluster).await?;
     }
     if cluster != Cluster::Hub && layout::LIBVIRT.is_set() {
         nodes::run(cluster.first_node(), "/etc/bed/virt-handler.sh").await?;

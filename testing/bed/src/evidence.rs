@@ -103,7 +103,7 @@ async fn print_problems(cluster: Cluster) -> anyhow::Result<()> {
         (Engine::Ramen, Cluster::Hub) => {
             (ramen, &["drclusters", "drpolicies", "drplacementcontrols"])
         }
-        (Engine::Ramen, Cluster::East) if layout::VOLSYNC.is_set() => {
+        (Engine::Ramen, Cluster::East) if layout::ramen_has_nodes() => {
             (ramen, &["drplacementcontrols", "volumereplicationgroups"])
         }
         (Engine::Ramen, _) => (ramen, &["volumereplicationgroups"]),

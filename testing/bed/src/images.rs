@@ -10,7 +10,7 @@ use crate::layout::{self, Engine};
 use crate::packages::{self, Packages};
 use crate::peers::{self, Peers, VELERO};
 use crate::shell::{progress, quote, run};
-use crate::{previous, release, topolvm};
+use crate::{ceph, previous, release, topolvm};
 
 /// The registry that `docs/install/` uses as its example. Nodes have the images already and never contact it.
 pub const REGISTRY: &str = "registry.example:5000/dr";
@@ -125,16 +125,20 @@ async fn testudo_images() -> anyhow::Result<String> {
 
 /// The lines of the image script that build VolSync's mover and the database.
 async fn volsync_images() -> anyhow::Result<String> {
-    let [rsync, postgresql, peers] = [
-        packages::rsync().await?,
-        packages::postgresql().await?,
-        peers::volsync()?,
-    ]
-    .map(|path| quote(&path));
+    let database = database_image().await?;
+    let [rsync, peers] = [packages::rsync().await?, peers::volsync()?].map(|path| quote(&path));
     Ok(format!(
-        "cp {rsync} {postgresql} {peers}/volsync/{{client,server}}.sh own
-        own testudo.Containerfile postgresql docker.io/library/postgres:15-bookworm
+        "cp {rsync} {peers}/volsync/{{client,server}}.sh own
+        {database}
         own Containerfile mover localhost/mover:1"
+    ))
+}
+
+/// The line of the image script that builds PostgreSQL.
+async fn database_image() -> anyhow::Result<String> {
+    Ok(format!(
+        "cp {} own && own testudo.Containerfile postgresql docker.io/library/postgres:15-bookworm",
+        quote(&packages::postgresql().await?)
     ))
 }
 
@@ -162,6 +166,7 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         Engine::SiteRecovery => (PRODUCT, site_recovery_images().await?),
         Engine::Testudo => ("testudo-operator", testudo_images().await?),
         Engine::Ramen if layout::VOLSYNC.is_set() => ("", volsync_images().await?),
+        Engine::Ramen if layout::CEPH.is_set() => ("", database_image().await?),
         // Its one node runs only the application of an exec hook.
         Engine::Ramen => ("", busybox_image("docker.io/library").await?),
     };
@@ -213,6 +218,9 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         let folder = quote(&peers::topolvm()?);
         let copy = format!("cp {folder}/{{hypertopolvm,csi-node-driver-registrar}} root/usr/bin");
         run(&work, &copy).await?;
+    }
+    if layout::CEPH.is_set() {
+        ceph::add_to_node(&work.join("root")).await?;
     }
     let kernel = run(&work, "ls root/lib/modules").await?;
     if let Some(drbd) = &peers.drbd

@@ -41,7 +41,7 @@ impl Engine {
     /// Where there are only the sites, east is the hub. That saves a control plane.
     pub fn clusters(self) -> &'static [Cluster] {
         match self {
-            Self::Ramen if VOLSYNC.is_set() => &Cluster::SITES,
+            Self::Ramen if ramen_has_nodes() => &Cluster::SITES,
             Self::SiteRecovery | Self::Ramen => &Cluster::ALL,
             Self::Testudo => &Cluster::SITES,
         }
@@ -61,8 +61,15 @@ pub const LIBVIRT: Setting = Setting("libvirt");
 pub const APPLICATIONS: Setting = Setting("applications");
 /// Ramen's sites each have a node, TopoLVM and VolSync. There is no Open Cluster Management.
 pub const VOLSYNC: Setting = Setting("volsync");
+/// The same, with Ceph, ceph-csi and csi-addons in place of TopoLVM and VolSync.
+pub const CEPH: Setting = Setting("ceph");
 /// The database's client commits without a pause, so that a power cut meets a write.
 pub const FULL_LOAD: Setting = Setting("full-load");
+
+/// Whether this is a bed of Ramen's with real data: each site has a node, and east is also the hub.
+pub fn ramen_has_nodes() -> bool {
+    VOLSYNC.is_set() || CEPH.is_set()
+}
 
 impl Setting {
     pub fn set(&self) -> std::io::Result<()> {
@@ -108,7 +115,7 @@ impl Cluster {
     pub fn nodes(self) -> impl Iterator<Item = Node> {
         let count = match (Engine::current(), self) {
             (Engine::SiteRecovery, Self::East) if !SINGLE_NODES.is_set() => 2,
-            (Engine::Ramen, Self::West) if VOLSYNC.is_set() => 1,
+            (Engine::Ramen, Self::West) if ramen_has_nodes() => 1,
             (Engine::Testudo, Self::Hub) | (Engine::Ramen, Self::Hub | Self::West) => 0,
             _ => 1,
         };
@@ -219,7 +226,7 @@ pub fn evidence() -> PathBuf {
     cache().join("bed-failure")
 }
 
-/// Whether the running bed is Ramen's. The story `--volsync` only borrows parts of that.
+/// Whether the running bed is Ramen's. The stories `--volsync` and `--ceph` only borrow parts of that.
 pub fn is_ramen_bed() -> bool {
-    Engine::current() == Engine::Ramen && !VOLSYNC.is_set()
+    Engine::current() == Engine::Ramen && !ramen_has_nodes()
 }

@@ -1,6 +1,7 @@
 //! The test bed: clusters with real control planes, and real nodes under QEMU. See `docs/development/test-bed.md`.
 
 mod api;
+mod ceph;
 mod clusters;
 mod crds;
 mod credentials;
@@ -90,6 +91,9 @@ enum Command {
         /// Run Ramen's story with VolSync, TopoLVM and PostgreSQL in place of the main one
         #[arg(long, group = "story")]
         volsync: bool,
+        /// Run Ramen's story with Ceph's mirroring and PostgreSQL in place of the main one
+        #[arg(long, group = "story")]
+        ceph: bool,
         /// Measure Ramen beside the original operator in place of the story
         #[arg(long, group = "story")]
         benchmark: bool,
@@ -183,6 +187,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             maintenance,
             applications,
             volsync,
+            ceph,
             benchmark,
             keep,
             from,
@@ -199,6 +204,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (maintenance, Variant::Maintenance),
                 (applications, Variant::Applications),
                 (volsync, Variant::VolSync),
+                (ceph, Variant::Ceph),
                 (benchmark, Variant::Benchmark),
             ]
             .into_iter()
@@ -233,6 +239,9 @@ async fn run(command: Command) -> anyhow::Result<()> {
         Command::Create if layout::is_ramen_bed() => {
             evidence::on_failure(ramen_bed::create().await).await
         }
+        Command::Create if layout::CEPH.is_set() => {
+            evidence::on_failure(clusters::create(ceph::install).await).await
+        }
         Command::Create => evidence::on_failure(clusters::create(volsync::install).await).await,
         Command::Story { steps } => evidence::on_failure(stories::run(&steps).await).await,
         Command::Relay { cluster } => relay::serve(cluster).await,
@@ -265,6 +274,7 @@ async fn test(
             Variant::Libvirt => peers::libvirt().map(|_| Some(layout::LIBVIRT))?,
             Variant::Applications => peers::topolvm().map(|_| Some(layout::APPLICATIONS))?,
             Variant::VolSync => peers::volsync().map(|_| Some(layout::VOLSYNC))?,
+            Variant::Ceph => peers::ceph().map(|_| Some(layout::CEPH))?,
             _ => None,
         };
         claim(build.engine, variant).await?;
@@ -283,7 +293,8 @@ async fn test(
         ensure!(
             (variant == Variant::Applications) == layout::APPLICATIONS.is_set()
                 && (variant == Variant::Libvirt) == layout::LIBVIRT.is_set()
-                && (variant == Variant::VolSync) == layout::VOLSYNC.is_set(),
+                && (variant == Variant::VolSync) == layout::VOLSYNC.is_set()
+                && (variant == Variant::Ceph) == layout::CEPH.is_set(),
             "--from: the running bed is for another story"
         );
     }
@@ -312,14 +323,10 @@ async fn test(
 
 /// Checks that a bed can start, and creates its folder, so that no second one does.
 async fn claim(engine: Engine, variant: Variant) -> anyhow::Result<()> {
-    packages::check(
-        engine,
-        variant == Variant::Libvirt,
-        variant == Variant::VolSync,
-    )
-    .await?;
-    // That story has other peers than its engine, and `test` has checked them.
-    if variant != Variant::VolSync {
+    let ramen_has_nodes = matches!(variant, Variant::VolSync | Variant::Ceph);
+    packages::check(engine, variant == Variant::Libvirt, ramen_has_nodes).await?;
+    // These stories have other peers than their engine, and `test` has checked them.
+    if !ramen_has_nodes {
         Peers::from_environment()?.summary(engine).await?;
     }
     fs::create_dir_all(layout::packages())?;

@@ -29,7 +29,7 @@ pub async fn create() -> anyhow::Result<()> {
         // The database's client is outside the nodes, and uses its Service.
         if Engine::current() == Engine::Testudo
             || layout::LIBVIRT.is_set()
-            || layout::VOLSYNC.is_set()
+            || layout::ramen_has_nodes()
         {
             let services = node.cluster.service_prefix();
             writeln!(script, "inside route add {services}.0/24 via {address}")?;

@@ -26,7 +26,7 @@ const DEBIAN: &str = "mmdebstrap --quiet --variant=apt --dpkgopt='path-exclude=/
                       --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*'";
 
 /// Names everything that this machine lacks, with the command that installs it.
-pub async fn check(engine: Engine, has_linux_guest: bool, has_volsync: bool) -> anyhow::Result<()> {
+pub async fn check(engine: Engine, has_linux_guest: bool, ramen_has_nodes: bool) -> anyhow::Result<()> {
     let here = layout::repository();
     let found = async |program: &str| run(here, &format!("command -v {program}")).await.is_ok();
     let mut problems = Vec::new();
@@ -42,7 +42,7 @@ pub async fn check(engine: Engine, has_linux_guest: bool, has_volsync: bool) -> 
     if engine == Engine::Testudo {
         tools.extend([client, ("openssl", "openssl")]);
     }
-    if has_volsync {
+    if ramen_has_nodes {
         tools.push(client);
     }
     if has_linux_guest {
@@ -143,6 +143,14 @@ pub async fn rsync() -> anyhow::Result<PathBuf> {
     let rsync =
         format!("{DEBIAN} --format=tar --include=rsync,stunnel4,python3-minimal bookworm out");
     once("rsync.tar", "rsync and stunnel", &rsync).await
+}
+
+/// A root file system with Debian's Ceph.
+pub async fn ceph() -> anyhow::Result<PathBuf> {
+    let ceph = format!(
+        "{DEBIAN} --format=directory --include=ceph-mon,ceph-mgr,ceph-osd,rbd-mirror bookworm out"
+    );
+    once("ceph", "Ceph", &ceph).await
 }
 
 /// The root file system of the Linux guest, without a kernel.

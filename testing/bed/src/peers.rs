@@ -32,6 +32,14 @@ pub const RAMEN: [&str; 8] = [
 /// What runs outside the nodes on the bed with VolSync, besides TopoLVM.
 pub const BESIDE_VOLSYNC: [&str; 3] = ["volsync-manager", "velero", "velero-plugin-for-aws"];
 
+/// The programs of the pods outside the nodes on the bed with Ceph.
+pub const BESIDE_CEPH: [&str; 4] = [
+    "csi-addons-manager",
+    "csi-addons-sidecar",
+    "velero",
+    "velero-plugin-for-aws",
+];
+
 pub struct Peers {
     /// The folder with virt-api and virt-controller.
     pub kubevirt: Option<PathBuf>,
@@ -88,6 +96,9 @@ impl Peers {
         }
         if layout::VOLSYNC.is_set() {
             return Ok("real VolSync, TopoLVM, Velero and MinIO; PostgreSQL; a stand-in for load balancers".into());
+        }
+        if layout::CEPH.is_set() {
+            return Ok("real Ceph, ceph-csi, csi-addons, Velero and MinIO; PostgreSQL".into());
         }
         if engine == Engine::Ramen {
             ramen()?;
@@ -159,6 +170,18 @@ pub fn volsync() -> anyhow::Result<PathBuf> {
         "volsync/crds.yaml",
     ];
     required("this story", &[BESIDE_VOLSYNC, files].concat())
+}
+
+/// The folder with ceph-csi, csi-addons and Velero.
+pub fn ceph() -> anyhow::Result<PathBuf> {
+    Peers::from_environment()?.upstream_crds()?;
+    let files = [
+        "cephcsi",
+        "csi-provisioner",
+        "csi-node-driver-registrar",
+        "csi-addons/crds.yaml",
+    ];
+    required("this story", &[BESIDE_CEPH, files].concat())
 }
 
 /// The folder with TopoLVM, KubeVirt's controllers and DRBD 9.

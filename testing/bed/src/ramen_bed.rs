@@ -73,6 +73,8 @@ pub async fn link_programs() -> anyhow::Result<()> {
     let state = layout::state();
     let (folder, names) = if layout::is_ramen_bed() {
         (peers::ramen()?, &peers::RAMEN[..])
+    } else if layout::CEPH.is_set() {
+        (peers::ceph()?, &peers::BESIDE_CEPH[..])
     } else {
         (peers::volsync()?, &peers::BESIDE_VOLSYNC[..])
     };

@@ -1,6 +1,6 @@
 //! Stands in for the scheduler and a kubelet on Ramen's bed. A pod of an operator or a peer becomes a process with the
 //! pod's command, environment and ServiceAccount. Any other pod only turns ready, once its volumes can be mounted.
-//! With VolSync, those other pods are left to the real scheduler and node.
+//! With VolSync or Ceph, those other pods are left to the real scheduler and node.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -69,7 +69,7 @@ impl Kubelet<'_> {
             });
             bound.collect()
         };
-        let is_own = !layout::VOLSYNC.is_set() || command(pod).is_some();
+        let is_own = !layout::ramen_has_nodes() || command(pod).is_some();
         if node.is_empty() && is_own && volumes().is_some() {
             let binding = json!({"metadata": {"name": name(pod)}, "target": {"name": NODE}});
             return self.api.ensure(&format!("{own}/binding"), binding).await;
@@ -89,7 +89,12 @@ impl Kubelet<'_> {
             let process = self.start(pod, &command).await?;
             self.processes.insert(uid(pod).into(), process);
         }
-        if pod["status"]["phase"] == "Running" {
+        // The stand-in for the storage's sidecar has no process here, and listens on the gateway.
+        let address = match self.processes.get(uid(pod)) {
+            Some(process) => format!("10.77.{}.{}", self.cluster as u8, process.host),
+            None => GATEWAY.to_owned(),
+        };
+        if pod["status"]["phase"] == "Running" && pod["status"]["podIP"] == address {
             return Ok(());
         }
         let array = Array::read()?;
@@ -100,9 +105,7 @@ impl Kubelet<'_> {
             return Ok(());
         }
         let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": format!("{:.0}", now())});
-        // The only pod that is called is the storage's sidecar, which listens there.
-        let status =
-            json!({"status": {"phase": "Running", "podIP": GATEWAY, "conditions": [ready]}});
+        let status = json!({"status": {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}], "conditions": [ready]}});
         self.api.patch(&format!("{own}/status"), status).await
     }
 

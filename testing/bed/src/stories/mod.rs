@@ -8,7 +8,8 @@ mod testudo;
 use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 
-use self::ramen::volsync;
+pub use self::ramen::shop::manual;
+use self::ramen::{ceph, volsync};
 use self::site_recovery::libvirt;
 use self::testudo::applications;
 use crate::layout::{self, Engine};
@@ -29,6 +30,7 @@ pub enum Variant {
     Maintenance,
     Applications,
     VolSync,
+    Ceph,
     Benchmark,
 }
 
@@ -56,6 +58,8 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         (Engine::Testudo, Variant::Applications) => names(applications::Step::value_variants()),
         (_, Variant::Applications) => bail!("--applications: only Testudo has that story"),
         (Engine::Ramen, Variant::VolSync) => names(volsync::Step::value_variants()),
+        (Engine::Ramen, Variant::Ceph) => names(ceph::Step::value_variants()),
+        (_, Variant::Ceph) => bail!("--ceph: only Ramen has that story"),
         (_, Variant::VolSync) => bail!("--volsync: only Ramen has that story"),
         (Engine::SiteRecovery, Variant::Libvirt | Variant::DeletedNamespace | Variant::Backup) => {
             names(libvirt::steps(variant))
@@ -98,6 +102,7 @@ pub async fn run(steps: &[String]) -> anyhow::Result<()> {
             }
             Engine::Testudo => testudo::take(step(name)?).await,
             Engine::Ramen if layout::VOLSYNC.is_set() => volsync::take(step(name)?).await,
+            Engine::Ramen if layout::CEPH.is_set() => ceph::take(step(name)?).await,
             Engine::Ramen => ramen::take(step(name)?).await,
         };
         taken.with_context(|| format!("step {name}"))?;

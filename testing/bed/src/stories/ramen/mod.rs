@@ -4,11 +4,13 @@
 mod app;
 mod apps;
 mod benchmark;
+pub mod ceph;
 mod comparison;
 mod exec_hook;
 mod fence;
 mod products;
 mod requests;
+pub mod shop;
 mod takeover;
 pub mod volsync;
 mod world;

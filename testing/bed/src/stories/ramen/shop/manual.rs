@@ -1,4 +1,4 @@
-//! The manual's manifests and commands for this story.
+//! The manual's manifests and commands for the stories with a shop.
 
 use anyhow::Context;
 
@@ -7,6 +7,7 @@ use crate::shell::{command, progress, user};
 
 const PAGES: &str = concat!(
     include_str!("../../../../docs/ramen/volsync.md"),
+    include_str!("../../../../docs/ramen/ceph.md"),
     include_str!("../../../../docs/ramen/protect.md"),
     include_str!("../../../../docs/ramen/resources.md"),
     include_str!("../../../../docs/ramen/test.md"),
@@ -14,7 +15,9 @@ const PAGES: &str = concat!(
     include_str!("../../../../docs/ramen/unprotect.md"),
 );
 // A text that identifies each block.
-const CLASSES: &str = "kind: VolumeSnapshotClass";
+pub const VOLSYNC_CLASSES: &str = "kind: VolumeSnapshotClass";
+pub const CEPH_CLASSES: &str = "provisioner: rbd.csi.ceph.com";
+pub const CEPH_MAPPING: &str = "clusterIDMapping";
 const POLICY: &str = "kind: DRPolicy";
 pub const WAIT: &str = "dr wait drpc/shop";
 pub const TEST: &str = "dr test drpc/shop --wait";
@@ -23,7 +26,7 @@ pub const RELOCATE: &str = "dr failover drpc/shop --to west";
 pub const FAIL_OVER: &str = "--to east --type unplanned";
 pub const UNPROTECT: &str = "dr unprotect drpc/billing";
 
-fn block(text: &str) -> anyhow::Result<&'static str> {
+pub fn block(text: &str) -> anyhow::Result<&'static str> {
     let mut blocks = PAGES.split("```").skip(1).step_by(2);
     let found = blocks.find(|block| block.contains(text));
     let (_language, lines) = found
@@ -32,14 +35,15 @@ fn block(text: &str) -> anyhow::Result<&'static str> {
     Ok(lines)
 }
 
-/// Creates the classes, which the page has for east.
-pub async fn create_classes(site: Cluster) -> anyhow::Result<()> {
-    apply(site, &block(CLASSES)?.replace("east", site.name())).await
+/// Creates the classes, which the page has for east, with a shorter interval than the page's.
+pub async fn create_classes(site: Cluster, text: &str, interval: &str) -> anyhow::Result<()> {
+    let classes = block(text)?.replace("east", site.name());
+    apply(site, &classes.replace("5m", interval)).await
 }
 
 /// Pairs the clusters, with a shorter interval than the page's.
-pub async fn create_policy() -> anyhow::Result<()> {
-    apply(Cluster::East, &block(POLICY)?.replace("5m", "2m")).await
+pub async fn create_policy(interval: &str) -> anyhow::Result<()> {
+    apply(Cluster::East, &block(POLICY)?.replace("5m", interval)).await
 }
 
 async fn apply(site: Cluster, manifest: &str) -> anyhow::Result<()> {
@@ -68,9 +72,10 @@ mod tests {
 
     #[test]
     fn the_pages_have_the_blocks_that_the_bed_uses() {
-        for text in [CLASSES, POLICY] {
+        for text in [VOLSYNC_CLASSES, CEPH_CLASSES, POLICY] {
             assert!(block(text).unwrap().starts_with("apiVersion"), "{text}");
         }
+        serde_json::from_str::<serde_json::Value>(block(CEPH_MAPPING).unwrap()).unwrap();
         for text in [WAIT, TEST, CLEAN_UP, RELOCATE, FAIL_OVER, UNPROTECT] {
             assert!(block(text).unwrap().starts_with("kubectl dr"), "{text}");
         }
