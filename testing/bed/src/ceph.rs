@@ -107,7 +107,8 @@ pub async fn pair() -> anyhow::Result<()> {
 pub async fn start(site: Cluster) -> anyhow::Result<()> {
     start_ceph(site)?;
     start_mirror(site)?;
-    let controller = "--type rbd --controllerserver --nodeid stand-in";
+    let controller =
+        "--type rbd --drivername rbd.csi.ceph.com --controllerserver --nodeid stand-in";
     start_inside(site, "cephcsi", controller)?;
     let generator = format!(
         "{ENTER} env KUBECONFIG=/pods.kubeconfig cephcsi --type controller --drivername rbd.csi.ceph.com --drivernamespace ceph-csi"
