@@ -116,7 +116,7 @@ pub async fn start(site: Cluster) -> anyhow::Result<()> {
     daemons::start(site, "omap-generator", &generator)?;
     let provisioner = format!(
         "{}/csi-provisioner --kubeconfig admin.kubeconfig --csi-address \"$PWD/ceph/tmp/csi.sock\" --timeout 3m
-         --extra-create-metadata --default-fstype ext4",
+         --immediate-topology=false --extra-create-metadata --default-fstype ext4",
         quote(&peers::ceph()?)
     );
     daemons::start(site, "csi-provisioner", &provisioner)?;
