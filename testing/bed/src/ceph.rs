@@ -4,15 +4,13 @@
 use std::fs;
 use std::path::Path;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
 use crate::api::{Api, items};
 use crate::layout::{self, Cluster};
-use crate::peers::{self, Peers};
-use crate::shell::{quote, run, until, user};
-use crate::stories::manual;
-use crate::{crds, daemons, nodes, packages, ramen_bed};
+use crate::shell::{quote, run, until};
+use crate::{daemons, nodes, packages, peers};
 
 /// The pool that the manual's StorageClass names.
 const POOL: &str = "replicapool";
@@ -34,8 +32,8 @@ pub async fn add_to_node(root: &Path) -> anyhow::Result<()> {
     run(root, &script).await.map(drop)
 }
 
-/// Creates the site's Ceph cluster with its pool, and the objects of the driver, csi-addons and Velero.
-pub async fn install(site: Cluster) -> anyhow::Result<()> {
+/// Creates the site's Ceph cluster with its pool. Returns the key of the driver's user.
+pub async fn create(site: Cluster) -> anyhow::Result<String> {
     let (name, address) = (site.name(), site.address());
     let [ceph, peers] = [packages::ceph().await?, peers::ceph()?].map(|path| quote(&path));
     let format = format!(
@@ -56,26 +54,8 @@ pub async fn install(site: Cluster) -> anyhow::Result<()> {
     let mirroring =
         format!("rbd pool init {POOL} && rbd mirror pool enable --site-name {name} {POOL} image");
     inside(site, &mirroring).await?;
-
-    let upstream = quote(Peers::from_environment()?.upstream_crds()?);
-    user(&format!(
-        "kubectl --context {name} create --validate=false -f {upstream}/velero -f {peers}/csi-addons/crds.yaml"
-    ))
-    .await?;
-    crds::complete(&Api::new(site, "admin").await?, &[]).await?;
-    for file in ["cluster.yaml", "ceph.yaml"] {
-        ramen_bed::apply(site, file).await?;
-    }
-    let key = inside(
-        site,
-        "ceph-authtool /etc/ceph/keyring --print-key --name client.csi",
-    )
-    .await?;
-    user(&format!(
-        "kubectl --context {name} -n ceph-csi create secret generic csi-rbd-secret --from-literal userID=csi --from-literal userKey={key}"
-    ))
-    .await?;
-    ramen_bed::install_velero(site).await
+    let key = "ceph-authtool /etc/ceph/keyring --print-key --name client.csi";
+    inside(site, key).await
 }
 
 /// The files of ceph-csi's ConfigMap, by their paths below the root.
@@ -90,9 +70,16 @@ fn driver_config(site: Cluster) -> anyhow::Result<[(&'static str, String); 2]> {
         ),
         (
             "etc/ceph-csi-config/cluster-mapping.json",
-            manual::block(manual::CEPH_MAPPING)?.into(),
+            mapping()?.into(),
         ),
     ])
+}
+
+/// The manual's `cluster-mapping.json`.
+fn mapping() -> anyhow::Result<&'static str> {
+    let mut lines = include_str!("../../../docs/ramen/ceph.md").lines();
+    let found = lines.find(|line| line.starts_with("[{\"clusterIDMapping\""));
+    found.context("docs/ramen/ceph.md has no mapping")
 }
 
 /// Makes the two pools peers, in both directions.
@@ -172,4 +159,12 @@ fn start_inside(site: Cluster, program: &str, arguments: &str) -> anyhow::Result
 async fn inside(site: Cluster, script: &str) -> anyhow::Result<String> {
     let command = format!("{ENTER} timeout 5m sh -ec '{script}'");
     run(&site.folder(), &command).await
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_the_mapping() {
+        serde_json::from_str::<serde_json::Value>(super::mapping().unwrap()).unwrap();
+    }
 }

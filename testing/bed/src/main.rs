@@ -240,7 +240,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             evidence::on_failure(ramen_bed::create().await).await
         }
         Command::Create if layout::CEPH.is_set() => {
-            evidence::on_failure(clusters::create(ceph::install).await).await
+            evidence::on_failure(clusters::create(ramen_bed::install_ceph).await).await
         }
         Command::Create => evidence::on_failure(clusters::create(volsync::install).await).await,
         Command::Story { steps } => evidence::on_failure(stories::run(&steps).await).await,

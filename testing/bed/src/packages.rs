@@ -26,7 +26,11 @@ const DEBIAN: &str = "mmdebstrap --quiet --variant=apt --dpkgopt='path-exclude=/
                       --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*'";
 
 /// Names everything that this machine lacks, with the command that installs it.
-pub async fn check(engine: Engine, has_linux_guest: bool, ramen_has_nodes: bool) -> anyhow::Result<()> {
+pub async fn check(
+    engine: Engine,
+    has_linux_guest: bool,
+    ramen_has_nodes: bool,
+) -> anyhow::Result<()> {
     let here = layout::repository();
     let found = async |program: &str| run(here, &format!("command -v {program}")).await.is_ok();
     let mut problems = Vec::new();

@@ -11,7 +11,7 @@ use crate::layout::{self, Cluster, STORE_KEYS};
 use crate::peers::{self, Peers};
 use crate::shell::{progress, quote, until, user};
 use crate::stand_ins::array;
-use crate::{clusters, crds, daemons, packages};
+use crate::{ceph, clusters, crds, daemons, packages};
 
 const HUB_KINDS: [crds::Kinds; 6] = [
     (
@@ -153,6 +153,26 @@ pub async fn power_on(cluster: Cluster) -> anyhow::Result<()> {
     }
     let stand_ins = format!("farshore-bed stand-ins {}", cluster.name());
     daemons::start(cluster, "stand-ins", &stand_ins)
+}
+
+/// Creates a site's Ceph, and the objects of ceph-csi, csi-addons and Velero.
+pub async fn install_ceph(site: Cluster) -> anyhow::Result<()> {
+    let (name, key) = (site.name(), ceph::create(site).await?);
+    let peers = quote(&peers::ceph()?);
+    let upstream = quote(Peers::from_environment()?.upstream_crds()?);
+    user(&format!(
+        "kubectl --context {name} create --validate=false -f {upstream}/velero -f {peers}/csi-addons/crds.yaml"
+    ))
+    .await?;
+    crds::complete(&Api::new(site, "admin").await?, &[]).await?;
+    for file in ["cluster.yaml", "ceph.yaml"] {
+        apply(site, file).await?;
+    }
+    user(&format!(
+        "kubectl --context {name} -n ceph-csi create secret generic csi-rbd-secret --from-literal userID=csi --from-literal userKey={key}"
+    ))
+    .await?;
+    install_velero(site).await
 }
 
 /// Deploys Velero, and creates the site's bucket.

@@ -8,7 +8,6 @@ mod testudo;
 use anyhow::{Context, anyhow, bail};
 use clap::ValueEnum;
 
-pub use self::ramen::shop::manual;
 use self::ramen::{ceph, volsync};
 use self::site_recovery::libvirt;
 use self::testudo::applications;

@@ -10,7 +10,7 @@ mod exec_hook;
 mod fence;
 mod products;
 mod requests;
-pub mod shop;
+mod shop;
 mod takeover;
 pub mod volsync;
 mod world;

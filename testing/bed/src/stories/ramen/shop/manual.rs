@@ -17,7 +17,6 @@ const PAGES: &str = concat!(
 // A text that identifies each block.
 pub const VOLSYNC_CLASSES: &str = "kind: VolumeSnapshotClass";
 pub const CEPH_CLASSES: &str = "provisioner: rbd.csi.ceph.com";
-pub const CEPH_MAPPING: &str = "clusterIDMapping";
 const POLICY: &str = "kind: DRPolicy";
 pub const WAIT: &str = "dr wait drpc/shop";
 pub const TEST: &str = "dr test drpc/shop --wait";
@@ -26,7 +25,7 @@ pub const RELOCATE: &str = "dr failover drpc/shop --to west";
 pub const FAIL_OVER: &str = "--to east --type unplanned";
 pub const UNPROTECT: &str = "dr unprotect drpc/billing";
 
-pub fn block(text: &str) -> anyhow::Result<&'static str> {
+fn block(text: &str) -> anyhow::Result<&'static str> {
     let mut blocks = PAGES.split("```").skip(1).step_by(2);
     let found = blocks.find(|block| block.contains(text));
     let (_language, lines) = found
@@ -75,7 +74,6 @@ mod tests {
         for text in [VOLSYNC_CLASSES, CEPH_CLASSES, POLICY] {
             assert!(block(text).unwrap().starts_with("apiVersion"), "{text}");
         }
-        serde_json::from_str::<serde_json::Value>(block(CEPH_MAPPING).unwrap()).unwrap();
         for text in [WAIT, TEST, CLEAN_UP, RELOCATE, FAIL_OVER, UNPROTECT] {
             assert!(block(text).unwrap().starts_with("kubectl dr"), "{text}");
         }
