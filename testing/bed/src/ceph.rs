@@ -101,8 +101,9 @@ pub async fn start(site: Cluster) -> anyhow::Result<()> {
         "{ENTER} env KUBECONFIG=/pods.kubeconfig cephcsi --type controller --drivername rbd.csi.ceph.com --drivernamespace ceph-csi"
     );
     daemons::start(site, "omap-generator", &generator)?;
+    // The variable, which names the hub, would override the flag `--kubeconfig`.
     let provisioner = format!(
-        "{}/csi-provisioner --kubeconfig admin.kubeconfig --csi-address \"$PWD/ceph/tmp/csi.sock\" --timeout 3m
+        "KUBECONFIG=admin.kubeconfig {}/csi-provisioner --csi-address \"$PWD/ceph/tmp/csi.sock\" --timeout 3m
          --immediate-topology=false --extra-create-metadata --default-fstype ext4",
         quote(&peers::ceph()?)
     );

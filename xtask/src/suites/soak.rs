@@ -198,6 +198,13 @@ pub(super) const PARTS: &[Part] = &[
     )
     .tools(&["curl"])
     .peer("FARSHORE_PEERS/volsync-manager"),
+    Part::new(
+        "bed-ramen/ceph",
+        "PostgreSQL on real Ceph, mirrored by rbd-mirror",
+        |shell| bed(shell, "ramen --ceph"),
+    )
+    .tools(&["curl"])
+    .peer("FARSHORE_PEERS/cephcsi"),
 ];
 
 const CRASH_POINTS: [&str; 3] = [

@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use super::shop::{self, manual};
 use crate::api::{condition, text};
 use crate::layout::Cluster::{East, West};
-use crate::shell::{progress, until, until_every};
+use crate::shell::{now, progress, until, until_every};
 use crate::stories::database::{Database, SHOP, client, ledger};
 use crate::{ceph, nodes};
 
@@ -38,16 +38,26 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::Install => shop::install(INTERVAL).await,
         Step::Protect => shop::protect("ceph-drpc.yaml").await,
         Step::Relocate => shop::relocate().await,
-        Step::LoseSite => {
-            shop::protected_on_west().await?;
-            shop::lose_west().await
-        }
+        Step::LoseSite => lose_west_between_transfers().await,
         Step::Failover => shop::fail_over().await,
         Step::SiteReturns | Step::SiteReturnsAgain => shop::west_returns().await,
         Step::Failback => fail_back().await,
         Step::LoseSiteInTransfer => lose_west_in_transfer().await,
         Step::FailoverInTransfer => tokio::try_join!(shop::fail_over(), free_promotion()).map(drop),
     }
+}
+
+async fn lose_west_between_transfers() -> anyhow::Result<()> {
+    shop::protected_on_west().await?;
+    // Ceph takes its snapshots on the minute. That is also when csi-addons reports the previous one.
+    until("a pause between two transfers", async || {
+        let second = now().as_second() % 60;
+        ensure!((25..45).contains(&second), "a snapshot is recent or due");
+        ensure!(!ceph::is_receiving(East).await?, "east still receives one");
+        Ok(())
+    })
+    .await?;
+    shop::lose_west().await
 }
 
 /// Relocates to west, whose image must have lost the rows that the failover has discarded.
