@@ -84,6 +84,8 @@ pub struct Vendor {
     pub maintenance: bool,
     /// For the class `sc-ceph`: a forced promotion does not hang on a broken transfer. Transfers go on all the same.
     pub rbd_mirror_stopped: bool,
+    /// For the class `sc-ceph`: no released PV is deleted.
+    pub provisioner_stopped: bool,
 }
 
 /// What a driver tells of the handles on the other site. The array uses the same on both.
@@ -117,6 +119,7 @@ impl Default for Vendor {
             list_claims: true,
             maintenance: true,
             rbd_mirror_stopped: false,
+            provisioner_stopped: false,
         }
     }
 }

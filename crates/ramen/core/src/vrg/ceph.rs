@@ -9,6 +9,10 @@ pub(super) const STOP_MIRROR: &str = "Ceph's forced promotion hangs if the other
 /// For a volume that [`needs_flattening`].
 pub(super) const FLATTEN: &str = "Ceph mirrors a cloned or restored volume only with the class parameter flattenMode: force. Parameters are immutable, so create a second VolumeReplicationClass with it on both sites, and annotate that with replication.storage.openshift.io/is-default-class=true. Ramen then recreates the VolumeReplication";
 
+/// For a released PV that stands in the way of a promotion. Ramen does not take it back by itself: a deletion that is still
+/// under way would then destroy the promoted image.
+pub(super) const RETAIN_VOLUME: &str = "ceph-csi deletes the PV of a replica only while the other site is primary. If this lasts, stop its provisioner, set the PV's reclaim policy to Retain, and start the provisioner again";
+
 /// Whether a PV is an image of Ceph RBD. Rook puts its namespace in front of the driver's name.
 pub(super) fn is_rbd(volume: &Value) -> bool {
     text(&volume["spec"]["csi"]["driver"]).ends_with("rbd.csi.ceph.com")

@@ -18,7 +18,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::replication::{ReplicationRef, group_of};
-use super::{Observed, POLL, Pass, classify, first_sync, left_out, localize, pvc, volsync};
+use super::{Observed, POLL, Pass, ceph, classify, first_sync, left_out, localize, pvc, volsync};
 use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
 use crate::stored::{self, Pvc, Stored};
@@ -123,7 +123,11 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         return fail(pass, list(&conflicts), next);
     }
     if !coming.is_empty() {
-        let wait = Problem::new("Restoring PVs/PVCs", list(&coming));
+        let mut wait = Problem::new("Restoring PVs/PVCs", list(&coming));
+        let mut volumes = claims.iter().filter_map(|claim| o.volume(claim));
+        if volumes.any(|volume| ceph::is_rbd(volume) && awaits_provisioner(volume)) {
+            wait = wait.advise(ceph::RETAIN_VOLUME);
+        }
         pass.wait(CLUSTER_DATA_READY, "Progressing", wait);
         return false;
     }
@@ -152,6 +156,11 @@ pub(super) fn run(pass: &mut Pass) -> bool {
         left_out::forget_restored(pass, stored);
     }
     true
+}
+
+/// Whether a PV has lost its PVC, and its provisioner has yet to delete it.
+fn awaits_provisioner(volume: &Value) -> bool {
+    volume["status"]["phase"] == "Released" && pvc::is_reclaimed(volume) && !is_deleted(volume)
 }
 
 fn fail(pass: &mut Pass, by: String, next: &str) -> bool {

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use super::{
-    Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, bytes, claims_of, ensure, key,
+    Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, bytes, ceph, claims_of, ensure, key,
     set_finalizer,
 };
 use crate::classes::{PROVISIONER, STRETCHED};
@@ -74,6 +74,7 @@ impl Simulator for Binder {
                 }
                 PVC => self.claim(key, &object).await,
                 _ if self.site.shared && object["spec"]["csi"]["driver"] != PROVISIONER => Ok(None),
+                _ if ceph::keeps_released(&self.site, &object) => Ok(Some(RETRY)),
                 _ => self.volume(&object).await.map(|()| None),
             }
         })

@@ -26,6 +26,24 @@ pub(super) fn manages(replication: &Value) -> bool {
     text(&replication["spec"]["volumeReplicationClass"]).starts_with(CEPH)
 }
 
+/// A secondary image must be replaying, which it is from the first byte of a copy on.
+fn allows_deletion(image: Image) -> bool {
+    let is_secondary = image.role == Some(Role::Secondary) || image.is_receiving;
+    !is_secondary || image.has_primary_peer
+}
+
+/// Whether a released PV stays although its reclaim policy is Delete.
+pub(super) fn keeps_released(site: &Site, volume: &Value) -> bool {
+    let spec = &volume["spec"];
+    let is_due = text(&spec["storageClassName"]).starts_with(CEPH)
+        && spec["persistentVolumeReclaimPolicy"] == "Delete"
+        && volume["status"]["phase"] == "Released";
+    let handle = text(&spec["csi"]["volumeHandle"]);
+    is_due
+        && (site.setting.vendor(site.name).provisioner_stopped
+            || !allows_deletion(site.array.image(site.name, handle)))
+}
+
 /// One VolumeReplication, whose spec is `age` old.
 pub(super) struct Request<'a> {
     pub site: &'a Site,
@@ -43,11 +61,8 @@ impl Request<'_> {
         self.site.array.image(self.site.name, self.handle())
     }
 
-    /// A secondary image must be replaying, which it is from the first byte of a copy on.
     pub fn allows_deletion(&self) -> bool {
-        let image = self.image();
-        let is_secondary = image.role == Some(Role::Secondary) || image.is_receiving;
-        !is_secondary || image.has_primary_peer
+        allows_deletion(self.image())
     }
 
     /// `None` while the call has not returned.

@@ -136,6 +136,40 @@ async fn a_relocation_waits_for_a_last_transfer_that_begins_late_in_virtual_time
     user.settled(from_ref(&app), "Relocated").await
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_old_pv_that_ceph_cannot_delete_names_its_remedy_in_virtual_time() -> Result<()> {
+    let (user, app) = protected().await?;
+    let set_provisioner = |running: bool| {
+        user.ramen
+            .set_vendor("east", |vendor| vendor.provisioner_stopped = !running);
+    };
+    let volume = user.volume("east", &app).await?;
+    set_provisioner(false);
+    user.relocate(from_ref(&app), "west").await?;
+    user.ask(&app, "Relocate", "east").await?;
+    let remedy = ["is still being deleted", "reclaim policy to Retain"];
+    user.hears(&app, "Available", "False", &remedy).await?;
+    // West is demoted by now, so the provisioner's return does not help.
+    set_provisioner(true);
+    pass(120).await;
+    assert!(tells(
+        &user.drpc(&app).await?,
+        "Available",
+        "False",
+        &remedy
+    ));
+
+    let patch = json!({
+        "metadata": {"annotations": {"volumereplicationgroups.ramendr.openshift.io/vr-retained": "retained"}},
+        "spec": {"persistentVolumeReclaimPolicy": "Retain"},
+    });
+    let volumes = user.objects("east", PV, "");
+    volumes.patch(name_of(&volume), patch).await?;
+    user.runs(&app, "east").await?;
+    user.lost_nothing(&app, "east");
+    user.settled(from_ref(&app), "Relocated").await
+}
+
 async fn resize(user: &CheckedUser, app: &App, size: &str) -> Result<()> {
     let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
     let claims = user.objects("east", PVC, &app.namespace);
