@@ -104,7 +104,7 @@ async fn a_hanging_promotion_names_its_remedy_and_leaves_out_nothing_in_virtual_
     let volume = lose_east_during_first_sync(&user, &app).await?;
     user.annotate(&app, ACCEPT, "west").await?;
     user.ask(&app, "Failover", "west").await?;
-    let silent = ["is not Primary yet", STOP_MIRROR];
+    let silent = ["is not Primary yet", STOP_MIRROR, "last reported sync"];
     user.hears(&app, "Available", "False", &silent).await?;
     let timed_out = ["deadline exceeded", STOP_MIRROR];
     user.hears(&app, "Available", "False", &timed_out).await?;
