@@ -7,7 +7,7 @@ use crate::shell::{command, progress, user};
 
 const PAGES: &str = concat!(
     include_str!("../../../../docs/ramen/volsync.md"),
-    include_str!("../../../../docs/ramen/ceph.md"),
+    include_str!("../../../../docs/ramen/ceph-setup.md"),
     include_str!("../../../../docs/ramen/protect.md"),
     include_str!("../../../../docs/ramen/resources.md"),
     include_str!("../../../../docs/ramen/test.md"),
