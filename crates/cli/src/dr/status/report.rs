@@ -297,6 +297,15 @@ fn problems(
             add(&mut all, &object.reference, &verdict);
         }
     }
+    // A lost site hides what its witness has found, and the way out for paused guests.
+    for object in workloads.iter().filter(|it| is_cut_off(it)) {
+        let group = board.groups.iter().find(|it| it.subject.id == object.id);
+        if let Some(witness) = group.and_then(|it| it.witness.as_ref())
+            && witness.verdict.health == Health::Critical
+        {
+            add(&mut all, &object.reference, &witness.verdict);
+        }
+    }
     // These mostly repeat their workloads, and say something new only while those are well.
     if all.is_empty() && lost.is_empty() && running.is_empty() {
         for zone in board.zones.iter().filter(|_| is_overview) {

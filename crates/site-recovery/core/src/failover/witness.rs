@@ -1,6 +1,7 @@
 //! An unplanned failover of a group with a witness. It stops and promotes nothing before the witness has ended the term.
 
-use farshore_common::Problem;
+use farshore_common::{Problem, conditions};
+use farshore_site_recovery_api::witness::{ARMED, WitnessState};
 use farshore_site_recovery_witness::State;
 use farshore_site_recovery_witness::Term;
 use farshore_site_recovery_witness::hub::{self, Clearance, Failover};
@@ -36,6 +37,21 @@ pub(super) fn is_armed(seen: &Observed) -> bool {
     let record = seen.witness.as_ref().map(stored::record);
     let is_armed = record.is_some_and(|it| it.state == State::Armed);
     is_armed && clearance(seen) == Clearance::Wait || takeover(seen).is_some()
+}
+
+/// For a dry run: the witness ends its term with the takeover, which is lossless if the group reports so.
+pub(super) fn foresee(seen: &mut Observed) {
+    if clearance(seen) != Clearance::Wait {
+        return;
+    }
+    let group = seen.group.as_ref().and_then(|it| it.status.as_ref());
+    let is_lossless = group.is_some_and(|it| conditions::is_true(&it.conditions, ARMED));
+    if let Some(status) = &mut seen.witness {
+        status.state = WitnessState::TakenOver;
+        if !is_lossless {
+            status.holder = None;
+        }
+    }
 }
 
 /// Why an automatic request ends.

@@ -218,7 +218,12 @@ impl View<'_> {
         let mut cut = self.pairs.iter().filter(is_cut);
         let lost_node = cut.find_map(|it| self.lost_nodes.of(self.seen, &it.vm));
         if !hub::is_failover_due(self.facts) {
+            let is_ours = record.is_some_and(|it| it.holder == Some(self.facts.me));
             let message = match lost_node.filter(|(_, until)| *until > self.now) {
+                _ if !is_ours => format!(
+                    "The standby of VM {} has lost its peer. This manager has not seen both sites since its start, so it starts no failover. If {source} is lost, fail over yourself.",
+                    first.vm
+                ),
                 Some((node, until)) => format!(
                     "Node {node} on {source} is lost. A failover is due at {}, unless its VMs have begun to move to another node.",
                     words::moment(until)

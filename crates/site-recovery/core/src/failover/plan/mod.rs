@@ -19,7 +19,7 @@ use serde::Serialize;
 
 use super::evidence::{data_at_risk, kept_off, unreplicated};
 use super::step::Annotated;
-use super::{LockPurpose, Observed, Step, decide, grace, readiness, timeout, unplanned};
+use super::{LockPurpose, Observed, Step, decide, grace, readiness, timeout, unplanned, witness};
 use crate::drbd::restore::MARK;
 use crate::message;
 
@@ -75,7 +75,11 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
     if readiness::reattaches(seen) {
         dry_run::reattach(&mut world);
     }
-    let (missing, unknown) = data_at_risk(&world);
+    witness::foresee(&mut world);
+    let (missing, unknown) = match witness::takeover(&world) {
+        Some(_) => Default::default(),
+        None => data_at_risk(&world),
+    };
     let mut steps = Vec::new();
     for _ in 0..ROUNDS {
         dry_run::settle(&mut world);

@@ -5,7 +5,7 @@ use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::names;
 
 use super::super::lost_hub::{bring_back, rebuild_hub};
-use super::super::{lab_from, port, request_says, with_vms, with_zone};
+use super::super::{lab_from, lab_without_guards, port, request_says, with_vms, with_zone};
 use super::*;
 
 /// The promised time from a loss until a guest writes again, if its standby is lost.
@@ -199,7 +199,7 @@ async fn a_restarted_hub_that_sees_only_west_starts_no_failover() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hub_that_is_rebuilt_without_east_keeps_the_witness_and_leaves_the_failover_to_a_user() {
-    let (lab, vms) = automatic().await;
+    let (lab, vms) = with_witness(lab_without_guards().await, "Automatic").await;
     lab.set_site("east", false).await.unwrap();
     lab.fault("restart tsr-manager").await.unwrap();
     pass(30).await;
@@ -226,7 +226,7 @@ async fn a_hub_that_is_rebuilt_without_east_keeps_the_witness_and_leaves_the_fai
 
 #[tokio::test(start_paused = true)]
 async fn a_user_releases_the_guests_on_a_hub_that_is_rebuilt_without_west() {
-    let (lab, vms) = automatic().await;
+    let (lab, vms) = with_witness(lab_without_guards().await, "Automatic").await;
     cut(&lab, "--on hub").await;
     lab.set_site("west", false).await.unwrap();
     pass(60).await;
