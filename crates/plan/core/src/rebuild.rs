@@ -191,7 +191,7 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
 
 /// An old hub deletes its DNSEndpoint only when it reaches a site, and so learns of the new one.
 fn advise_on_dns(plan: &mut Rebuild) {
-    let advice = "Revoke the old hub's DNS key, and run external-dns here with the same owner ID.";
+    let advice = "Revoke the old hub's DNS key, and keep external-dns's owner ID.";
     let advice = (advice.into(), None);
     if !plan.next.contains(&advice) {
         plan.next.push(advice);

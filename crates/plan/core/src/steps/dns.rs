@@ -55,10 +55,7 @@ pub(super) fn checks(scope: &Scope, step: &Step, home: Option<&str>) -> Vec<Find
 }
 
 fn not_read(key: &Key) -> String {
-    format!(
-        "Waiting for external-dns to read {}. It needs --source=crd and --events.",
-        key.object()
-    )
+    format!("Waiting for external-dns to read {}.", key.object())
 }
 
 /// A record of a type that the targets lack would stay beside them.

@@ -24,9 +24,7 @@ pub(super) fn describe(copied: &Copied, is_direct: bool, plan: &mut Rebuild) {
         ));
     }
     if applications.iter().any(|it| it.placement.is_some()) {
-        next.push(
-            "Start GitOps on this hub: it deploys the applications where they are placed.".into(),
-        );
+        next.push("Start GitOps on this hub.".into());
     }
     plan.next.extend(next.into_iter().map(|text| (text, None)));
 
