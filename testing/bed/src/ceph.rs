@@ -77,7 +77,7 @@ fn driver_config(site: Cluster) -> anyhow::Result<[(&'static str, String); 2]> {
 
 /// The manual's `cluster-mapping.json`.
 fn mapping() -> anyhow::Result<&'static str> {
-    let mut lines = include_str!("../../../docs/ramen/ceph-setup.md").lines();
+    let mut lines = include_str!("../docs/ramen/ceph-setup.md").lines();
     let found = lines.find(|line| line.starts_with("[{\"clusterIDMapping\""));
     found.context("docs/ramen/ceph-setup.md has no mapping")
 }

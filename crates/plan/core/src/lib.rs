@@ -5,7 +5,6 @@
 
 mod access;
 pub mod admission;
-mod automatic;
 pub mod changes;
 pub mod checks;
 pub mod copies;
@@ -24,6 +23,7 @@ pub mod sites;
 mod steps;
 mod syncs;
 mod timeout;
+mod trigger;
 pub mod validate;
 
 pub use facts::{Command, Facts, Key, Query, Question, Settings};

@@ -15,10 +15,10 @@ use farshore_plan_api::{RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::automatic::trigger::{self, Writes};
 use crate::dns::endpoint;
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::own_run::{author, own_run, run_name};
+use crate::trigger::{self, Writes};
 use crate::{changes, checks, copies, graph, predict};
 
 /// The engines' objects are watched; this is for the sites.

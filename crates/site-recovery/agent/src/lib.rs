@@ -7,6 +7,7 @@ mod claims;
 mod context;
 mod disks;
 mod frontend;
+mod guard;
 // The only part of the product that needs Linux. The lab gives the rest of the agent a simulated kernel.
 #[cfg(target_os = "linux")]
 pub mod host;

@@ -10,7 +10,7 @@ use farshore_site_recovery_core::drbd::node::witness::TICK;
 use tokio::time::{Instant, sleep};
 
 use crate::context::Agent;
-use crate::witness::Guard;
+use crate::guard::Guard;
 
 /// Between two looks at a resource of which only the numbers of a sync change.
 const NUMBERS: Duration = Duration::from_secs(1);

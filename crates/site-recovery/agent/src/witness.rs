@@ -1,18 +1,19 @@
-//! The agent's part of the witness that needs no API server: it times the hold-down, and pauses isolated guests.
+//! What the agent has seen of each DRBDResource in a witness's term.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use farshore_common::meta;
 use farshore_runtime::frame::lock;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::witness::{WitnessOrder, WitnessReport};
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::Applied;
-use farshore_site_recovery_core::drbd::node::witness::{Pauses, TermWatch};
+use farshore_site_recovery_core::drbd::node::witness::TermWatch;
 use tokio::time::Instant;
 
-use crate::context::Agent;
-use crate::memory::{Key, key};
+/// A namespace and a name.
+type Key = (String, String);
 
 /// The watch of each resource that has had an order.
 #[derive(Default)]
@@ -41,7 +42,8 @@ impl Terms {
         kernel: &[ResourceState],
         applied: &BTreeMap<String, Applied>,
     ) -> Option<WitnessReport> {
-        let (mut all, key) = (lock(&self.0), key(resource));
+        let (namespace, name) = meta::namespace_and_name(&resource.metadata);
+        let (mut all, key) = (lock(&self.0), (namespace.into(), name.into()));
         let known = all
             .remove(&key)
             .filter(|it| it.uid == resource.metadata.uid);
@@ -62,8 +64,17 @@ impl Terms {
         lock(&self.0).remove(key);
     }
 
+    pub fn is_empty(&self) -> bool {
+        lock(&self.0).is_empty()
+    }
+
+    /// Whether a hold-down runs.
+    pub fn is_counting(&self) -> bool {
+        lock(&self.0).values().any(|it| it.watch.is_counting())
+    }
+
     /// Shows the kernel's state to all watches, and returns the resources whose report has changed.
-    fn look(&self, kernel: &[ResourceState]) -> Vec<Key> {
+    pub fn look(&self, kernel: &[ResourceState]) -> Vec<Key> {
         let mut changed = Vec::new();
         for (key, entry) in lock(&self.0).iter_mut() {
             let before = entry.watch.report();
@@ -73,52 +84,5 @@ impl Terms {
             }
         }
         changed
-    }
-}
-
-/// Follows every state of the kernel.
-pub(crate) struct Guard {
-    pauses: Pauses,
-    looked_at: Instant,
-    /// Whether the last signals could not be sent.
-    has_failed: bool,
-}
-
-impl Guard {
-    pub fn new() -> Self {
-        Self {
-            pauses: Pauses::default(),
-            looked_at: Instant::now(),
-            has_failed: false,
-        }
-    }
-
-    /// Whether it needs a look although nothing changes.
-    pub fn is_counting(&self, agent: &Agent) -> bool {
-        let watches = lock(&agent.memory.terms.0);
-        self.has_failed
-            || self.pauses.is_counting()
-            || watches.values().any(|it| it.watch.is_counting())
-    }
-
-    /// `None` is a kernel that cannot be read.
-    pub async fn look(&mut self, agent: &Agent, kernel: Option<&[ResourceState]>) {
-        for (namespace, name) in agent.memory.terms.look(kernel.unwrap_or_default()) {
-            agent.wake("DRBDResource", &namespace, &name);
-        }
-        let Some(kernel) = kernel else { return };
-        let (now, mut next) = (Instant::now(), self.pauses.clone());
-        let has_orders = !lock(&agent.memory.terms.0).is_empty();
-        if let Some(change) = next.look(kernel, has_orders, now - self.looked_at)
-            && let Err(error) = agent
-                .kernel
-                .pause_writers(&change.paused, &change.resumed)
-                .await
-        {
-            tracing::error!(%error, "cannot pause or resume the guests of suspended disks");
-            self.has_failed = true;
-            return;
-        }
-        (self.pauses, self.looked_at, self.has_failed) = (next, now, false);
     }
 }

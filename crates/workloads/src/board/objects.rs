@@ -4,11 +4,11 @@ use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use farshore_api::ProtectionGroup;
+use farshore_api::extension::Extended;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::dns::DnsSteps;
 use farshore_plan_api::spec::ExtendedSpec;
-use farshore_api::ProtectionGroup;
-use farshore_api::extension::Extended;
 use kube::{Resource, ResourceExt};
 
 use super::rows::{Engine, Gap};

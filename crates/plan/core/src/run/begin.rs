@@ -11,8 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
 use super::{Decision, end};
 use crate::facts::{Facts, Key, LEVELS, PLAN};
+use crate::steps::automatic;
 use crate::steps::request::unreadable;
-use crate::{automatic, changes, checks, graph, points, predict, syncs};
+use crate::{changes, checks, graph, points, predict, syncs};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
@@ -82,7 +83,7 @@ fn lay_out(run: &Extended<RecoveryRun>, facts: &Facts, out: &mut Decision) -> Re
     let whole = ExtendedSpec::from(&plan);
     let mut plan = graph::resolve_extended(&whole, facts).map_err(|why| why.to_string())?;
     if run.extension.spec.automatic {
-        automatic::run::add_approvals(&mut plan);
+        automatic::add_approvals(&mut plan);
     }
     // The members of a DisasterGroup, the points, and what a test has tested, are fixed here for good.
     let is_needed =

@@ -25,11 +25,12 @@ pub(crate) use self::begin::target;
 use crate::access::{self, Refused};
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::points::Chosen;
+use crate::steps::automatic;
 use crate::steps::job::Cancelled;
 use crate::steps::request::was_on_target;
 use crate::steps::work::{self, Work};
 use crate::steps::{self, Context, Halt, Scope};
-use crate::{automatic, copies, graph, timeout};
+use crate::{copies, graph, timeout};
 
 /// Sites are not watched, and timeouts wake no one.
 const POLL: Duration = Duration::from_secs(2);
@@ -164,7 +165,7 @@ impl<'a> Round<'a> {
         if let Some(why) = plan.present().and_then(copies::refused) {
             return Some(why.into());
         }
-        if let Some(why) = automatic::run::called_off(self.run, &self.scope) {
+        if let Some(why) = automatic::called_off(self.run, &self.scope) {
             return Some(why);
         }
         let others = self.others();

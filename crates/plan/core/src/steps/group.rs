@@ -17,6 +17,7 @@ use farshore_site_recovery_api::{
 };
 use serde_json::{Value, json};
 
+use super::automatic;
 use super::point::verify;
 use super::request::{
     Context, Finding, Halt, Outcome, Running, Scope, condition, listed, no_loss, passed, quote,
@@ -24,7 +25,7 @@ use super::request::{
 };
 use super::restore::Stop;
 use crate::facts::{FAILOVER, Facts, GROUP, Key, Query, TEST};
-use crate::{automatic, timeout};
+use crate::timeout;
 
 /// The least timeout that a FailoverRequest accepts.
 const SHORTEST_FAILOVER: i32 = 60;
@@ -133,7 +134,7 @@ fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
     if let Some(point) = cx.scope.point(cx.step) {
         request["metadata"]["annotations"][restore::POINT] = point.name.as_str().into();
     }
-    if let Some(term) = automatic::run::term(cx.run, &cx.scope, cx.step) {
+    if let Some(term) = automatic::term(cx.run, &cx.scope, cx.step) {
         request["metadata"]["annotations"][witness::TERM] = term.to_string().into();
     }
     if cx.run.extension.spec.skip_undo_point {

@@ -1,5 +1,6 @@
 //! What each kind of step checks, requests and waits for.
 
+pub(crate) mod automatic;
 pub(crate) mod dns;
 pub(crate) mod drpc;
 mod group;
@@ -16,7 +17,6 @@ use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::DisasterGroup;
 pub(crate) use request::{Context, Halt, Outcome, Scope};
 
-use crate::automatic;
 use crate::facts::{Facts, Key, LEVELS};
 use crate::graph::{is_move, is_workload};
 use crate::validate::workloads_before;
@@ -191,7 +191,7 @@ fn approval(cx: &Context, task: &Task) -> Outcome {
     if let Some(by) = given.and_then(|given| given.by.as_ref()) {
         return Ok(format!("Approved by {by}."));
     }
-    if let Some(why) = automatic::run::needless(&cx.scope, step) {
+    if let Some(why) = automatic::needless(&cx.scope, step) {
         return Err(Halt::Unchanged(why));
     }
     let question = step.approval.as_ref().and_then(|a| a.message.as_deref());

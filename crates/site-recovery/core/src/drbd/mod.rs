@@ -13,6 +13,7 @@ pub mod res_file;
 pub mod restore;
 pub mod skew;
 pub mod sync;
+pub(crate) mod term;
 pub(crate) mod verification;
 
 use farshore_site_recovery_api::DRBDResource;

@@ -1,23 +1,23 @@
 //! An unplanned failover of a group with a witness. It stops and promotes nothing before the witness has ended the term.
 
 use farshore_common::{Problem, conditions};
+use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::witness::{ARMED, WitnessState};
 use farshore_site_recovery_witness::State;
 use farshore_site_recovery_witness::Term;
 use farshore_site_recovery_witness::hub::{self, Clearance, Failover};
 
 use super::observed::Observed;
-use super::unplanned;
-use crate::witness::{failover_of, stored};
+use crate::drbd::term;
 
 pub(super) fn clearance(seen: &Observed) -> Clearance {
-    if !unplanned::is(seen) {
+    if seen.request.spec.failover_type != FailoverType::Unplanned {
         return Clearance::Go(None);
     }
-    let (status, failover) = (seen.witness.as_ref(), failover_of(&seen.request));
+    let (status, failover) = (seen.witness.as_ref(), term::failover_of(&seen.request));
     // A term says nothing about the way back.
     let is_back = status.is_some_and(|it| it.active_cluster == seen.target.cluster);
-    match hub::clearance(status.map(stored::record), failover) {
+    match hub::clearance(status.map(term::record), failover) {
         _ if is_back && failover != Failover::Manual => Clearance::Refuse,
         Clearance::Go(_) if is_back => Clearance::Go(None),
         clearance => clearance,
@@ -34,7 +34,7 @@ pub(super) fn takeover(seen: &Observed) -> Option<Term> {
 
 /// Whether the witness vouches for the target's disks, or has yet to decide that.
 pub(super) fn is_armed(seen: &Observed) -> bool {
-    let record = seen.witness.as_ref().map(stored::record);
+    let record = seen.witness.as_ref().map(term::record);
     let is_armed = record.is_some_and(|it| it.state == State::Armed);
     is_armed && clearance(seen) == Clearance::Wait || takeover(seen).is_some()
 }

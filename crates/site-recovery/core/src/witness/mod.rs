@@ -6,7 +6,6 @@ mod observed;
 mod obstacles;
 pub mod preview;
 mod report;
-pub mod stored;
 
 use std::time::Duration;
 
@@ -30,6 +29,7 @@ use sha2::{Digest, Sha256};
 use crate::PREVENTS_START;
 use crate::activity::{Activity, Lock};
 use crate::drbd::options::Options;
+use crate::drbd::term;
 use crate::group::hub::lock_holder;
 
 /// How long the replicas must have been in sync, with nothing to disarm the witness, before a term begins.
@@ -81,7 +81,7 @@ impl Memory {
 
     /// Notes a record that was read or written.
     pub fn saw(&mut self, status: Option<&WitnessStatus>) {
-        let record = status.map(stored::record);
+        let record = status.map(term::record);
         if record.is_some_and(|new| self.latest.is_none_or(|old| old.precedes(new))) {
             self.latest = record;
         }
@@ -138,7 +138,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
     let obstacle = obstacles::find(seen, &pairs, holder.map(Lock::held_by).as_ref(), now);
-    let record = seen.status().map(stored::record);
+    let record = seen.status().map(term::record);
     let is_quiet = obstacle.is_none()
         && holder.is_none()
         && record.is_none_or(|it| it.state == State::Released)
@@ -155,7 +155,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     let used = seen
         .failovers
         .iter()
-        .filter_map(|it| stored::term_of(&it.metadata));
+        .filter_map(|it| term::term_of(&it.metadata));
     let facts = Facts {
         me: memory.holder(),
         record,
@@ -173,7 +173,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     let mut steps = Vec::new();
     match hub::decide(&facts) {
         hub::Decision::Record(new) => {
-            let status = status.insert(stored::with_record(seen.status(), new));
+            let status = status.insert(term::with_record(seen.status(), new));
             if let Some(first) = pairs.first().filter(|_| new.state == State::Arming) {
                 status.active_cluster = first.primary.cluster.into();
             }
@@ -234,18 +234,13 @@ fn would_not_start(seen: &Observed) -> Option<String> {
     })
 }
 
-/// How the witness counts an unplanned request.
-pub(crate) fn failover_of(request: &FailoverRequest) -> Failover {
-    stored::term_of(&request.metadata).map_or(Failover::Manual, Failover::Automatic)
-}
-
 /// A rollback needs the source to be released, so it does not count.
 fn running_failover(holder: &FailoverRequest) -> Option<Failover> {
     let state = holder.status.as_ref()?.state?;
     let is_unplanned = Lock::held_by(holder).activity == Activity::UnplannedFailover;
     let has_begun =
         (FailoverState::StoppingOnSource..=FailoverState::RunningPostHooks).contains(&state);
-    (is_unplanned && has_begun).then(|| failover_of(holder))
+    (is_unplanned && has_begun).then(|| term::failover_of(holder))
 }
 
 fn order(seen: &Observed, pair: &Pair, which: Which, order: Order) -> Option<Step> {
@@ -259,9 +254,9 @@ fn order(seen: &Observed, pair: &Pair, which: Which, order: Order) -> Option<Ste
         .map_or(Witness::default().hold_down_seconds, |it| {
             it.hold_down_seconds
         });
-    let mut new = json!(stored::stored_order(&seen.name, order, hold_down));
+    let mut new = json!(term::stored_order(&seen.name, order, hold_down));
     // A merge patch removes only what it names.
-    new["holder"] = json!(stored::holder_text(order.holder));
+    new["holder"] = json!(term::holder_text(order.holder));
     Some(Step::Order {
         cluster: place.cluster.into(),
         namespace: meta::namespace(metadata).into(),

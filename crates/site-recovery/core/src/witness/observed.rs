@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::drbd::term;
 use farshore_common::extension::Extended;
 use farshore_common::{CauseKind, Seen, meta};
 use farshore_site_recovery_api::witness::{Witness, WitnessStatus};
@@ -13,8 +14,6 @@ use farshore_site_recovery_witness::State;
 use farshore_site_recovery_witness::hub::Side;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
-
-use super::stored;
 
 /// A DRBDResource with its order and its report.
 pub type Resource = Extended<DRBDResource>;
@@ -68,7 +67,7 @@ impl Site {
 
     /// Whether a replica there has lost its peer.
     pub fn has_disconnected(&self) -> bool {
-        self.all().any(|it| !stored::replica(it).has_peer)
+        self.all().any(|it| !term::replica(it).has_peer)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Resource>> {
@@ -90,7 +89,7 @@ pub(super) struct Place<'a> {
 impl<'a> Place<'a> {
     pub fn side(self) -> Side {
         match (self.resource, self.site.resources.unknown()) {
-            (Some(resource), _) => Side::Present(stored::replica(resource)),
+            (Some(resource), _) => Side::Present(term::replica(resource)),
             (None, Some(cause)) if cause.kind == CauseKind::Unreachable => Side::Unreachable,
             (None, Some(_)) => Side::Unknown,
             (None, None) => Side::Absent,
@@ -152,7 +151,7 @@ impl Observed {
     pub fn primary_of_open_term(&self) -> Option<&str> {
         let status = self
             .status()
-            .filter(|it| stored::record(it).state <= State::Armed)?;
+            .filter(|it| term::record(it).state <= State::Armed)?;
         Some(&status.active_cluster)
     }
 
@@ -167,7 +166,7 @@ impl Observed {
         all.sort_by_key(|it| std::cmp::Reverse(it.spec.role_epoch));
         for newest in all.into_iter().filter(|it| known.insert(it.vm())) {
             let pair = self.pair(newest.vm(), newest.spec.primary_cluster(), None);
-            let is_open = |it: &Resource| stored::replica(it).open_term().is_some();
+            let is_open = |it: &Resource| term::replica(it).open_term().is_some();
             pairs.extend(pair.filter(|pair| pair.resources().any(is_open)));
         }
         pairs

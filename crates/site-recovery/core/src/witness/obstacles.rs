@@ -11,8 +11,8 @@ use jiff::Timestamp;
 
 use super::lost_node::{has_lost_node, is_off};
 use super::observed::{Observed, Pair, Resource};
-use super::stored;
 use crate::activity::{Activities, Activity, Lock, witness_need};
+use crate::drbd::term;
 use crate::replication::is_stale;
 
 /// Why the witness is to be disarmed.
@@ -170,7 +170,7 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
     }
     // A term has one automatic request, so one that did not take over must not leave the term open.
     let mut failovers = seen.failovers.iter();
-    if let Some(used) = failovers.find(|it| stored::term_of(&it.metadata) == Some(order.term)) {
+    if let Some(used) = failovers.find(|it| term::term_of(&it.metadata) == Some(order.term)) {
         let name = meta::name(&used.metadata);
         let message = format!("FailoverRequest {name} has used term {}.", order.term);
         return changing(Need::OneCopy, message);
@@ -184,7 +184,7 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
 pub(super) fn out_of_sync(pairs: &[Pair]) -> Option<String> {
     let is_in_sync = |it: &&Resource| {
         let phase = it.status.as_ref().and_then(|it| it.phase);
-        phase == Some(DRBDResourcePhase::Ready) && !is_stale(it) && stored::replica(it).has_role
+        phase == Some(DRBDResourcePhase::Ready) && !is_stale(it) && term::replica(it).has_role
     };
     let behind = pairs
         .iter()

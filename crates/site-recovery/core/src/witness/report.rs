@@ -13,7 +13,8 @@ use jiff::Timestamp;
 use super::lost_node::LostNodes;
 use super::observed::{Observed, Pair};
 use super::obstacles::{Obstacle, out_of_sync};
-use super::{CALM, Decision, Step, allows_single_site, is_strict, stored, would_not_start};
+use super::{CALM, Decision, Step, allows_single_site, is_strict, would_not_start};
+use crate::drbd::term;
 use crate::new_condition::NewCondition;
 use crate::replication::is_stale;
 
@@ -53,7 +54,7 @@ impl View<'_> {
             conditions::remove(&mut all, FAILOVER_DUE);
             status = None;
         } else {
-            let record = status.as_ref().map(stored::record);
+            let record = status.as_ref().map(term::record);
             let (armed, due) = (self.armed(record), self.due(record));
             let before = conditions::get(&all, ARMED).filter(|it| it.status != "True");
             if let Some(status) = &mut status {
@@ -241,7 +242,7 @@ impl View<'_> {
         };
         let term = record.map(|it| it.term);
         let mut failovers = self.seen.failovers.iter();
-        let request = failovers.find(|it| stored::term_of(&it.metadata) == term);
+        let request = failovers.find(|it| term::term_of(&it.metadata) == term);
         let next = match (request, self.seen.settings().map(|it| it.failover)) {
             (Some(request), _) => format!("See FailoverRequest {}.", meta::name(&request.metadata)),
             (None, Some(WitnessFailover::Automatic)) => "Failing over.".into(),

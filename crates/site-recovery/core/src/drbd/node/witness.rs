@@ -12,7 +12,7 @@ use farshore_site_recovery_witness::node::{self, Disks, PING_INTERVAL, PING_TIME
 
 use super::super::model::ResourceState;
 use super::{Applied, Observed, kernel_name};
-use crate::witness::stored;
+use crate::drbd::term;
 
 /// Between two looks while a hold-down runs or a guest is about to be paused.
 pub const TICK: Duration = Duration::from_secs(1);
@@ -23,8 +23,8 @@ impl Observed {
     /// The term for which this side must have quorum.
     pub(super) fn term(&self) -> Option<Term> {
         let configured = self.kernel.values().filter_map(|it| it.term).max();
-        let order = self.order.as_ref().map(stored::order);
-        node::term_to_enforce(order, stored::role(&self.resource), configured)
+        let order = self.order.as_ref().map(term::order);
+        node::term_to_enforce(order, term::role(&self.resource), configured)
     }
 }
 
@@ -44,8 +44,8 @@ pub(super) fn net(seen: &Observed) -> NetOptions {
 
 /// Whether the failover rests on a term, and if so, why the disks are not promoted without their peer.
 pub(super) fn takeover(seen: &Observed) -> Option<Result<(), &'static str>> {
-    let term = stored::term_of(&seen.resource.metadata)?;
-    let checked = node::check_takeover(term, stored::report(seen.witness.as_ref()));
+    let term = term::term_of(&seen.resource.metadata)?;
+    let checked = node::check_takeover(term, term::report(seen.witness.as_ref()));
     Some(checked.map_err(|refusal| match refusal {
         Refusal::NotConfirmed => {
             "this agent cannot confirm that they have every acknowledged write"
@@ -75,7 +75,7 @@ impl TermWatch {
     ) {
         let volumes = resource.spec.volumes.iter();
         self.names = volumes.map(|it| kernel_name(resource, it)).collect();
-        self.watch.follow(Some(stored::order(order)));
+        self.watch.follow(Some(term::order(order)));
         let is_enforced = |state: &&ResourceState| {
             let config = applied.get(&state.name).map(|it| &it.config);
             config.is_some_and(|it| it.strict && it.two_copies && it.term == Some(order.term))
@@ -83,7 +83,7 @@ impl TermWatch {
                 && state.disk_state.min(state.peer_disk_state) == DiskState::UpToDate
                 && !state.no_quorum
         };
-        let term = node::term_to_enforce(Some(stored::order(order)), stored::role(resource), None);
+        let term = node::term_to_enforce(Some(term::order(order)), term::role(resource), None);
         let enforced = self.own(kernel).filter(is_enforced).count();
         if let Some(term) = term.filter(|_| enforced == self.names.len()) {
             let hold_down = Duration::from_secs(order.hold_down_seconds.unsigned_abs().into());
@@ -126,7 +126,7 @@ impl TermWatch {
 
     /// What goes into the status.
     pub fn report(&self) -> Option<WitnessReport> {
-        stored::stored_report(self.watch.report(self.configured))
+        term::stored_report(self.watch.report(self.configured))
     }
 }
 

@@ -235,7 +235,7 @@ pub(crate) fn changes(
         }
         let forced = (is_forced && spec.role == Role::Primary).then(|| epoch.to_string());
         let consistent_only = forced.is_some() && roles::is_consistent_only(&ctx.seen.request);
-        let takeover = crate::witness::stored::term_of(&ctx.seen.request.metadata);
+        let takeover = crate::drbd::term::term_of(&ctx.seen.request.metadata);
         let mut notes = vec![
             (
                 witness::TERM,

@@ -1,4 +1,4 @@
-//! Creates the run when a failover is due, and reports beforehand what it would do.
+//! Creates the run of a plan with `spec.automatic` when a failover is due, and reports beforehand what it would do.
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Note, meta, words};
@@ -11,11 +11,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::{due_since, group_of, leaves_failover_to_plans};
 use crate::access::{self, Refused};
 use crate::facts::{Command, Facts};
 use crate::graph::{is_in, is_workload};
 use crate::own_run::{author, own_run, run_name};
+use crate::steps::automatic::{due_since, group_of, leaves_failover_to_plans};
 
 /// The status, reason and message of the condition.
 type Report = (Truth, &'static str, String);

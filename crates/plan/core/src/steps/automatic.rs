@@ -1,20 +1,45 @@
-//! How an automatic run differs from a user's: it accepts no loss of data by itself.
+//! How an automatic run differs from a user's: it accepts no loss of data by itself. Each workload has an approval,
+//! which a witness makes needless.
 
 use farshore_common::conditions;
 use farshore_common::extension::Extended;
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::{Approval, Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, State, Task};
-use farshore_site_recovery_api::witness::{ARMED, FAILOVER_DUE, WitnessState, reasons};
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::witness::{
+    ARMED, FAILOVER_DUE, WitnessFailover, WitnessState, reasons,
+};
+use jiff::Timestamp;
 
-use super::{Group, due_since, group_of};
+use super::request::Scope;
+use crate::facts::{Facts, GROUP, Key};
 use crate::graph::{is_in, is_workload};
-use crate::steps::{self, Scope};
 
 /// Begins the name of the approval that a workload's step gets.
 const ACCEPT_LOSS: &str = "accept-loss.";
 /// The longest timeout of a step. Its approver may be asleep.
 const APPROVAL_SECONDS: i32 = 86_400;
+
+pub(crate) type Group = Extended<ProtectionGroup>;
+
+/// None if the step has no group, or that cannot be read.
+pub(crate) fn group_of(step: &Step, facts: &Facts) -> Option<Group> {
+    let key = Key::of(GROUP, step.protection_group.as_ref()?);
+    facts.get(&key).known().ok()?
+}
+
+/// With `failover: Automatic`, the group creates its own request, whatever the plan's order.
+pub(crate) fn leaves_failover_to_plans(group: &Group) -> bool {
+    let witness = group.extension.spec.witness.as_ref();
+    witness.is_some_and(|it| it.failover == WitnessFailover::Manual)
+}
+
+/// Since when the group waits for a failover that loses nothing.
+pub(crate) fn due_since(group: &Group) -> Option<Timestamp> {
+    let due = conditions::get(&group.status.as_ref()?.conditions, FAILOVER_DUE)?;
+    (due.status == "True" && leaves_failover_to_plans(group)).then_some(due.last_transition_time.0)
+}
 
 /// Gives each workload of a resolved plan its approval. They all wait from the start, so that one visit can give them.
 pub(crate) fn add_approvals(plan: &mut RecoveryPlanSpec) {
@@ -50,7 +75,7 @@ pub(crate) fn needless(scope: &Scope, approval: &Step) -> Option<String> {
     let step = scope.plan.steps.iter().find(|it| it.name == name)?;
     let group = group_of(step, scope.facts)?;
     let target = &scope.target.name;
-    if steps::locations(step, scope.facts).contains(target) {
+    if group.status.as_ref()?.active_cluster.as_ref() == Some(target) {
         return Some(format!("Not needed: the group is on {target}."));
     }
     due_since(&group).map(|_| format!("Not needed: {target} has every acknowledged write."))

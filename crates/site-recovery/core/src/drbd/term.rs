@@ -1,13 +1,13 @@
-//! The protocol's values, as the objects store them.
+//! The values of the witness's protocol, as the objects store them.
 
 use farshore_common::extension::Extended;
 use farshore_common::meta;
-use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::witness::{
     OrderMode, TERM, WitnessOrder, WitnessReport, WitnessState, WitnessStatus,
 };
-use farshore_site_recovery_witness::hub::Replica;
+use farshore_site_recovery_api::{DRBDResource, FailoverRequest};
+use farshore_site_recovery_witness::hub::{Failover, Replica};
 use farshore_site_recovery_witness::{Holder, Mode, Order, Record, Report, State, Term, node};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -16,11 +16,16 @@ pub fn term_of(object: &ObjectMeta) -> Option<Term> {
     meta::entry(&object.annotations, TERM).map(|text| text.parse().unwrap_or(0))
 }
 
+/// How the witness counts an unplanned request.
+pub(crate) fn failover_of(request: &FailoverRequest) -> Failover {
+    term_of(&request.metadata).map_or(Failover::Manual, Failover::Automatic)
+}
+
 fn holder(text: Option<&String>) -> Option<Holder> {
     Holder::from_str_radix(text?, 16).ok()
 }
 
-pub(super) fn holder_text(holder: Option<Holder>) -> Option<String> {
+pub(crate) fn holder_text(holder: Option<Holder>) -> Option<String> {
     holder.map(|it| format!("{it:016x}"))
 }
 
@@ -39,7 +44,7 @@ pub fn record(status: &WitnessStatus) -> Record {
 }
 
 /// A status with this record.
-pub(super) fn with_record(before: Option<&WitnessStatus>, record: Record) -> WitnessStatus {
+pub(crate) fn with_record(before: Option<&WitnessStatus>, record: Record) -> WitnessStatus {
     let state = match record.state {
         State::Arming => WitnessState::Arming,
         State::Armed => WitnessState::Armed,
@@ -64,7 +69,7 @@ pub(crate) fn order(stored: &WitnessOrder) -> Order {
     }
 }
 
-pub(super) fn stored_order(group: &str, order: Order, hold_down_seconds: i32) -> WitnessOrder {
+pub(crate) fn stored_order(group: &str, order: Order, hold_down_seconds: i32) -> WitnessOrder {
     let mode = match order.mode {
         Mode::Enforce => OrderMode::Enforce,
         Mode::Release => OrderMode::Release,
@@ -97,7 +102,7 @@ pub(crate) fn role(resource: &DRBDResource) -> node::Role {
     }
 }
 
-pub(super) fn replica(resource: &Extended<DRBDResource>) -> Replica {
+pub(crate) fn replica(resource: &Extended<DRBDResource>) -> Replica {
     let status = resource.status.as_ref();
     Replica {
         role: role(resource),
