@@ -146,8 +146,10 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
             let cause = cause.unwrap_or("the hub cannot reach its API server");
             let check = format!("kubectl --context {name} get --raw /readyz");
             let mut groups = objects.within::<ProtectionGroup>(namespace);
-            let advice = match groups.any(|it| objects.witness(it).is_some_and(|it| it.automatic)) {
-                true => "Only groups with an armed, automatic witness fail over by themselves",
+            let advice = match groups.any(|it| objects.witness(it).is_some()) {
+                true => {
+                    "A group fails over by itself only if its witness is armed, and that or a plan is automatic"
+                }
                 false => "Failover is not automatic",
             };
             lost(since, cause, advice, check)
