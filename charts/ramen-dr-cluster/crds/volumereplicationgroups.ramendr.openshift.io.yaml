@@ -1488,6 +1488,32 @@ spec:
                       type: array
                   type: object
                 type: array
+              rbdSyncs:
+                description: "On a primary: the last two syncs of each PVC on Ceph RBD."
+                items:
+                  description: The last two syncs of a PVC on Ceph RBD.
+                  properties:
+                    last:
+                      description: >-
+                        The newest sync that the storage reports. A failover during a transfer discards
+                        it.
+                      format: date-time
+                      type: string
+                    previous:
+                      description: >-
+                        The sync before, which every failover keeps. It is the PVC's lastSyncTime.
+                        Absent after the first sync.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    pvc:
+                      description: The PVC, as `namespace/name`.
+                      type: string
+                  required:
+                  - last
+                  - pvc
+                  type: object
+                type: array
               rdInfo:
                 description: >-
                   The PVCs that VolSync receives on this cluster, each with its address and the

@@ -400,6 +400,11 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              newestGroupSyncTime:
+                description: "With Ceph RBD: the newest sync of all PVCs. A failover during a transfer discards it, so lastGroupSyncTime is earlier."
+                format: date-time
+                nullable: true
+                type: string
               observedAction:
                 description: The action and target to which actionStartTime refers.
                 type: string

@@ -38,6 +38,9 @@ pub struct DrpcStatusExtension {
     /// The names of the protected PVCs that VolSync replicates. The application can be tested if that is all of them.
     #[serde(default, rename = "volSyncPVCs", skip_serializing_if = "Vec::is_empty")]
     pub vol_sync_pvcs: Vec<String>,
+    /// With Ceph RBD: the newest sync of all PVCs. A failover during a transfer discards it, so lastGroupSyncTime is earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_group_sync_time: Option<Time>,
 }
 
 impl Extensible for crate::VolumeReplicationGroup {
@@ -88,6 +91,34 @@ pub struct VrgStatusExtension {
     /// The PVCs that VolSync sends from this cluster, and its key. Absent if VolSync has no PVC of the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vol_sync: Option<VolSyncStatus>,
+    /// On a primary: the last two syncs of each PVC on Ceph RBD.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rbd_syncs: Vec<RbdSyncs>,
+}
+
+/// The last two syncs of a PVC on Ceph RBD.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RbdSyncs {
+    /// The PVC, as `namespace/name`.
+    pub pvc: String,
+    /// The newest sync that the storage reports. A failover during a transfer discards it.
+    pub last: Time,
+    /// The sync before, which every failover keeps. It is the PVC's lastSyncTime. Absent after the first sync.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Time>,
+}
+
+impl RbdSyncs {
+    /// The syncs of a PVC.
+    pub fn new(pvc: String, last: Time, previous: Option<Time>) -> Self {
+        Self {
+            pvc,
+            last,
+            previous,
+        }
+    }
 }
 
 /// A PVC whose data is only on the former primary.

@@ -80,13 +80,13 @@ fn fenced(o: &Observed, standby: &Site) -> Option<Problem> {
 /// When the replica turns late, unless the storage syncs again.
 pub(super) fn late_from(home: &Site) -> Option<Timestamp> {
     let interval = &home.vrg()?.spec.async_.as_ref()?.scheduling_interval;
-    lateness::deadline(interval, home.status()?.last_group_sync_time.as_ref()?.0)
+    lateness::deadline(interval, syncing::newest_group_sync(home)?)
 }
 
 /// The hub judges this too: a VRG whose operator is down keeps its last verdict.
 fn late(home: &Site, now: Timestamp) -> Option<Problem> {
     late_from(home).filter(|from| now >= *from)?;
-    let last = moment(home.status()?.last_group_sync_time.as_ref()?.0);
+    let last = moment(syncing::newest_group_sync(home)?);
     let interval = &home.vrg()?.spec.async_.as_ref()?.scheduling_interval;
     let state = format!("reports its last sync at {last}, but the interval is {interval}");
     let problem = Problem::new(

@@ -16,7 +16,7 @@ use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use farshore_ramen_api::vrg::{Role, State};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::vrg_namespace::NO_PVCS;
 use super::{
@@ -123,6 +123,10 @@ pub(super) fn added(pass: &Pass) -> DrpcStatusExtension {
     if let Some(home) = home.filter(|it| it.view.present().is_some()) {
         let sources = home.volsync.iter().flat_map(|it| &it.sources);
         added.vol_sync_pvcs = sources.map(|it| it.pvc.name.clone()).collect();
+        added.newest_group_sync_time = match home.rbd_syncs[..] {
+            [] => None,
+            _ => syncing::newest_group_sync(home).map(Time),
+        };
     }
     added
 }
@@ -266,6 +270,10 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
             + &sentence(
                 &sent,
                 "has synced, but the standby has no ready snapshot of it",
+            )
+            + &sentence(
+                &syncing::synced_once(home),
+                "needs a second sync: Ceph discards the newest one in a failover during a transfer",
             );
         return progressing(format!(
             "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met{pvcs}"

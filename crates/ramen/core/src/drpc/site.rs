@@ -10,7 +10,7 @@ use farshore_ramen_api::conditions::{
     RECONCILED, VALIDATED,
 };
 use farshore_ramen_api::drpc::{Primary, Stage};
-use farshore_ramen_api::extension::LeftOutPvc;
+use farshore_ramen_api::extension::{LeftOutPvc, RbdSyncs};
 use farshore_ramen_api::inventory::{Comparison, InventoryStatus};
 use farshore_ramen_api::meta::annotations::DESTINATION;
 use farshore_ramen_api::volsync::{Endpoint, VolSyncStatus};
@@ -112,6 +112,8 @@ pub struct Site {
     pub comparison: Option<Comparison>,
     /// `status.leftOutPVCs` of the view.
     pub left_out: Vec<LeftOutPvc>,
+    /// `status.rbdSyncs` of the view.
+    pub rbd_syncs: Vec<RbdSyncs>,
     /// `status.volSync` of the view.
     pub volsync: Option<VolSyncStatus>,
     /// `status.rdInfo` of the view.

@@ -47,6 +47,30 @@ fn interval(site: &Site) -> Option<&str> {
     Some(&spec.scheduling_interval)
 }
 
+/// A PVC's newest sync. On Ceph RBD that is later than its `lastSyncTime`.
+fn newest_sync(home: &Site, pvc: &ProtectedPvc) -> Option<Timestamp> {
+    let path = format!("{}/{}", pvc.namespace, pvc.name);
+    match home.rbd_syncs.iter().find(|it| it.pvc == path) {
+        Some(syncs) => Some(syncs.last.0),
+        None => Some(pvc.last_sync_time.as_ref()?.0),
+    }
+}
+
+/// The newest sync of all PVCs, which shows whether replication keeps its schedule.
+pub(super) fn newest_group_sync(home: &Site) -> Option<Timestamp> {
+    if home.rbd_syncs.is_empty() {
+        return Some(home.status()?.last_group_sync_time.as_ref()?.0);
+    }
+    pvcs(home).iter().map(|pvc| newest_sync(home, pvc)).min()?
+}
+
+/// The PVCs on Ceph RBD whose only sync a failover could discard.
+pub(super) fn synced_once(home: &Site) -> Vec<&ProtectedPvc> {
+    let all = pvcs(home).iter();
+    all.filter(|pvc| pvc.last_sync_time.is_none() && newest_sync(home, pvc).is_some())
+        .collect()
+}
+
 /// The PVCs of a primary that wait for their first sync.
 ///
 /// csi-addons shows a first sync only by the lack of a sync time, and storage without a schedule need not report one at
@@ -56,14 +80,15 @@ pub(super) fn unsynced(home: &Site) -> Vec<&ProtectedPvc> {
     let (Some(interval), Some(Role::Primary)) = (interval(home), role) else {
         return Vec::new();
     };
-    let synced = pvcs(home).iter().filter(|pvc| pvc.last_sync_time.is_some());
+    let has_synced = |pvc: &ProtectedPvc| newest_sync(home, pvc).is_some();
+    let synced = pvcs(home).iter().filter(|pvc| has_synced(pvc));
     let reporting = BTreeSet::from_iter(synced.map(|pvc| &pvc.storage_class_name));
     let expects_time =
         |pvc: &ProtectedPvc| interval != UNSCHEDULED || reporting.contains(&pvc.storage_class_name);
     // A PVC that is not ready has no sync time either, as while the rest of its global group is demoted.
     let is_ready = |pvc: &ProtectedPvc| conditions::is_true(&pvc.conditions, DATA_READY);
     let all = pvcs(home).iter();
-    all.filter(|pvc| pvc.last_sync_time.is_none() && is_ready(pvc) && expects_time(pvc))
+    all.filter(|pvc| !has_synced(pvc) && is_ready(pvc) && expects_time(pvc))
         .collect()
 }
 

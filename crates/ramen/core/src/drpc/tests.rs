@@ -56,6 +56,7 @@ impl DrpcEnv {
             inventory: None,
             comparison: None,
             left_out: Vec::new(),
+            rbd_syncs: Vec::new(),
             volsync: None,
             destinations: Vec::new(),
             namespaces: Default::default(),

@@ -3,9 +3,8 @@
 use farshore_common::object::{items, text};
 use serde_json::Value;
 
-/// For a forced promotion that does not end. It rolls back to the replica's last complete snapshot, which on Ceph 16 has
-/// the data of the sync before.
-pub(super) const STOP_MIRROR: &str = "Ceph's forced promotion hangs if the other site was lost during a transfer. It will also lose the last reported sync, or all data after a first sync, so first copy each incomplete mirror snapshot. Stop rbd-mirror on this site, and start it again when the volumes are primary";
+/// For a forced promotion that does not end.
+pub(super) const STOP_MIRROR: &str = "Ceph's forced promotion hangs if the other site was lost during a transfer. It discards the newest sync, so a PVC that has synced only once comes up empty. To keep that sync, first copy each incomplete mirror snapshot. Stop rbd-mirror on this site, and start it again when the volumes are primary";
 
 /// For a volume that [`needs_flattening`].
 pub(super) const FLATTEN: &str = "Ceph mirrors a cloned or restored volume only with the class parameter flattenMode: force. Parameters are immutable, so create a second VolumeReplicationClass with it on both sites, and annotate that with replication.storage.openshift.io/is-default-class=true. Ramen then recreates the VolumeReplication";

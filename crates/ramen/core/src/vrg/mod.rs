@@ -23,6 +23,7 @@ mod localize;
 pub mod needs;
 mod primary;
 mod pvc;
+mod rbd_syncs;
 pub mod relocation;
 mod replication;
 mod restore;
@@ -510,6 +511,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             kube_objects::adopt(&mut pass);
             primary::run(&mut pass)
         } else {
+            pass.added.rbd_syncs.clear();
             secondary::run(&mut pass)
         }
         volsync::report(&mut pass);

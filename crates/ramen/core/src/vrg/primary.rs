@@ -20,8 +20,8 @@ use super::replication::{self, ReplicationRef, group_of, has_left};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{
-    Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, relocation,
-    restore, upload, volsync,
+    Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, rbd_syncs,
+    relocation, restore, upload, volsync,
 };
 use crate::Write;
 use crate::kinds::{VGR, VR};
@@ -79,6 +79,7 @@ fn replicate<'a>(
 ) -> bool {
     let o = pass.o;
     first_sync::update(pass);
+    rbd_syncs::update(pass);
     let (claims, leaving) = select(pass, foreign);
     // A failover would not restore a PVC outside the VRG's namespaces, so it is not listed.
     let (claims, outside): (Vec<_>, Vec<_>) = claims

@@ -15,9 +15,9 @@ use farshore_ramen_api::vrg::{Identifier, ProtectedPvc};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
-use super::Pass;
 use super::classify::ClassifiedPvc;
 use super::verdict::Verdict;
+use super::{Pass, rbd_syncs};
 use crate::kinds::VGR;
 use crate::report::Report;
 use crate::stored::Pvc;
@@ -44,7 +44,7 @@ pub(super) fn entry<'a>(pass: &'a Pass, claim: &Pvc) -> Option<&'a ProtectedPvc>
 }
 
 /// Whether a PVC joined a group after that group's last sync began, and so is not part of that sync.
-fn joined_after_last_sync(pass: &Pass, claim: &Pvc, replication: &Value) -> bool {
+pub(super) fn joined_after_last_sync(pass: &Pass, claim: &Pvc, replication: &Value) -> bool {
     // A restored PVC has come from the other cluster, which has its data.
     if replication["kind"] != VGR.kind || !annotation(claim, RESTORED).is_empty() {
         return false;
@@ -109,7 +109,7 @@ impl PvcState {
             access_modes: spec.access_modes.clone(),
             resources: serde_json::from_value(pvc.claim.json()["spec"]["resources"].take()).ok(),
             volume_mode: spec.volume_mode.clone(),
-            last_sync_time: serde_json::from_value(status["lastSyncTime"].clone()).ok(),
+            last_sync_time: rbd_syncs::recovery_point(pass, pvc.claim, status),
             last_sync_duration: text(&status["lastSyncDuration"]).into(),
             last_sync_bytes: status["lastSyncBytes"].as_i64(),
             ..Self::held(pass, pvc.claim, verdict.clone()).entry

@@ -4,6 +4,7 @@ use farshore_common::conditions::{get, is_true};
 use farshore_common::meta::{self, annotation};
 use farshore_ramen_api::conditions::{GLOBAL_ACTION, PROTECTED, ROLLED_BACK, STALLED};
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Progression};
+use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::meta::{UNSCHEDULED, annotations};
 use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::test::TestPhase;
@@ -20,6 +21,8 @@ struct App<'a> {
     drpc: &'a DRPlacementControl,
     status: &'a DRPlacementControlStatus,
     policy: Option<&'a DRPolicy>,
+    /// The alerts of RamenDR compare this with the interval, so on Ceph RBD it is later than the recovery point.
+    newest_sync: Option<Timestamp>,
 }
 
 impl App<'_> {
@@ -88,14 +91,20 @@ fn dr_type(policy: &DRPolicy) -> Option<DrType> {
 }
 
 pub(super) async fn read(frame: Frame) -> Result<Figures> {
-    let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
+    let drpcs = frame
+        .own::<Extended<DRPlacementControl>>("")
+        .list("")
+        .await?;
     let policies = frame.own::<DRPolicy>("").list("").await?;
     let tests = frame.own::<DRTest>("").list_if_served("").await?;
     let apps: Vec<App> = drpcs
         .iter()
-        .filter_map(|drpc| {
+        .filter_map(|found| {
+            let drpc = &found.object;
+            let newest = found.extension.status.newest_group_sync_time.as_ref();
             Some(App {
                 drpc,
+                newest_sync: newest.or(drpc.recovery_point()).map(|at| at.0),
                 status: drpc.status.as_ref()?,
                 policy: policy_of(drpc, &policies),
             })
@@ -217,16 +226,13 @@ fn of_applications(apps: &[App], figures: &mut Figures) {
     );
     each(
         "ramen_last_sync_timestamp_seconds",
-        "Time up to which all PVCs are replicated; 0 before the first sync",
+        "Time of the newest sync of all PVCs; 0 before the first sync",
         |app| {
             let labels = app.labels([
                 ("policyname", meta::name(&app.policy?.metadata)),
                 ("scheduling_interval", &app.interval()?),
             ]);
-            Some((
-                labels,
-                app.drpc.recovery_point().map_or(0, |at| at.0.as_second()),
-            ))
+            Some((labels, app.newest_sync.map_or(0, Timestamp::as_second)))
         },
     );
     each(

@@ -127,6 +127,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
         inventory: added.and_then(|it| it.inventory.clone()),
         comparison: added.and_then(|it| it.comparison.clone()),
         left_out: added.map(|it| it.left_out_pvcs.clone()).unwrap_or_default(),
+        rbd_syncs: added.map(|it| it.rbd_syncs.clone()).unwrap_or_default(),
         volsync: added.and_then(|it| it.vol_sync.clone()),
         destinations: added.map(|it| it.rd_info.clone()).unwrap_or_default(),
         view: view.map_into(|vrg| vrg.object),

@@ -31,4 +31,19 @@ impl Array {
             has_primary_peer: state.connected() && peer == Some(Role::Primary),
         }
     }
+
+    /// Whether a snapshot is on its way to a site.
+    pub fn is_receiving(&self, site: &str, handle: &str) -> bool {
+        self.image(site, handle).is_receiving
+    }
+
+    /// Ceph undoes a partial transfer with the last complete snapshot, which holds the data of the sync before.
+    pub(crate) fn roll_back(&self, site: &str, handle: &str) {
+        if let Some(volume) = self.state().volumes.get_mut(handle)
+            && let Some(copy) = volume.copies.get_mut(site)
+        {
+            copy.records = volume.mirror.before_last.clone();
+            volume.replicated = copy.records.clone();
+        }
+    }
 }

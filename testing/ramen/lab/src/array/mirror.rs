@@ -76,6 +76,9 @@ impl Volume {
             took: snapshot.taken.elapsed(),
             bytes: snapshot.transfer.done(),
         });
+        let old = self.copies.get(peer_of(snapshot.from));
+        let old = old.filter(|it| it.resync_at.is_none());
+        self.mirror.before_last = old.map(|it| it.records.clone()).unwrap_or_default();
         self.replicated = snapshot.records.clone();
         let replica = Replica {
             role: Role::Secondary,

@@ -22,6 +22,8 @@ pub(super) struct Mirror {
     pub flushing: Option<&'static str>,
     pub running: Option<Snapshot>,
     pub last: Option<LastSync>,
+    /// What the replica held before the last sync. A first sync or a resync begins with nothing.
+    pub before_last: Records,
 }
 
 pub(super) struct Snapshot {

@@ -86,6 +86,9 @@ impl Request<'_> {
             let error = "an error (timeout: context deadline exceeded) and stderror () occurred while running rbd";
             return (self.age >= PROMOTION_TIMEOUT).then(|| failed(error));
         }
+        if image.is_receiving && image.is_complete {
+            array.roll_back(site, self.handle());
+        }
         Some(match image.role {
             None if !image.is_receiving => self.not_found("FailedToPromote"),
             _ if !image.is_complete => failed(

@@ -276,3 +276,51 @@ fn a_clone_that_ceph_never_mirrored_is_recreated_once_the_default_class_flattens
         }
     }
 }
+
+fn minute(number: u64) -> Timestamp {
+    now() + Duration::from_mins(number)
+}
+
+fn on_rbd(grouped: bool) -> Observed {
+    let mut o = running(grouped);
+    o.volumes[0]["spec"]["csi"]["driver"] = json!("rook-ceph.rbd.csi.ceph.com");
+    o
+}
+
+/// The recovery point after the storage has reported a sync of that minute.
+fn after_sync(o: &mut Observed, number: u64) -> Option<Timestamp> {
+    o.replications[0]["status"]["lastSyncTime"] = json!(minute(number));
+    Some(step(o, minute(number)).status.last_group_sync_time?.0)
+}
+
+#[test]
+fn the_recovery_point_of_rbd_is_the_sync_before_the_newest() {
+    for grouped in [false, true] {
+        let mut o = on_rbd(grouped);
+        let points = [0, 0, 1, 1, 4, 2].map(|number| after_sync(&mut o, number));
+        let expected = [None, None, Some(0), Some(0), Some(1), Some(2)];
+        assert_eq!(points, expected.map(|it| it.map(minute)), "{grouped}");
+    }
+}
+
+#[test]
+fn an_upgrade_keeps_the_reported_sync_of_rbd_until_the_next() {
+    let mut o = running(false);
+    assert_eq!(after_sync(&mut o, 0), Some(minute(0)));
+    o.volumes = on_rbd(false).volumes;
+    let points = [0, 1, 2].map(|number| after_sync(&mut o, number));
+    assert_eq!(points, [0, 0, 1].map(|it| Some(minute(it))));
+}
+
+#[test]
+fn only_a_relocation_makes_the_first_sync_of_rbd_safe() {
+    for (action, expected) in [(Action::Relocate, Some(now())), (Action::Failover, None)] {
+        let mut o = on_rbd(false);
+        o.vrg.spec.action = Some(action);
+        o.replications[0]["metadata"]["creationTimestamp"] = json!(now());
+        edit(&mut o.claims[0], |claim| {
+            claim["metadata"]["annotations"] = json!({annotations::RESTORED: "True"})
+        });
+        assert_eq!(after_sync(&mut o, 1), expected, "{action}");
+    }
+}

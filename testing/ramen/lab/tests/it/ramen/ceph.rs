@@ -7,6 +7,7 @@ use farshore_lab::objects::{name_of, text};
 use farshore_lab::profile::MIB;
 use farshore_ramen_lab::classes::{self, CEPH};
 use farshore_ramen_lab::{App, Options, PV, PVC, Removal, Role, SITES, VR};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::steps::{said, tells};
@@ -104,7 +105,11 @@ async fn a_hanging_promotion_names_its_remedy_and_leaves_out_nothing_in_virtual_
     let volume = lose_east_during_first_sync(&user, &app).await?;
     user.annotate(&app, ACCEPT, "west").await?;
     user.ask(&app, "Failover", "west").await?;
-    let silent = ["is not Primary yet", STOP_MIRROR, "last reported sync"];
+    let silent = [
+        "is not Primary yet",
+        STOP_MIRROR,
+        "discards the newest sync",
+    ];
     user.hears(&app, "Available", "False", &silent).await?;
     let timed_out = ["deadline exceeded", STOP_MIRROR];
     user.hears(&app, "Available", "False", &timed_out).await?;
@@ -115,6 +120,54 @@ async fn a_hanging_promotion_names_its_remedy_and_leaves_out_nothing_in_virtual_
 
     set_rbd_mirror(&user, false);
     user.runs(&app, "west").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_during_a_transfer_keeps_the_reported_sync_in_virtual_time() -> Result<()> {
+    let (user, app) = protected().await?;
+    let (array, volume) = (&user.ramen.array, user.volume("east", &app).await?);
+    let handle = text(&volume["spec"]["csi"]["volumeHandle"]);
+    let (began, mut written) = (user.clock.now(), Vec::new());
+    // The reported sync must be one whose writes were sampled.
+    while user.clock.now().duration_since(began).as_mins() < 14
+        || !array.is_receiving("west", handle)
+    {
+        written.push((user.clock.now(), array.records("east", handle).unwrap()));
+        pass(1).await;
+    }
+    let drpc = user.drpc(&app).await?;
+    assert_eq!(said(&drpc, "Protected")[0], "True");
+    let time = |field: &str| text(&drpc["status"][field]).parse::<Timestamp>();
+    let (reported, newest) = (time("lastGroupSyncTime")?, time("newestGroupSyncTime")?);
+    let gauge = user
+        .gauge("ramen_last_sync_timestamp_seconds", &app)
+        .await?;
+    assert_eq!(gauge, Some(newest.as_second()));
+
+    set_rbd_mirror(&user, false);
+    user.fault("east down").await?;
+    user.fail_over(from_ref(&app), "west").await?;
+    let found = array.starts(0).pop().unwrap().found;
+    let lost_before = |time: Timestamp| {
+        let (_, records) = written.iter().rfind(|it| it.0 < time).unwrap();
+        records.missing_in(&found)
+    };
+    assert_eq!(lost_before(reported), 0);
+    assert!(lost_before(newest) > 0);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_pvc_is_protected_only_after_its_second_sync_in_virtual_time() -> Result<()> {
+    let (user, app) = protected().await?;
+    declare_two_claims(&user, &app, "1Gi").await?;
+    let named = ["PVC shop-ns/shop-1 needs a second sync"];
+    user.hears(&app, "Protected", "False", &named).await?;
+    let drpc = user.drpc(&app).await?;
+    assert!(drpc["status"]["lastGroupSyncTime"].is_null(), "{drpc}");
+    assert_ne!(said(&drpc, "Syncing")[0], "True");
+    user.hears(&app, "Protected", "True", &[]).await?;
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,74 @@
+//! `status.rbdSyncs`: the time up to which a failover keeps the writes of a Ceph RBD volume.
+//!
+//! rbd-mirror creates a replica's snapshot before it copies into the image, so the snapshot of each sync holds the data of
+//! the sync before. A forced promotion during a transfer rolls back to that snapshot. Only the previous sync is therefore
+//! safe, and nothing after the first. Seen on Ceph 16.2.15 and 18.2.7.
+
+use farshore_common::object::{annotation, creation_time, path};
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::CRD_CURRENT;
+use farshore_ramen_api::extension::RbdSyncs;
+use farshore_ramen_api::meta::annotations::RESTORED;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::Value;
+
+use super::replication::ReplicationRef;
+use super::{Observed, Pass, ceph, summary};
+use crate::stored::Pvc;
+
+/// An older CRD would drop the record, and no PVC would ever have a time.
+fn applies(o: &Observed, claim: &Pvc) -> bool {
+    o.vrg.condition(CRD_CURRENT).is_none() && o.volume(claim).is_some_and(ceph::is_rbd)
+}
+
+fn reported(status: &Value) -> Option<Time> {
+    serde_json::from_value(status["lastSyncTime"].clone()).ok()
+}
+
+/// Records the syncs that the storage has reported since the last look.
+pub(super) fn update(pass: &mut Pass) {
+    let o = pass.o;
+    let claims = o.held().filter(|claim| applies(o, claim));
+    pass.added.rbd_syncs = claims.filter_map(|claim| syncs_of(pass, claim)).collect();
+}
+
+fn syncs_of(pass: &Pass, claim: &Pvc) -> Option<RbdSyncs> {
+    let o = pass.o;
+    let replication = ReplicationRef::of_held(o, claim).find(o)?;
+    let last = reported(&replication["status"])?;
+    if summary::joined_after_last_sync(pass, claim, replication) {
+        return None;
+    }
+    let previous = match o.added.rbd_syncs.iter().find(|it| it.pvc == path(claim)) {
+        Some(known) if known.last == last => known.previous.clone(),
+        Some(known) => Some(known.last.clone()),
+        None => before_first_record(pass, claim, replication),
+    };
+    // The storage's clock may have been set back.
+    let previous = previous.min(Some(last.clone()));
+    Some(RbdSyncs::new(path(claim), last, previous))
+}
+
+fn before_first_record(pass: &Pass, claim: &Pvc, replication: &Value) -> Option<Time> {
+    // An earlier release or RamenDR has reported this one. An upgrade must not end the protection for an interval.
+    if let Some(time) = summary::entry(pass, claim).and_then(|it| it.last_sync_time.clone()) {
+        return Some(time);
+    }
+    // The former primary has kept its image, with every write from before the relocation.
+    let was_relocated =
+        pass.o.vrg.spec.action == Some(Action::Relocate) && !annotation(claim, RESTORED).is_empty();
+    if was_relocated {
+        return creation_time(replication).map(Time);
+    }
+    None
+}
+
+/// The time up to which a failover keeps a PVC's writes, given the status of its replication.
+pub(super) fn recovery_point(pass: &Pass, claim: &Pvc, status: &Value) -> Option<Time> {
+    let last = reported(status)?;
+    if !applies(pass.o, claim) {
+        return Some(last);
+    }
+    let mut all = pass.added.rbd_syncs.iter();
+    all.find(|it| it.pvc == path(claim))?.previous.clone()
+}
