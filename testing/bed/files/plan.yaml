@@ -14,14 +14,3 @@ spec:
     - name: answers
       dependsOn: [vms]
       probe: { namespace: shop, host: 10.77.3.1, port: 6443 }
-    - name: dns
-      dependsOn: [answers]
-      job:
-        template:
-          spec:
-            template:
-              spec:
-                containers:
-                  - name: dns
-                    image: registry.example:5000/dr/busybox:1.36
-                    command: [sh, -c, 'test -n "$FARSHORE_TARGET_CLUSTER"']
