@@ -21,9 +21,7 @@ pub async fn create(
         start_store()?;
     }
     if engine == Engine::SiteRecovery && !layout::LIBVIRT.is_set() {
-        daemons::start(Cluster::Hub, "ledger", "farshore-bed ledger")?;
-        // The ledger must survive the hub. It ends with the network namespace.
-        std::fs::remove_file(Cluster::Hub.folder().join("ledger.pid"))?;
+        daemons::start_independent("ledger", "farshore-bed ledger")?;
     }
     for node in Node::all() {
         nodes::create_disks(node).await?;
@@ -66,6 +64,10 @@ pub async fn power_on(cluster: Cluster) -> anyhow::Result<()> {
 pub async fn power_off(cluster: Cluster) -> anyhow::Result<()> {
     network::set_reachable(cluster, false).await?;
     daemons::kill(cluster, "*").await
+}
+
+pub fn has_power(cluster: Cluster) -> bool {
+    daemons::is_started(cluster, "etcd")
 }
 
 /// Starts MinIO in the hub's folder, which belongs to neither site.

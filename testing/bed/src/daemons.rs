@@ -35,6 +35,18 @@ pub fn start(cluster: Cluster, name: &str, command: &str) -> anyhow::Result<()> 
     )?)
 }
 
+/// Starts a program that survives the loss of every cluster, unless it runs. It logs to the hub's folder, and ends with
+/// the network namespace.
+pub fn start_independent(name: &str, command: &str) -> anyhow::Result<()> {
+    let folder = Cluster::Hub.folder();
+    let marker = folder.join(format!("{name}.independent"));
+    if !marker.exists() {
+        start(Cluster::Hub, name, command)?;
+        fs::rename(folder.join(format!("{name}.pid")), marker)?;
+    }
+    Ok(())
+}
+
 /// Whether a program was started, and not killed since.
 pub fn is_started(cluster: Cluster, name: &str) -> bool {
     cluster.folder().join(format!("{name}.pid")).exists()

@@ -147,6 +147,15 @@ impl Cluster {
         format!("10.{}.0", 110 + self as u8)
     }
 
+    /// The addresses of its API server and nodes, of its pods, and of its Services.
+    pub fn ranges(self) -> [String; 3] {
+        [
+            format!("10.77.{}.0/24", self as u8),
+            format!("10.{}.0.0/16", 100 + self as u8),
+            format!("{}.0/24", self.service_prefix()),
+        ]
+    }
+
     pub fn folder(self) -> PathBuf {
         state().join(self.name())
     }

@@ -6,6 +6,7 @@ mod clusters;
 mod crds;
 mod credentials;
 mod daemons;
+mod dns;
 mod evidence;
 mod images;
 mod kubevirt;
@@ -82,6 +83,9 @@ enum Command {
         /// Run Site Recovery's story of a Linux VM that Velero backs up and restores in place of the main one
         #[arg(long, group = "story")]
         backup: bool,
+        /// Run Site Recovery's story of a Linux VM that fails over by itself, with a client that knows only a name, in place of the main one
+        #[arg(long, group = "story")]
+        unattended: bool,
         /// Run Site Recovery's story of drains and a retired node in place of the main one
         #[arg(long, group = "story")]
         maintenance: bool,
@@ -125,6 +129,10 @@ enum Command {
     Ledger,
     #[command(hide = true)]
     Client,
+    #[command(hide = true)]
+    ClientByName,
+    #[command(hide = true)]
+    Observer,
 }
 
 #[derive(Args)]
@@ -184,6 +192,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             libvirt,
             deleted_namespace,
             backup,
+            unattended,
             maintenance,
             applications,
             volsync,
@@ -201,6 +210,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (libvirt, Variant::Libvirt),
                 (deleted_namespace, Variant::DeletedNamespace),
                 (backup, Variant::Backup),
+                (unattended, Variant::Unattended),
                 (maintenance, Variant::Maintenance),
                 (applications, Variant::Applications),
                 (volsync, Variant::VolSync),
@@ -214,10 +224,15 @@ async fn run(command: Command) -> anyhow::Result<()> {
             if backup {
                 velero::prepare().await?;
             }
+            if unattended {
+                dns::prepare().await?;
+            }
             // These stories run on the bed of another.
             let variant = match (build.engine, variant) {
                 (Engine::Testudo, Variant::Points) => Variant::Main,
-                (_, Variant::DeletedNamespace | Variant::Backup) => Variant::Libvirt,
+                (_, Variant::DeletedNamespace | Variant::Backup | Variant::Unattended) => {
+                    Variant::Libvirt
+                }
                 _ => variant,
             };
             test(build, variant, steps, keep, from).await
@@ -249,6 +264,8 @@ async fn run(command: Command) -> anyhow::Result<()> {
         Command::Array => stand_ins::array::serve().await,
         Command::Ledger => ledger::serve().await,
         Command::Client => stories::database::client::serve().await,
+        Command::ClientByName => stories::clients::commit_by_name().await,
+        Command::Observer => stories::clients::observe().await,
     }
 }
 

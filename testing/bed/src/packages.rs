@@ -157,6 +157,12 @@ pub async fn ceph() -> anyhow::Result<PathBuf> {
     once("ceph", "Ceph", &ceph).await
 }
 
+/// A root file system with Debian's BIND and `dig`. Installed on this machine, the package would start a server.
+pub async fn bind() -> anyhow::Result<PathBuf> {
+    let bind = format!("{DEBIAN} --format=directory --include=bind9,bind9-dnsutils bookworm out");
+    once("bind", "BIND", &bind).await
+}
+
 /// The root file system of the Linux guest, without a kernel.
 pub async fn guest() -> anyhow::Result<PathBuf> {
     let system = debian_with_postgresql("--format=directory --include=qemu-guest-agent");

@@ -195,6 +195,11 @@ pub fn cloudnativepg() -> anyhow::Result<PathBuf> {
     required("this story", &["cloudnative-pg", "cloudnative-pg.yaml"])
 }
 
+/// The folder with external-dns and its CRD DNSEndpoint.
+pub fn external_dns() -> anyhow::Result<PathBuf> {
+    required("this story", &["external-dns", "external-dns-crd.yaml"])
+}
+
 /// The folder with the programs that KubeVirt runs on a node.
 pub fn libvirt() -> anyhow::Result<PathBuf> {
     storage()?;

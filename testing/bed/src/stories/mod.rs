@@ -10,6 +10,7 @@ use clap::ValueEnum;
 
 use self::ramen::{ceph, volsync};
 use self::site_recovery::libvirt;
+pub use self::site_recovery::unattended::clients;
 use self::testudo::applications;
 use crate::layout::{self, Engine};
 use crate::shell::progress;
@@ -26,6 +27,7 @@ pub enum Variant {
     Libvirt,
     DeletedNamespace,
     Backup,
+    Unattended,
     Maintenance,
     Applications,
     VolSync,
@@ -50,6 +52,7 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
             | Variant::Libvirt
             | Variant::DeletedNamespace
             | Variant::Backup
+            | Variant::Unattended
             | Variant::Maintenance,
         ) => {
             bail!("only Site Recovery has that story")
@@ -60,9 +63,10 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         (Engine::Ramen, Variant::Ceph) => names(ceph::Step::value_variants()),
         (_, Variant::Ceph) => bail!("--ceph: only Ramen has that story"),
         (_, Variant::VolSync) => bail!("--volsync: only Ramen has that story"),
-        (Engine::SiteRecovery, Variant::Libvirt | Variant::DeletedNamespace | Variant::Backup) => {
-            names(libvirt::steps(variant))
-        }
+        (
+            Engine::SiteRecovery,
+            Variant::Libvirt | Variant::DeletedNamespace | Variant::Backup | Variant::Unattended,
+        ) => names(libvirt::steps(variant)),
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
         (Engine::Testudo, _) => names(testudo::steps(false)),

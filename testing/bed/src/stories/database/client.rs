@@ -1,19 +1,16 @@
 //! A client outside the nodes. It tries both sites' Services all the time, and writes to whichever answers.
 
 use std::collections::BTreeSet;
-use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::Command;
+use anyhow::ensure;
 use tokio::time::{sleep, timeout};
 
+use super::session::Session;
 use super::{Database, SHOP, ledger};
 use crate::api::{Api, items, text};
 use crate::daemons;
 use crate::layout::{Cluster, FULL_LOAD};
-use crate::packages::POSTGRESQL;
 
 /// Creates the tables, and waits until the client writes to them.
 pub async fn start(database: &Database) -> anyhow::Result<()> {
@@ -42,8 +39,12 @@ pub async fn serve() -> anyhow::Result<()> {
         let api = Api::new(site, "admin").await?;
         let mut seen = BTreeSet::new();
         tokio::join!(
-            repeat(site, async || write(&api, site).await),
-            repeat(site, async || note_endpoints(&api, site, &mut seen).await),
+            repeat(site.name(), async || write(
+                &Database::find(&api, site, SHOP).await?
+            )
+            .await),
+            repeat(site.name(), async || note_endpoints(&api, site, &mut seen)
+                .await),
         );
         anyhow::Ok(())
     });
@@ -51,7 +52,7 @@ pub async fn serve() -> anyhow::Result<()> {
 }
 
 /// Errors are normal: at most times one site has no database.
-async fn repeat(site: Cluster, mut attempt: impl AsyncFnMut() -> anyhow::Result<()>) {
+pub async fn repeat(target: &str, mut attempt: impl AsyncFnMut() -> anyhow::Result<()>) {
     let mut last = String::new();
     loop {
         let outcome = attempt()
@@ -60,7 +61,7 @@ async fn repeat(site: Cluster, mut attempt: impl AsyncFnMut() -> anyhow::Result<
             .map(|error| format!("{error:#}"))
             .unwrap_or_default();
         if outcome != last {
-            eprintln!("{} {}: {outcome}", ledger::now(), site.name());
+            eprintln!("{} {target}: {outcome}", ledger::now());
             last = outcome;
         }
         sleep(Duration::from_secs(1)).await;
@@ -68,32 +69,19 @@ async fn repeat(site: Cluster, mut attempt: impl AsyncFnMut() -> anyhow::Result<
 }
 
 /// Commits two orders a second until the connection fails. Each changes two tables and their indexes.
-async fn write(api: &Api, site: Cluster) -> anyhow::Result<()> {
-    let database = Database::find(api, site, SHOP).await?.connection;
-    let mut psql = Command::new(format!("{POSTGRESQL}/psql"))
-        .args(["-XqAt", "-v", "ON_ERROR_STOP=1", &database])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .kill_on_drop(true)
-        .spawn()?;
-    let mut requests = psql.stdin.take().context("psql has no input")?;
-    let mut answers = BufReader::new(psql.stdout.take().context("psql has no output")?).lines();
+pub async fn write(database: &Database) -> anyhow::Result<()> {
+    let mut session = Session::open(database)?;
     loop {
         let id = ledger::now().as_microsecond();
         let item = id % 10_000;
         let order = format!(
             "WITH sale AS (UPDATE stock SET sold = sold + 1 WHERE item = {item})
-             INSERT INTO orders VALUES ({id}, {item}, md5('{id}')) RETURNING id;\n"
+             INSERT INTO orders VALUES ({id}, {item}, md5('{id}')) RETURNING id"
         );
-        requests.write_all(order.as_bytes()).await?;
         // A site without power closes no connection.
-        let answer = timeout(Duration::from_secs(60), answers.next_line()).await??;
-        ensure!(
-            answer == Some(id.to_string()),
-            "the database is unreachable"
-        );
-        ledger::append("commit", site, &id.to_string())?;
+        let answer = timeout(Duration::from_secs(60), session.ask(&order)).await??;
+        ensure!(answer == id.to_string(), "order {id} returned {answer}");
+        ledger::append("commit", database.site, &id.to_string())?;
         if !FULL_LOAD.is_set() {
             sleep(Duration::from_millis(500)).await;
         }

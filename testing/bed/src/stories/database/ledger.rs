@@ -1,4 +1,4 @@
-//! The client's record of acknowledged commits, and of the pods behind the Services. It is kept outside the nodes.
+//! The record of acknowledged commits, of the guests' answers, and of the pods behind the Services. It is kept outside the nodes.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -39,6 +39,18 @@ pub async fn writes(site: Cluster) -> anyhow::Result<()> {
     .await
 }
 
+/// Waits until the site's guest has answered the observer again.
+pub async fn answers(site: Cluster) -> anyhow::Result<()> {
+    let since = now();
+    let what = format!("the guest on {} to answer the observer", site.name());
+    until(&what, async || {
+        let last = Ledger::read()?.last_answer(site)?;
+        ensure!(last > since, "its last answer was at {last}");
+        Ok(())
+    })
+    .await
+}
+
 struct Entry<T> {
     time: Timestamp,
     site: Cluster,
@@ -48,6 +60,8 @@ struct Entry<T> {
 #[derive(Default)]
 pub struct Ledger {
     commits: Vec<Entry<i64>>,
+    /// Each with the UID of the instance.
+    answers: Vec<Entry<String>>,
     endpoints: Vec<Entry<String>>,
 }
 
@@ -76,7 +90,12 @@ impl Ledger {
                     subject: subject.parse()?,
                 });
             } else {
-                ledger.endpoints.push(Entry {
+                let entries = if event == "answer" {
+                    &mut ledger.answers
+                } else {
+                    &mut ledger.endpoints
+                };
+                entries.push(Entry {
                     time,
                     site,
                     subject: subject.into(),
@@ -121,6 +140,31 @@ impl Ledger {
         );
         progress("  ok  the sites have never served at the same time");
         Ok(())
+    }
+
+    /// Checks that no guest has answered after its successor did, not even a query that needs no disk.
+    pub fn answered_in_turn(&self, expected: &[Cluster]) -> anyhow::Result<()> {
+        let turns = self.answers.chunk_by(|one, next| one.site == next.site);
+        let turns = Vec::from_iter(turns.map(|turn| (turn[0].site, turn[0].time)));
+        ensure!(
+            turns.iter().map(|(site, _)| site).eq(expected),
+            "the guests have answered as {turns:?}, and not as {expected:?}"
+        );
+        progress("  ok  the two guests have never both answered");
+        Ok(())
+    }
+
+    pub fn last_answer(&self, site: Cluster) -> anyhow::Result<Timestamp> {
+        let last = self.answers.iter().rfind(|answer| answer.site == site);
+        Ok(last.context("the site's guest has never answered")?.time)
+    }
+
+    /// The last commit of the site that served before, and the first of the one that serves now.
+    pub fn last_takeover(&self) -> anyhow::Result<(Timestamp, Timestamp)> {
+        let mut pairs = self.commits.windows(2);
+        let pair = pairs.rfind(|pair| pair[0].site != pair[1].site);
+        let pair = pair.context("no site has taken over")?;
+        Ok((pair[0].time, pair[1].time))
     }
 
     /// Checks how many pods have ever been behind the site's Services before its application was started.
@@ -221,6 +265,14 @@ mod tests {
         ]);
         assert!(both.served_in_turn(&[East, West]).is_err());
         assert_eq!(both.history_of(West), [1, 2, 4].into());
+    }
+
+    #[test]
+    fn an_answer_of_the_old_guest_after_its_successor_is_a_violation() {
+        let mut entries = vec!["answer east a", "answer east a", "answer west b"];
+        assert!(ledger(&entries).answered_in_turn(&[East, West]).is_ok());
+        entries.push("answer east a");
+        assert!(ledger(&entries).answered_in_turn(&[East, West]).is_err());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 pub mod client;
 pub mod ledger;
+pub mod session;
 
 use std::collections::BTreeSet;
 
@@ -24,7 +25,7 @@ pub struct Database {
 }
 
 impl Database {
-    fn at(site: Cluster, namespace: &str, host: &str) -> Self {
+    pub fn at(site: Cluster, namespace: &str, host: &str) -> Self {
         Self {
             site,
             namespace: namespace.into(),

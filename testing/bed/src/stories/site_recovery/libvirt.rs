@@ -4,7 +4,7 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
 use super::user::{ZONE, command, output, policy, reported, show};
-use super::{BOTH, backup, checks, deleted_namespace, leftovers, linux, manual, specs};
+use super::{BOTH, backup, checks, deleted_namespace, leftovers, linux, manual, specs, unattended};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{now, progress, until};
 use crate::stories::Variant;
@@ -32,6 +32,17 @@ pub enum Step {
     StartVelero,
     BackUp,
     RestoreBackup,
+    StartDns,
+    Witness,
+    Plan,
+    LoseHub,
+    HubReturns,
+    LoseStandby,
+    StandbyReturns,
+    IsolatePrimary,
+    EndIsolation,
+    LosePrimary,
+    PrimaryReturns,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -53,6 +64,22 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             StartVelero,
             BackUp,
             RestoreBackup,
+        ],
+        Variant::Unattended => &[
+            StartVm,
+            StartDns,
+            Install,
+            Protect,
+            Witness,
+            Plan,
+            LoseHub,
+            HubReturns,
+            LoseStandby,
+            StandbyReturns,
+            IsolatePrimary,
+            EndIsolation,
+            LosePrimary,
+            PrimaryReturns,
         ],
         _ => &Step::value_variants()[..TakePoint as usize],
     }
@@ -103,6 +130,17 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
             // East keeps the disks that the VM's owner created.
             leftovers::only_thin_volumes([2, 2]).await?;
         }
+        Step::StartDns => unattended::setup::start_dns().await?,
+        Step::Witness => unattended::setup::turn_on_witness().await?,
+        Step::Plan => unattended::setup::apply_plan().await?,
+        Step::LoseHub => unattended::lose_hub().await?,
+        Step::HubReturns => unattended::hub_returns().await?,
+        Step::LoseStandby => unattended::lose_standby().await?,
+        Step::StandbyReturns => unattended::standby_returns().await?,
+        Step::IsolatePrimary => unattended::isolate_primary().await?,
+        Step::EndIsolation => unattended::end_isolation().await?,
+        Step::LosePrimary => unattended::lose_primary().await?,
+        Step::PrimaryReturns => unattended::primary_returns().await?,
     }
     let outage = Ledger::read()?.longest_outage_since(began)?;
     progress(&format!("  time  the client's longest outage: {outage} s"));
@@ -155,11 +193,22 @@ async fn without_restart(
     turns: &[Cluster],
     action: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
-    let database = Database::answering(active(turns)?, SHOP).await?;
+    without_restart_on(active(turns)?, async {
+        action.await?;
+        protected(turns).await
+    })
+    .await
+}
+
+/// Checks that the site's PostgreSQL has kept running through the action.
+pub async fn without_restart_on(
+    site: Cluster,
+    action: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let database = Database::answering(site, SHOP).await?;
     let started = async || database.query("SELECT pg_postmaster_start_time()").await;
     let before = started().await?;
     action.await?;
-    protected(turns).await?;
     ensure!(started().await? == before, "PostgreSQL has restarted");
     progress("  ok  PostgreSQL has not restarted");
     Ok(())
@@ -191,6 +240,6 @@ async fn serves(turns: &[Cluster], alive: &[Cluster], replicas: &[Cluster]) -> a
     futures::future::try_join_all(checks).await.map(drop)
 }
 
-fn active(turns: &[Cluster]) -> anyhow::Result<Cluster> {
+pub fn active(turns: &[Cluster]) -> anyhow::Result<Cluster> {
     turns.last().copied().context("no site has served")
 }

@@ -32,10 +32,14 @@ pub async fn create() -> anyhow::Result<()> {
     command("kubectl --context east apply -f testing/bed/files/linux/vm.yaml").await
 }
 
+pub fn instance_path(namespace: &str) -> String {
+    format!("{KUBEVIRT}/namespaces/{namespace}/virtualmachineinstances/{VM}")
+}
+
 /// Waits until the guest agent has reported to KubeVirt, and returns the instance's address.
 pub async fn address(site: Cluster, namespace: &str) -> anyhow::Result<String> {
     let api = Api::new(site, "admin").await?;
-    let path = format!("{KUBEVIRT}/namespaces/{namespace}/virtualmachineinstances/{VM}");
+    let path = instance_path(namespace);
     until("the guest agent", async || {
         let instance = api.get(&path).await?;
         ensure!(holds(&instance, "AgentConnected"), "it is not connected");

@@ -12,23 +12,41 @@ const PAGES: &str = concat!(
     include_str!("../../../docs/install/uninstall.md"),
 );
 
-pub const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");
+const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");
 const NODE_PAGE: &str = include_str!("../../../docs/install/node-storage.md");
 pub const QUICK_PAGE: &str = include_str!("../../../docs/install/quick-install.md");
 
-/// The code block of a page that begins with these words.
+/// The commands of a page that begin with these words.
 pub fn block(page: &'static str, beginning: &str) -> anyhow::Result<&'static str> {
+    block_in("sh", page, beginning)
+}
+
+/// The code block of a page that is in this language, and begins with these words.
+pub fn block_in(
+    language: &str,
+    page: &'static str,
+    beginning: &str,
+) -> anyhow::Result<&'static str> {
     let mut blocks = page
         .split("```")
-        .filter_map(|block| block.strip_prefix("sh\n"));
+        .filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n'));
     let block = blocks.find(|block| block.starts_with(beginning));
-    block.with_context(|| format!("docs/install/ has no block that begins with {beginning}"))
+    block.with_context(|| format!("the manual has no block that begins with {beginning}"))
 }
 
 /// Runs the first code block below a heading, line by line.
 pub async fn follow(heading: &str) -> anyhow::Result<()> {
     for line in section(heading)? {
         command(&line).await?;
+    }
+    Ok(())
+}
+
+/// Installs the plan operator, and gives it access to the sites. Unlike the manual's command, this can be repeated.
+pub async fn install_plan_operator() -> anyhow::Result<()> {
+    for beginning in PLAN_OPERATOR {
+        let commands = block(PLANS_PAGE, beginning)?;
+        command(&commands.replace("helm install", "helm upgrade --install")).await?;
     }
     Ok(())
 }
@@ -70,7 +88,7 @@ pub fn commands(page: &str, heading: &str) -> anyhow::Result<Vec<String>> {
 
 pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
-pub const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
+const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
 pub const QUICK_INSTALL: [&str; 2] = ["kubectl dr check --pre", "kubectl dr protect"];
 const NODE_SETTINGS: [&str; 2] = ["cat >>/etc/lvm", "cat >>/etc/multipath"];
 pub const UPGRADE: &str = "Upgrade Site Recovery";

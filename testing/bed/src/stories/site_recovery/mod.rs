@@ -15,6 +15,7 @@ mod specs;
 mod standby;
 mod storage;
 mod strict;
+pub mod unattended;
 mod upgrade;
 mod user;
 mod worst_night;

@@ -10,9 +10,7 @@ const ON_WEST: &str = "pgctl --context west";
 
 /// Installs the plan operator, and waits until both sites have a copy of the plan.
 pub async fn plan() -> anyhow::Result<()> {
-    for beginning in manual::PLAN_OPERATOR {
-        command(manual::block(manual::PLANS_PAGE, beginning)?).await?;
-    }
+    manual::install_plan_operator().await?;
     command("kubectl apply -f testing/bed/files/plan.yaml").await?;
     for condition in ["Ready", "Copied"] {
         command(&format!(
