@@ -281,8 +281,10 @@ fn minute(number: u64) -> Timestamp {
     now() + Duration::from_mins(number)
 }
 
+/// A primary that has seen no sync yet.
 fn on_rbd(grouped: bool) -> Observed {
     let mut o = running(grouped);
+    o.vrg.status.as_mut().unwrap().protected_pvcs[0].last_sync_time = None;
     o.volumes[0]["spec"]["csi"]["driver"] = json!("rook-ceph.rbd.csi.ceph.com");
     o
 }
