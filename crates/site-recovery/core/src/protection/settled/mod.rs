@@ -472,10 +472,13 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
         .vmi
         .present()
         .is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
-    if roles::is_forced(&ctx.seen.request, epoch) && !lived_on && !beside {
-        let cause = Cause::from(
-            "an instance is still listed there, possibly from before the site was lost",
-        )
+    // Kubernetes lists a paused guest as running.
+    let was_taken_over = crate::drbd::term::term_of(&ctx.seen.request.metadata).is_some();
+    if roles::is_forced(&ctx.seen.request, epoch) && (!lived_on || was_taken_over) && !beside {
+        let cause = Cause::from(match lived_on {
+            true => "an instance is still listed there. The witness has suspended its disks, and its node pauses it",
+            false => "an instance is still listed there, possibly from before the site was lost",
+        })
         .about(refs::instance(ctx.target, &ctx.vm));
         let told = Problem::new(
             format!("Cannot confirm that the VM has stopped on {}", ctx.target),

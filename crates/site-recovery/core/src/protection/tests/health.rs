@@ -812,10 +812,16 @@ fn a_vm_that_runs_on_both_clusters_is_said_until_one_has_stopped() {
 
 #[test]
 fn an_instance_on_a_site_that_returns_counts_as_running_only_if_the_site_lived_on() {
-    for (role, connection, truth) in [
-        (Role::Primary, ConnectionState::Connected, "Unknown"),
-        (Role::Secondary, ConnectionState::Connecting, "Unknown"),
-        (Role::Primary, ConnectionState::Connecting, "True"),
+    for (role, connection, has_witness, truth) in [
+        (Role::Primary, ConnectionState::Connected, false, "Unknown"),
+        (
+            Role::Secondary,
+            ConnectionState::Connecting,
+            false,
+            "Unknown",
+        ),
+        (Role::Primary, ConnectionState::Connecting, false, "True"),
+        (Role::Primary, ConnectionState::Connecting, true, "Unknown"),
     ] {
         let mut world = World::new(observed());
         world.settle();
@@ -829,6 +835,9 @@ fn an_instance_on_a_site_that_returns_counts_as_running_only_if_the_site_lived_o
             farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY.into(),
             "1".into(),
         );
+        if has_witness {
+            notes.insert(farshore_site_recovery_api::witness::TERM.into(), "3".into());
+        }
         world.side(WEST).vmi = Seen::Present(json!({"status": {"phase": "Running"}}));
         let Seen::Present(resource) = &mut world.side(WEST).resource else {
             panic!("no DRBDResource")
