@@ -78,7 +78,7 @@ spec:
                     type: integer
                   csumsAlgorithm:
                     default: sha256
-                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block."
+                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is the fastest that is strong enough."
                     type: string
                   pingIntervalSeconds:
                     default: 10
@@ -217,6 +217,16 @@ spec:
               strict:
                 description: "Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9."
                 type: boolean
+              syncBudgetKiBps:
+                description: >-
+                  KiB per second that all syncs of the zone share, in both directions together.
+                  Each disk that syncs gets an equal part, and at least 250. The guests' own writes
+                  do not count. By default there is no such limit.
+                format: int64
+                maximum: 1073741824.0
+                minimum: 1024.0
+                nullable: true
+                type: integer
               verifySchedule:
                 description: "When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, only on request."
                 nullable: true

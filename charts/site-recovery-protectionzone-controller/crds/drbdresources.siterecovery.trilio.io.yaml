@@ -147,7 +147,7 @@ spec:
                     type: integer
                   csumsAlgorithm:
                     default: sha256
-                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block."
+                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is the fastest that is strong enough."
                     type: string
                   pingIntervalSeconds:
                     default: 10

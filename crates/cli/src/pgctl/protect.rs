@@ -6,6 +6,7 @@ use farshore_api::conditions::request::{
     DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
 };
 use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
+use farshore_api::policy_settings::PolicyAdditions;
 use farshore_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_api::zone_settings::annotations::VALIDATE;
 use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef};
@@ -392,9 +393,11 @@ impl Protect {
         let target = session.peer_of(source)?;
         let failed = |cause| unreadable(source, &cause);
         let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
+        let additions: Vec<PolicyAdditions> = session.list().await?;
         let mut link = Link {
             max_kibps: 0,
             min_kibps: 0,
+            budget_kibps: None,
             measured: link_test::throughputs(&session.zone).remove(source),
             others: all
                 .iter()
@@ -423,6 +426,7 @@ impl Protect {
             let policy = policy::governing(&policies, &session.zone, &request);
             link.min_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.min_kibps);
             link.max_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
+            link.budget_kibps = policy.and_then(|it| policy::sync_budget(&additions, it));
             let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
             let obstacle = obstacle.map(String::from);
             let mut plan = Plan::of(&request.spec, target, objects, obstacle);

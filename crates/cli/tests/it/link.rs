@@ -94,6 +94,7 @@ fn maintain_the_replicas(terminal: &Terminal) {
         &[
             "docs/site-recovery/verify.md",
             "docs/site-recovery/pause.md",
+            "docs/site-recovery/sync-speed.md",
             "docs/site-recovery/drain.md",
             "docs/site-recovery/move.md",
         ],
@@ -101,6 +102,8 @@ fn maintain_the_replicas(terminal: &Terminal) {
     pages.follow("verify=true", &[]);
     pages.follow(r#""paused":true"#, &[]);
     pages.follow(r#""paused":false"#, &[]);
+    pages.follow("syncBudgetKiBps", &["patched"]);
+    pages.follow("xxhash64", &["patched"]);
     pages.follow("drain west-1", &[]);
     // A real maintenance lasts long enough for the hub to notice it.
     terminal

@@ -52,6 +52,15 @@ pub struct PolicyAdditionsSpec {
     /// request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_schedule: Option<String>,
+    /// KiB per second that all syncs of the zone share, in both directions together. Each disk that syncs gets an equal
+    /// part, and at least 250. The guests' own writes do not count. By default there is no such limit.
+    #[serde(
+        default,
+        rename = "syncBudgetKiBps",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(range(min = 1024, max = 1_073_741_824))]
+    pub sync_budget_kibps: Option<i64>,
     /// The Multus networks that have another name on each cluster, or a network for tests. A network that is not listed
     /// has the same name on both clusters, and test VMs are not attached to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

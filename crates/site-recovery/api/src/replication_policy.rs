@@ -134,7 +134,7 @@ pub struct NetOptions {
     #[serde(default = "crc32c")]
     pub verify_algorithm: String,
     /// Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c,
-    /// one in sixteen resyncs of 1 TiB would miss a block.
+    /// one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is the fastest that is strong enough.
     #[serde(default = "sha256")]
     pub csums_algorithm: String,
     /// Secret with the shared secret of the peers; generated for each DRBDResource when absent.

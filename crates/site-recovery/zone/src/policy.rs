@@ -8,6 +8,7 @@ use farshore_site_recovery_api::replication_policy::{
     DRBDReplicationPolicy, DRBDReplicationPolicySpec,
 };
 use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_site_recovery_core::protection::policy::recommended;
 use kube::{Resource, ResourceExt};
 
 use crate::Result;
@@ -19,7 +20,7 @@ pub async fn ensure(client: &ClusterClient, zone: &ProtectionZone) -> Result<boo
     if let Some(live) = api.get(&name).await? {
         return Ok(live.spec.is_default);
     }
-    let seed = zone.spec.default_policy.clone().unwrap_or_default();
+    let seed = zone.spec.default_policy.clone().unwrap_or_else(recommended);
     let mut policy = DRBDReplicationPolicy::new(
         &name,
         DRBDReplicationPolicySpec {

@@ -1,17 +1,21 @@
 //! Compares the `.res` file that the agent writes with one tuned by hand, on the same two machines.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context;
 use farshore_site_recovery_api::drbd::Protocol;
-use farshore_site_recovery_api::replication_policy::{NetOptions, ResyncRate};
+use farshore_site_recovery_api::replication_policy::NetOptions;
 use farshore_site_recovery_core::drbd::model::{Host, ResourceConfig, Series};
 use farshore_site_recovery_core::drbd::res_file;
-use serde_json::Value;
-use tokio::time::{Instant, sleep};
+use farshore_site_recovery_core::protection::policy;
+use serde_json::{Value, json};
+use tokio::process::Command;
+use tokio::time::Instant;
 
 use crate::image::Image;
 use crate::machine::Machine;
@@ -28,22 +32,38 @@ const DEVICE: &str = "/dev/drbd1000";
 const SYNC_LIMIT: Duration = Duration::from_secs(300);
 /// Each file is measured so often, in turns.
 const ROUNDS: usize = 3;
-const MEASURES: [&str; 6] = [
-    "first sync, s",
-    "first sync, MiB sent",
-    "first sync, MiB allocated",
-    "resync, s",
-    "random 4 KiB write, ms",
-    "sequential writes, MiB/s",
+/// QEMU holds each side's packets back for up to this long, which makes it the mean round trip.
+const DELAY_MICROS: u32 = 5000;
+
+/// Replacements in the file of a new zone.
+type Tuning = (&'static str, &'static [(&'static str, &'static str)]);
+
+const SHA256: (&str, &str) = ("csums-alg \"xxhash64\"", "csums-alg \"sha256\"");
+const BUFFERS: (&str, &str) = ("max-buffers 8000", "max-buffers 36864");
+const EPOCH: (&str, &str) = ("max-epoch-size 8000", "max-epoch-size 20000");
+const FILL: (&str, &str) = ("c-fill-target 1M", "c-fill-target 4M");
+/// The standby zeroes what the primary reports as zeros. That assumes nothing of the storage, and keeps QEMU's disks thin.
+const ZERO_OUT: (&str, &str) = (
+    "on-io-error detach;",
+    "on-io-error detach; rs-discard-granularity 1M; discard-zeroes-if-aligned no;",
+);
+const NO_CHECKSUMS: (&str, &str) = ("csums-alg \"xxhash64\";", "");
+
+/// The second is as DRBD's user guide suggests for throughput.
+const COMPARED: [Tuning; 2] = [
+    ("a new zone", &[]),
+    ("by hand", &[BUFFERS, EPOCH, FILL, ZERO_OUT, NO_CHECKSUMS]),
+];
+/// Each changes one setting, to show what a sync's time depends on.
+const VARIED: [Tuning; 3] = [
+    ("SHA-256", &[SHA256]),
+    ("larger buffers", &[BUFFERS, EPOCH]),
+    ("larger c-fill-target", &[FILL]),
 ];
 
-/// As DRBD's user guide suggests for throughput. It trusts the storage to read zeros after a discard.
-const BY_HAND: &str = "\
-    disk { al-extents 6433; c-plan-ahead 20; c-fill-target 4M; c-max-rate 4G; rs-discard-granularity 1M; }
-    net { protocol C; max-buffers 36864; max-epoch-size 20000; ping-timeout 50; timeout 100; ping-int 15; connect-int 15; }
-";
+type Figure = (&'static str, f64);
 
-/// Prints the median of each measure, for both files.
+/// Prints the median of each measure, without and with a delay on the link.
 pub async fn run(image: &Image) -> anyhow::Result<()> {
     let (east, west) = tokio::try_join!(boot(image, 0), boot(image, 1))?;
     let mut pair = Pair {
@@ -51,24 +71,34 @@ pub async fn run(image: &Image) -> anyhow::Result<()> {
         machines: [east, west],
     };
     let series = pair.load_module().await?;
-    let mut results = [Vec::new(), Vec::new()];
+    println!("{series:?}: median (least to most) of {ROUNDS} rounds.");
+    compare(&mut pair, series, &VARIED).await?;
+    println!("With a round trip of {} ms:", DELAY_MICROS / 1000);
+    pair.delay_link().await?;
+    compare(&mut pair, series, &[]).await
+}
+
+async fn compare(pair: &mut Pair<'_>, series: Series, varied: &[Tuning]) -> anyhow::Result<()> {
+    let mut results = BTreeMap::<(&str, &str), Vec<f64>>::new();
     for _ in 0..ROUNDS {
-        for (by_hand, results) in [false, true].into_iter().zip(&mut results) {
-            let [a, b, c, d] = pair.sync(&file(series, "/dev/vda", by_hand)?).await?;
-            let [e, f] = pair.write(&file(series, "/dev/vdb", by_hand)?).await?;
-            eprintln!("by hand {by_hand}: {:.2?}", [a, b, c, d, e, f]);
-            results.push([a, b, c, d, e, f]);
+        for tuning in COMPARED.iter().chain(varied) {
+            let small = file(series, "/dev/vda", tuning)?;
+            let mut figures = pair.sync(&small).await?;
+            if COMPARED.contains(tuning) {
+                figures.push(pair.write_during_sync(&small).await?);
+                figures.extend(pair.write(&file(series, "/dev/vdb", tuning)?).await?);
+            }
+            eprintln!("{}: {figures:.2?}", tuning.0);
+            for (measure, value) in figures {
+                results.entry((measure, tuning.0)).or_default().push(value);
+            }
         }
     }
-    println!("{series:?}: median (least to most) of {ROUNDS} rounds. Ours, then by hand.");
-    for (at, name) in MEASURES.iter().enumerate() {
-        let [ours, by_hand] = results.each_ref().map(|rounds| {
-            let mut all = Vec::from_iter(rounds.iter().map(|round| round[at]));
-            all.sort_by(f64::total_cmp);
-            let (median, least, most) = (all[ROUNDS / 2], all[0], all[ROUNDS - 1]);
-            format!("{median:.2} ({least:.2} to {most:.2})")
-        });
-        println!("{name:<28}{ours:<32}{by_hand}");
+    pair.ensure_equal("large").await?;
+    for ((measure, tuning), mut all) in results {
+        all.sort_by(f64::total_cmp);
+        let (median, least, most) = (all[ROUNDS / 2], all[0], all[ROUNDS - 1]);
+        println!("{measure:<40}{tuning:<24}{median:.2} ({least:.2} to {most:.2})");
     }
     Ok(())
 }
@@ -84,7 +114,7 @@ async fn boot(image: &Image, side: usize) -> anyhow::Result<Machine> {
     Machine::boot(image, names, ADDRESSES[side], &disks).await
 }
 
-fn file(series: Series, disk: &str, by_hand: bool) -> anyhow::Result<String> {
+fn file(series: Series, disk: &str, (_, edits): &Tuning) -> anyhow::Result<String> {
     let host = |side: u8| Host {
         cluster: SITES[usize::from(side)].into(),
         node: String::new(),
@@ -92,6 +122,7 @@ fn file(series: Series, disk: &str, by_hand: bool) -> anyhow::Result<String> {
         address: ADDRESSES[usize::from(side)].into(),
         port: 7000,
     };
+    let policy = policy::recommended();
     let config = ResourceConfig {
         name: "r".into(),
         owner: String::new(),
@@ -107,20 +138,19 @@ fn file(series: Series, disk: &str, by_hand: bool) -> anyhow::Result<String> {
         net: NetOptions {
             ping_interval_seconds: 15,
             ping_timeout_tenths: 50,
-            connect_interval_seconds: 15,
+            connect_interval_seconds: 1,
             timeout_tenths: 100,
-            ..NetOptions::default()
+            ..policy.net
         },
-        resync_rate: ResyncRate::default(),
+        resync_rate: policy.resync_rate,
         strict: false,
         two_copies: false,
         term: None,
     };
     let mut text = res_file::render(&config, series);
-    if by_hand {
-        let tuning = text.find("    disk {").zip(text.find("    on \""));
-        let (from, to) = tuning.context("the .res file has another layout")?;
-        text.replace_range(from..to, BY_HAND);
+    for (from, to) in *edits {
+        anyhow::ensure!(text.contains(from), "the .res file lacks {from}");
+        text = text.replace(from, to);
     }
     Ok(text.replace('\n', " "))
 }
@@ -170,7 +200,7 @@ impl Pair<'_> {
     async fn in_sync(&mut self) -> anyhow::Result<f64> {
         let began = Instant::now();
         loop {
-            let state = self.primary("adm dstate").await?;
+            let state = self.primary("adm wait-sync; adm dstate").await?;
             if state.contains("UpToDate/UpToDate") {
                 return Ok(began.elapsed().as_secs_f64());
             }
@@ -180,7 +210,6 @@ impl Pair<'_> {
                     .await?;
                 anyhow::bail!("the sync does not end: {state}\n{status}");
             }
-            sleep(Duration::from_millis(300)).await;
         }
     }
 
@@ -189,20 +218,44 @@ impl Pair<'_> {
         Ok(bytes.await?.parse::<f64>()? / MIB as f64)
     }
 
-    /// Syncs a mostly empty disk to an empty one, and again after as much was written while they were disconnected.
-    async fn sync(&mut self, file: &str) -> anyhow::Result<[f64; 4]> {
-        let [source, target] = SITES.map(|site| self.image.folder.join(format!("{site}-data")));
-        for (path, bytes) in [(&source, DATA), (&target, 0)] {
+    async fn delay_link(&mut self) -> anyhow::Result<()> {
+        let filter = json!({"qom-type": "filter-buffer", "id": "delay", "netdev": "link", "queue": "rx", "interval": DELAY_MICROS});
+        for machine in &mut self.machines {
+            machine.control("object-add", filter.clone()).await?;
+        }
+        Ok(())
+    }
+
+    fn disks(&self, name: &str) -> [PathBuf; 2] {
+        SITES.map(|site| self.image.folder.join(format!("{site}-{name}")))
+    }
+
+    /// Gives the primary this much random data, and empties the standby.
+    fn fill(&self, bytes: u64) -> anyhow::Result<()> {
+        for (path, bytes) in self.disks("data").iter().zip([bytes, 0]) {
             let mut disk = File::create(path)?;
             std::io::copy(&mut File::open("/dev/urandom")?.take(bytes), &mut disk)?;
             disk.set_len(DISK)?;
         }
+        Ok(())
+    }
+
+    async fn ensure_equal(&self, name: &str) -> anyhow::Result<()> {
+        let compared = Command::new("cmp").args(self.disks(name)).status().await?;
+        anyhow::ensure!(compared.success(), "the replicas of the disk {name} differ");
+        Ok(())
+    }
+
+    /// Syncs a mostly empty disk to an empty one, and again after as much was written while they were disconnected.
+    async fn sync(&mut self, file: &str) -> anyhow::Result<Vec<Figure>> {
+        self.fill(DATA)?;
         self.up(file).await?;
         let before = self.sent_mib().await?;
         self.primary("adm primary --force").await?;
         let first = self.in_sync().await?;
         let sent = self.sent_mib().await? - before;
-        let allocated = (fs::metadata(&target)?.blocks() * 512) as f64 / MIB as f64;
+        let [_, standby] = self.disks("data");
+        let allocated = (fs::metadata(standby)?.blocks() * 512) as f64 / MIB as f64;
 
         let (count, after) = (DATA / MIB, DISK / MIB / 2);
         let copy = format!(
@@ -215,28 +268,55 @@ impl Pair<'_> {
         .map(drop)?;
         let resync = self.in_sync().await?;
         self.both("adm down").await?;
-        anyhow::ensure!(fs::read(source)? == fs::read(target)?, "the disks differ");
-        Ok([first, sent, allocated, resync])
+        self.ensure_equal("data").await?;
+        Ok(vec![
+            ("first sync, s", first),
+            ("first sync, MiB sent", sent),
+            ("first sync, MiB allocated", allocated),
+            ("resync, s", resync),
+        ])
     }
 
-    async fn write(&mut self, file: &str) -> anyhow::Result<[f64; 2]> {
+    /// The first sync of a full disk fills the link.
+    async fn write_during_sync(&mut self, file: &str) -> anyhow::Result<Figure> {
+        self.fill(DISK)?;
+        self.up(file).await?;
+        self.primary("adm primary --force").await?;
+        let random = self.fio("--rw=randwrite --bs=4k --runtime=2").await?;
+        let state = self.primary("adm dstate").await?;
+        anyhow::ensure!(
+            state.contains("Inconsistent"),
+            "the sync ended before the writes"
+        );
+        self.in_sync().await?;
+        self.both("adm down").await?;
+        self.ensure_equal("data").await?;
+        Ok(("random 4 KiB write during a sync, ms", latency(&random)?))
+    }
+
+    async fn write(&mut self, file: &str) -> anyhow::Result<[Figure; 2]> {
         self.up(file).await?;
         self.primary("drbdsetup new-current-uuid 1000 --clear-bitmap; adm primary")
             .await?;
-        let random = self.fio("--rw=randwrite --bs=4k --ramp_time=6").await?;
+        let random = self
+            .fio("--rw=randwrite --bs=4k --ramp_time=6 --runtime=4")
+            .await?;
         let sequential = self
-            .fio("--rw=write --bs=1M --iodepth=8 --size=512M")
+            .fio("--rw=write --bs=1M --iodepth=8 --size=512M --runtime=4")
             .await?;
         self.both("adm down").await?;
-        let latency = random["lat_ns"]["mean"].as_f64();
-        let (latency, rate) =
-            (latency.zip(sequential["bw_bytes"].as_f64())).context("fio reports no writes")?;
-        Ok([latency / 1e6, rate / MIB as f64])
+        let rate = sequential["bw_bytes"]
+            .as_f64()
+            .context("fio reports no writes")?;
+        Ok([
+            ("random 4 KiB write, ms", latency(&random)?),
+            ("sequential writes, MiB/s", rate / MIB as f64),
+        ])
     }
 
     async fn fio(&mut self, options: &str) -> anyhow::Result<Value> {
         let fio = format!(
-            "fio --name=w --filename={DEVICE} --direct=1 --ioengine=libaio --norandommap --time_based --runtime=4 --output-format=json"
+            "fio --name=w --filename={DEVICE} --direct=1 --ioengine=libaio --norandommap --time_based --output-format=json"
         );
         let text = self
             .primary(&format!("{fio} {options} 2>/dev/null"))
@@ -244,4 +324,10 @@ impl Pair<'_> {
         let mut result: Value = serde_json::from_str(&text).context(text)?;
         Ok(result["jobs"][0]["write"].take())
     }
+}
+
+/// The mean, in milliseconds.
+fn latency(writes: &Value) -> anyhow::Result<f64> {
+    let nanoseconds = writes["lat_ns"]["mean"].as_f64();
+    Ok(nanoseconds.context("fio reports no writes")? / 1e6)
 }

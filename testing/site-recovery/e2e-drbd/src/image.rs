@@ -19,7 +19,8 @@ const TOOLS: [&str; 7] = [
     "/lib/drbd/drbdsetup-84",
     "/usr/sbin/nft",
 ];
-const MODULES: &str = "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables";
+const MODULES: &str =
+    "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables xxhash_generic";
 
 /// A folder that is removed when this is dropped. The crate `tempfile` turns on a feature of what kube uses, and so
 /// would have everything compiled once more.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use farshore_api::conditions::zone::{MODULE_MISSING, READY};
+use farshore_api::policy_settings::PolicyAdditions;
 use farshore_api::rule::Rule;
 use farshore_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, VmRef};
 use farshore_common::{conditions, words};
@@ -36,6 +37,7 @@ pub struct Zone {
     pub requests: Vec<ProtectionRequest>,
     pub groups: Vec<Group>,
     pub policies: Vec<DRBDReplicationPolicy>,
+    pub policy_additions: Vec<PolicyAdditions>,
 }
 
 /// The VMs that match, with the request and the plan of each new one.
@@ -53,6 +55,7 @@ impl Zone {
             requests: hub.list(Some(&namespace), "").await?,
             groups: hub.list(Some(&namespace), "").await?,
             policies: hub.list(Some(&namespace), "").await?,
+            policy_additions: hub.list(Some(&namespace), "").await?,
         })
     }
 
@@ -134,6 +137,7 @@ impl Zone {
         Link {
             max_kibps: policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
             min_kibps: policy.map_or(0, |it| it.spec.resync_rate.min_kibps),
+            budget_kibps: policy.and_then(|it| policy::sync_budget(&self.policy_additions, it)),
             measured: link_test::throughputs(&self.object).remove(source),
             others: others.flat_map(|it| sync::backlog(it, source)).collect(),
         }

@@ -1,5 +1,6 @@
 //! DRBD on one node: its configuration, its state, and the decisions of the node agent.
 
+pub mod budget;
 pub mod history;
 pub(crate) mod hold;
 pub mod link_test;

@@ -26,8 +26,9 @@ const BUFFERS: u32 = 8000;
 /// Nothing promotes but an order to do so, and no split brain resolves itself. There is no `fencing`: it needs a handler
 /// on the host, outside of the agent's container, and [`super::history`] does its work.
 ///
-/// Checksums keep a sync from sending and allocating zeros. `rs-discard-granularity` would be faster, but takes a discarded
-/// block for zeros, which not all storage guarantees.
+/// Checksums keep a sync from sending and allocating what the replica has already, zeros included, on any storage.
+/// `rs-discard-granularity` would either take a discarded block for zeros, which not all storage guarantees, or write
+/// zeros, which allocates a thin logical volume.
 pub fn render(r: &ResourceConfig, series: Series) -> String {
     let hosts = ordered(r);
     let (auto_promote, rr_conflict, mesh) = match series {

@@ -115,6 +115,8 @@ pub struct Link {
     pub max_kibps: i64,
     /// Its minimum, to which DRBD slows the sync of a busy disk; 0 never slows it.
     pub min_kibps: i64,
+    /// Its budget for all syncs together.
+    pub budget_kibps: Option<i64>,
     /// What `kubectl dr check --link` has measured.
     pub measured: Option<Throughput>,
     /// The bytes that each disk of other VMs has to send.
@@ -126,9 +128,14 @@ impl Link {
         (self.max_kibps > 0).then(|| self.max_kibps.saturating_mul(1024))
     }
 
-    fn bytes_per_second(&self) -> i64 {
+    fn throughput(&self) -> i64 {
         self.measured
             .map_or(ASSUMED_BYTES_PER_SECOND, |it| it.bytes_per_second)
+    }
+
+    fn bytes_per_second(&self) -> i64 {
+        let budget = self.budget_kibps.map(|it| it.saturating_mul(1024));
+        self.throughput().min(budget.unwrap_or(i64::MAX))
     }
 
     /// The seconds until disks of these sizes are synced. The share of a disk that is done goes to the rest.
@@ -163,6 +170,9 @@ impl Link {
     pub fn describe(&self, disks: &[i64]) -> String {
         let sum = |all: &[i64]| words::bytes(all.iter().copied().fold(0, i64::saturating_add));
         let origin = match self.measured {
+            _ if self.bytes_per_second() < self.throughput() => {
+                "the policy's budget for all syncs".into()
+            }
             Some(link) => format!(
                 "the link's throughput at {}; slower disks, and the writes of VMs protected since, make it longer",
                 words::moment(link.measured_at)
@@ -210,6 +220,7 @@ mod tests {
             let link = Link {
                 max_kibps: max_mibps << 10,
                 min_kibps: 0,
+                budget_kibps: None,
                 measured: Some(Throughput {
                     bytes_per_second: 200 << 20,
                     measured_at: Timestamp::UNIX_EPOCH,
@@ -217,6 +228,19 @@ mod tests {
                 others: mib(&others),
             };
             assert_eq!(link.seconds(&mib(&own)), seconds, "{own:?} {link:?}");
+        }
+    }
+
+    #[test]
+    fn a_budget_below_the_link_s_throughput_takes_its_place() {
+        for (budget_mibps, seconds, origin) in [(10, 200, "budget"), (500, 20, "assumed")] {
+            let link = Link {
+                budget_kibps: Some(budget_mibps << 10),
+                others: vec![1000 << 20],
+                ..Link::default()
+            };
+            assert_eq!(link.seconds(&[1000 << 20]), seconds);
+            assert!(link.describe(&[1000 << 20]).contains(origin));
         }
     }
 }

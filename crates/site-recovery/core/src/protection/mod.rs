@@ -57,6 +57,7 @@ pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
 pub use unprotect::source_first::needs_only_source;
 
 use crate::activity::Lock;
+use crate::drbd::budget::Budget;
 use crate::drbd::sync;
 use crate::ignored;
 use crate::needs::Need;
@@ -120,6 +121,9 @@ pub struct Observed {
     /// Its schedule of online verification.
     #[serde(default)]
     pub verify_schedule: Option<String>,
+    /// Its budget for all syncs.
+    #[serde(default)]
+    pub sync_budget: Option<Budget>,
     /// Whether the request's namespace or CRD is being deleted; read only while the request is.
     #[serde(default)]
     pub swept: bool,

@@ -6,8 +6,11 @@ use std::collections::BTreeMap;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_site_recovery_api::conditions::{policy as condition, request as told};
+use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionRequestStatus;
-use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicyStatus;
+use farshore_site_recovery_api::replication_policy::{
+    DRBDReplicationPolicySpec, DRBDReplicationPolicyStatus,
+};
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, names};
 use jiff::Timestamp;
 
@@ -17,6 +20,16 @@ use crate::new_condition::NewCondition;
 /// Feature gate: a request's own policy governs it.
 const CUSTOM_POLICY: &str = "CustomReplicationPolicy";
 
+/// The policy of a zone without `spec.defaultPolicy`. The fields' own defaults are released, and cannot change.
+pub fn recommended() -> DRBDReplicationPolicySpec {
+    let mut spec = DRBDReplicationPolicySpec::default();
+    // A third of 1 Gbit/s. A busy guest's first sync of 1 TiB then takes 7 hours, instead of 3 days.
+    spec.resync_rate.min_kibps = 40 << 10;
+    // Both sides hash every block of a sync, and SHA-256 can be slower than the link.
+    spec.net.csums_algorithm = "xxhash64".into();
+    spec
+}
+
 /// The default policy of a namespace: `<zone>-default` if it is one, else the oldest default.
 pub fn default_of<'a>(
     policies: &'a [DRBDReplicationPolicy],
@@ -25,6 +38,13 @@ pub fn default_of<'a>(
     let own = names::default_policy(zone);
     let defaults = policies.iter().filter(|p| p.spec.is_default);
     defaults.min_by_key(|&p| (meta::name(&p.metadata) != own, crate::age(&p.metadata)))
+}
+
+/// A policy's budget for all syncs, among the added fields of all policies.
+pub fn sync_budget(additions: &[PolicyAdditions], policy: &DRBDReplicationPolicy) -> Option<i64> {
+    meta::named(additions, meta::name(&policy.metadata))?
+        .spec
+        .sync_budget_kibps
 }
 
 /// The policy whose parameters a request gets.

@@ -20,6 +20,7 @@ use farshore_site_recovery_api::{
     DRBDVolume, FailoverRequest, GROUP, ProtectionRequest, VmRef, names,
 };
 use farshore_site_recovery_core::activity::Lock;
+use farshore_site_recovery_core::drbd::budget::{self, Budget};
 use farshore_site_recovery_core::drbd::sync;
 use farshore_site_recovery_core::failover::accepted;
 use farshore_site_recovery_core::group;
@@ -163,6 +164,26 @@ pub async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), Recon
     Ok(())
 }
 
+/// No other request wakes this one. A VM that syncs is looked at with each report of its progress.
+async fn sync_budget(
+    hub: &Hub,
+    own: &ProtectionRequest,
+    kibps: Option<i64>,
+) -> Result<Option<Budget>, ReconcileError> {
+    let Some(kibps) = kibps else {
+        return Ok(None);
+    };
+    let mut other_disks = 0;
+    if budget::syncing_disks(own) > 0 {
+        let disks = |other: Arc<ProtectionRequest>| {
+            (other.metadata.name != own.metadata.name).then(|| budget::syncing_disks(&other))
+        };
+        let all = hub.cached().unwatched().own(&hub.namespace).shared();
+        other_disks = all.filter_map("", disks).await?.into_iter().sum();
+    }
+    Ok(Some(Budget { kibps, other_disks }))
+}
+
 /// How long a request that is in order can go without a look. Only what no watch reports needs one: its Secrets, and what
 /// its VM refers to.
 pub fn poll_interval(seen: &Observed, clusters: &Clusters) -> Duration {
@@ -217,6 +238,7 @@ pub async fn observe(
         metadata_classes: added.metadata_storage_classes,
         network_mappings: added.network_mappings,
         verify_schedule: added.verify_schedule,
+        sync_budget: sync_budget(hub, &request, added.sync_budget_kibps).await?,
         swept,
         checks: hub.findings.get(&request),
         zone_namespace_uid: hub.namespace_uid().await?.to_owned(),

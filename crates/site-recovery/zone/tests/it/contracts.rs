@@ -124,14 +124,10 @@ async fn c6_the_default_policy_exists_and_what_users_change_in_it_stays() {
     world.zone("dr-metro1", "metro1", &["east", "west"]).await;
     world.ready().await;
     let policies: Api<DRBDReplicationPolicy> = world.api("hub", "dr-metro1");
-    assert!(
-        policies
-            .get("metro1-default")
-            .await
-            .unwrap()
-            .spec
-            .is_default
-    );
+    let created = policies.get("metro1-default").await.unwrap().spec;
+    assert!(created.is_default);
+    assert_eq!(created.resync_rate.min_kibps, 40 << 10);
+    assert_eq!(created.net.csums_algorithm, "xxhash64");
     let change = json!({"spec": {"resyncRate": {"minKiBps": 1234}}});
     policies
         .patch(

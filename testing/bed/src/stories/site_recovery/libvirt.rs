@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
-use super::user::{ZONE, command, output, policy, reported, show};
+use super::user::{ZONE, command, output, reported, show};
 use super::{BOTH, backup, checks, deleted_namespace, leftovers, linux, manual, specs, unattended};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{now, progress, until};
@@ -160,8 +160,6 @@ async fn install() -> anyhow::Result<()> {
     for line in commands.lines() {
         command(&line.replace("registry.example/dr", "$REGISTRY")).await?;
     }
-    // With the default hash, the first sync would take an emulated node's whole processor for seven minutes.
-    policy(r#"{"net":{"csumsAlgorithm":"md5"},"resyncRate":{"minKiBps":51200}}"#).await?;
     // An emulated node takes minutes to stop and start a VM.
     let timeout = r#"{"spec":{"failover":{"budgetSeconds":1200}}}"#;
     command(&format!(

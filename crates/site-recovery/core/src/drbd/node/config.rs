@@ -16,8 +16,8 @@ const LONGEST_HOST: usize = 63;
 const LONGEST_SECRET: usize = 63;
 /// Longest name that we give a resource; drbdadm's own limit lies higher.
 const LONGEST_NAME: usize = 127;
-/// Digests that every kernel with DRBD has. The kernel refuses an unknown one only when it connects.
-const DIGESTS: [&str; 5] = ["crc32c", "md5", "sha1", "sha256", "sha512"];
+/// Digests that the kernels of Debian and RHEL have. The kernel refuses an unknown one only when it connects.
+const DIGESTS: [&str; 6] = ["crc32c", "md5", "sha1", "sha256", "sha512", "xxhash64"];
 
 impl Claimed {
     /// What a resource takes.

@@ -41,6 +41,8 @@ pub(super) fn downtime(seen: &Observed, last: Option<&(String, i64)>) -> String 
     let link = Link {
         max_kibps: rate.map_or(0, |it| it.max_kibps),
         min_kibps: rate.map_or(0, |it| it.min_kibps),
+        // The maximum of a replica at rest is at most the budget.
+        budget_kibps: None,
         measured: link_test::throughputs(&seen.zone).remove(&seen.target.cluster),
         others: Vec::new(),
     };

@@ -6,8 +6,9 @@ use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec};
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::replication_policy::ResyncRate;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
-use farshore_site_recovery_api::{DRBDResource, LocalRef, witness};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, DRBDResource, LocalRef, witness};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 use super::{backing, health, join_checks};
 use crate::activity::Activity;
 use crate::drbd::options::{Options, VolumeOptions};
+use crate::drbd::sync;
 use crate::hub_copy;
 use crate::placement::Constraints;
 use crate::protection::context::{RequestContext, Which};
@@ -67,7 +69,7 @@ pub(crate) fn new(
             peer: peer.resource.present().and_then(|r| r.spec.local.clone()),
             local: None,
             net: policy.spec.net.clone(),
-            resync_rate: policy.spec.resync_rate.clone(),
+            resync_rate: resync_rate(ctx, policy, 0),
             paused: ctx.seen.request.spec.paused,
             held_until: None,
         },
@@ -165,6 +167,18 @@ fn follow_options(ctx: &RequestContext, options: &mut Options, which: Which, joi
     }
 }
 
+/// The policy's rates, with the maximum lowered to this VM's share of the zone's budget.
+fn resync_rate(ctx: &RequestContext, policy: &DRBDReplicationPolicy, current: i64) -> ResyncRate {
+    let mut rate = policy.spec.resync_rate.clone();
+    if let Some(budget) = ctx.seen.sync_budget {
+        let share = budget.share(&ctx.seen.request, current);
+        if rate.max_kibps == 0 || share < rate.max_kibps {
+            rate.max_kibps = share;
+        }
+    }
+    rate
+}
+
 /// Labels of a DRBDResource. The PVCs that are made for it inherit ours.
 fn labels_of(ctx: &RequestContext) -> BTreeMap<String, String> {
     let mut all = ctx.labels();
@@ -231,7 +245,11 @@ pub(crate) fn changes(
         spec.paused = is_paused(ctx);
         if let Some(policy) = ctx.policy {
             spec.net = policy.spec.net.clone();
-            spec.resync_rate = policy.spec.resync_rate.clone();
+            // DRBD refuses another algorithm during a sync, and with it every other change.
+            if sync::runs(live) {
+                (spec.net.csums_algorithm).clone_from(&live.spec.net.csums_algorithm);
+            }
+            spec.resync_rate = resync_rate(ctx, policy, spec.resync_rate.max_kibps);
         }
         let forced = (is_forced && spec.role == Role::Primary).then(|| epoch.to_string());
         let consistent_only = forced.is_some() && roles::is_consistent_only(&ctx.seen.request);

@@ -529,6 +529,7 @@ fn full_resync(ctx: &RequestContext) -> String {
     let link = Link {
         max_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
         min_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.min_kibps),
+        budget_kibps: ctx.seen.sync_budget.map(|it| it.kibps),
         measured: link_test::throughputs(ctx.zone).remove(ctx.source),
         others: ctx.seen.other_syncs.clone(),
     };

@@ -126,6 +126,7 @@ pub fn observed() -> Observed {
         metadata_classes: BTreeMap::new(),
         network_mappings: Vec::new(),
         verify_schedule: None,
+        sync_budget: None,
         swept: false,
         copy_networking: None,
         is_inherited: false,

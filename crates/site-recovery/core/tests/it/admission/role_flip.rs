@@ -193,6 +193,7 @@ fn told(
         metadata_classes: [].into(),
         network_mappings: Vec::new(),
         verify_schedule: None,
+        sync_budget: None,
         swept: false,
         copy_networking: None,
         is_inherited: false,

@@ -53,6 +53,7 @@ mod shapes;
 mod site_groups;
 mod strict;
 mod surroundings;
+mod sync_settings;
 mod test_failover;
 mod unplanned;
 mod unprotecting;
