@@ -125,6 +125,8 @@ pub(super) fn added(pass: &Pass) -> DrpcStatusExtension {
         added.vol_sync_pvcs = sources.map(|it| it.pvc.name.clone()).collect();
         added.newest_group_sync_time = match home.rbd_syncs[..] {
             [] => None,
+            // An older CRD would drop the field, and it would be written at each look.
+            _ if !o.has_current_crd() => None,
             _ => syncing::newest_group_sync(home).map(Time),
         };
     }

@@ -1,6 +1,7 @@
 //! One budget of bandwidth for all syncs of a zone. DRBD limits only each disk, so the hub divides the budget.
 
 use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,15 @@ pub struct Budget {
 /// How many disks of a VM are syncing, or about to begin their first sync.
 pub fn syncing_disks(request: &ProtectionRequest) -> usize {
     sync::backlog(request, &request.spec.source_cluster).len()
+}
+
+/// The same, as other VMs count them. A VM whose replicas are not connected sends nothing, and may stay so for long.
+pub fn competing_disks(request: &ProtectionRequest) -> usize {
+    let mut volumes = request.volumes().iter();
+    match volumes.any(|it| it.connection_state == Some(ConnectionState::Connected)) {
+        true => syncing_disks(request),
+        false => 0,
+    }
 }
 
 impl Budget {
@@ -75,6 +85,12 @@ mod tests {
         }
         shares.dedup();
         assert_eq!(shares.len(), 36);
+    }
+
+    #[test]
+    fn a_vm_that_waits_for_its_standby_takes_nothing_from_others() {
+        let count = |connection| competing_disks(&request("CreatingDRBD", connection, 0));
+        assert_eq!(["Connecting", "Connected"].map(count), [0, 1]);
     }
 
     #[test]

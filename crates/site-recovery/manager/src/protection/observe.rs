@@ -176,7 +176,7 @@ async fn sync_budget(
     let mut other_disks = 0;
     if budget::syncing_disks(own) > 0 {
         let disks = |other: Arc<ProtectionRequest>| {
-            (other.metadata.name != own.metadata.name).then(|| budget::syncing_disks(&other))
+            (other.metadata.name != own.metadata.name).then(|| budget::competing_disks(&other))
         };
         let all = hub.cached().unwatched().own(&hub.namespace).shared();
         other_disks = all.filter_map("", disks).await?.into_iter().sum();

@@ -1,4 +1,4 @@
-//! The life of a group in the profile production, with default settings.
+//! The life of a group in the profile production, with default timeouts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -120,6 +120,10 @@ async fn a_group_with_a_disk_of_a_tib_lives_its_life_in_virtual_time() -> Result
     let lab = &SiteRecoveryLab::start(options, CancellationToken::new()).await?;
     let user = &user(lab);
     user.create_zone().await?;
+    // As in a zone of an earlier release, so that a busy guest's resync crawls.
+    let slow = json!({"spec": {"resyncRate": {"minKiBps": 4096}}});
+    let policies = user.hub("DRBDReplicationPolicy");
+    policies.patch("metro-default", slow).await?;
     let vms = &[("db", 1024), ("app", 40), ("web", 10)]
         .map(|(name, gib)| Vm::new("shop", name, 1, gib << 10));
     for (vm, class) in vms.iter().zip(["lab-block", "lab-local", "lab-copy"]) {
