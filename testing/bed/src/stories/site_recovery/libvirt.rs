@@ -1,8 +1,8 @@
 //! The story of `--libvirt`: Linux and PostgreSQL under KubeVirt's own virt-handler and virt-launcher, with a client outside.
 
-use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
+use super::linux::{active, without_restart_on};
 use super::user::{ZONE, command, output, reported, show};
 use super::{BOTH, backup, checks, deleted_namespace, leftovers, linux, manual, specs, unattended};
 use crate::layout::Cluster::{self, East, West};
@@ -198,20 +198,6 @@ async fn without_restart(
     .await
 }
 
-/// Checks that the site's PostgreSQL has kept running through the action.
-pub async fn without_restart_on(
-    site: Cluster,
-    action: impl Future<Output = anyhow::Result<()>>,
-) -> anyhow::Result<()> {
-    let database = Database::answering(site, SHOP).await?;
-    let started = async || database.query("SELECT pg_postmaster_start_time()").await;
-    let before = started().await?;
-    action.await?;
-    ensure!(started().await? == before, "PostgreSQL has restarted");
-    progress("  ok  PostgreSQL has not restarted");
-    Ok(())
-}
-
 async fn protected(turns: &[Cluster]) -> anyhow::Result<()> {
     command("kubectl dr wait shop --for protected --timeout 30m").await?;
     serves(turns, BOTH, BOTH).await?;
@@ -236,8 +222,4 @@ async fn serves(turns: &[Cluster], alive: &[Cluster], replicas: &[Cluster]) -> a
         .iter()
         .map(|&site| linux::check_file_systems(site, SHOP));
     futures::future::try_join_all(checks).await.map(drop)
-}
-
-pub fn active(turns: &[Cluster]) -> anyhow::Result<Cluster> {
-    turns.last().copied().context("no site has served")
 }

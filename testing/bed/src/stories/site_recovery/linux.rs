@@ -9,7 +9,7 @@ use crate::api::{Api, KUBEVIRT, holds, text};
 use crate::layout::Cluster::{self, East};
 use crate::nodes;
 use crate::shell::{now, progress, until};
-use crate::stories::database::SHOP;
+use crate::stories::database::{Database, SHOP};
 
 pub const VM: &str = "db01";
 /// Each volume, with the offset of its file system.
@@ -99,4 +99,23 @@ fn seconds_between(log: &str) -> Option<f64> {
     };
     let (first, second) = log.split_once('\n')?;
     Some(time(second)? - time(first)?)
+}
+
+/// Checks that the site's PostgreSQL has kept running through the action.
+pub async fn without_restart_on(
+    site: Cluster,
+    action: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let database = Database::answering(site, SHOP).await?;
+    let started = async || database.query("SELECT pg_postmaster_start_time()").await;
+    let before = started().await?;
+    action.await?;
+    ensure!(started().await? == before, "PostgreSQL has restarted");
+    progress("  ok  PostgreSQL has not restarted");
+    Ok(())
+}
+
+/// The site that serves, of those that have served in turn.
+pub fn active(turns: &[Cluster]) -> anyhow::Result<Cluster> {
+    turns.last().copied().context("no site has served")
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::libvirt::{active, without_restart_on};
+use super::linux::{active, without_restart_on};
 use super::user::reported;
 use super::{BOTH, checks, linux};
 use crate::layout::Cluster::{self, East, Hub, West};

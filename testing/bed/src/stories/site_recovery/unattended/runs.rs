@@ -4,12 +4,10 @@ use anyhow::{Context, anyhow, bail, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use super::witness::{GROUP, IN_ZONE, describe};
+use super::witness::{GROUP, IN_ZONE, PLANS, describe};
 use crate::api::{Api, items, name, text, time, uid};
 use crate::layout::Cluster;
 use crate::shell::{progress, until};
-
-pub const PLANS: &str = "/apis/farshore.io/v1alpha1/namespaces/dr-plans";
 
 pub struct Times {
     pub start: Timestamp,

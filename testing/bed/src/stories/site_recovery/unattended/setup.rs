@@ -7,7 +7,7 @@ use super::super::disks::virtual_machine;
 use super::super::manual;
 use super::super::user::{command, show};
 use super::clients::{self, NAME};
-use super::runs::PLANS;
+use super::witness::PLANS;
 use super::{AT_FIRST, BOTH, linux, serves, witness};
 use crate::api::{Api, items};
 use crate::dns;

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 
-use super::runs::PLANS;
 use crate::api::{Api, condition, holds, text};
 use crate::layout::{self, Cluster};
 use crate::shell::{progress, until};
 use crate::stories::database::ledger;
 
 pub const GROUP: &str = "protectiongroups/shop";
+pub const PLANS: &str = "/apis/farshore.io/v1alpha1/namespaces/dr-plans";
 pub const IN_ZONE: &str = "/apis/siterecovery.trilio.io/v1alpha1/namespaces/dr-metro";
 
 /// The term in which the last fault happened. In a file, so that a story can be continued.
