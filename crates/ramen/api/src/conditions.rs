@@ -84,6 +84,8 @@ pub const RECONCILED: &str = "Reconciled";
 pub const NOT_REPLICATED: &str = "NotReplicated";
 /// DRPC, VRG: False if the application would lack something on the standby, Unknown if it may, else absent.
 pub const RECOVERABLE: &str = "Recoverable";
+/// Reason of a DRPC's `Recoverable=False`: a PVC on Ceph RBD needs a second sync. `Protected` does not repeat it.
+pub const SYNCED_ONCE: &str = "SyncedOnce";
 /// Secondary VRG: False while it can read none of its S3 stores, else absent.
 pub const STANDBY_READY: &str = "StandbyReady";
 /// VRG: as primary it has a recent capture of kubeObjectProtection; as secondary it could restore one.

@@ -1,6 +1,8 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
-use farshore_api::ramen::conditions::{CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE};
+use farshore_api::ramen::conditions::{
+    CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
+};
 use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_api::ramen::policy::DrType;
@@ -244,8 +246,10 @@ pub(crate) fn check_member(
         let why = "It has no protected PVC, and starts only if its resources have been captured.";
         found.push(Finding::new(Warning, &own, why));
     }
-    // Protected repeats it if it is False, unless it only names objects.
-    let is_repeated = |it: &Condition| it.status == "False" && it.reason != OBJECTS_NOT_CARRIED;
+    // Protected repeats it if it is False, unless a relocation is safe all the same.
+    let is_repeated = |it: &Condition| {
+        it.status == "False" && ![OBJECTS_NOT_CARRIED, SYNCED_ONCE].contains(&it.reason.as_str())
+    };
     if get(all, RECOVERABLE).is_some_and(|it| !is_repeated(it) || is_source_lost) {
         found.push(Finding::quoting(Warning, &own, all, RECOVERABLE));
     }

@@ -262,7 +262,7 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
         .async_
         .as_ref()
         .is_some_and(|spec| spec.scheduling_interval != UNSCHEDULED);
-    if scheduled && has_pvcs && status.last_group_sync_time.is_none() {
+    if scheduled && has_pvcs && syncing::newest_group_sync(home).is_none() {
         let (new, sent) = syncing::split_unsynced(home, &syncing::unsynced(home));
         let sentence = |pvcs: &[_], state: &str| match pvcs {
             [] => String::new(),
@@ -272,10 +272,6 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
             + &sentence(
                 &sent,
                 "has synced, but the standby has no ready snapshot of it",
-            )
-            + &sentence(
-                &syncing::synced_once(home),
-                "needs a second sync: Ceph discards the newest one in a failover during a transfer",
             );
         return progressing(format!(
             "{own} is not reporting any lastGroupSyncTime as primary, retrying till status is met{pvcs}"

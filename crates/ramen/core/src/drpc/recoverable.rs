@@ -6,10 +6,10 @@ use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::problem::split_command;
 use farshore_common::{Cause, Problem};
 use farshore_ramen_api::DRPlacementControl;
-use farshore_ramen_api::conditions::RECOVERABLE;
+use farshore_ramen_api::conditions::{RECOVERABLE, SYNCED_ONCE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::{Pass, Site, objects};
+use super::{Pass, Site, objects, syncing};
 
 const CHECKING: &str = "Checking";
 
@@ -31,6 +31,10 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
             let message = with_differences(&lines);
             pass.report.set(RECOVERABLE, false, &worst.reason, message);
         }
+        _ if let Some(problem) = synced_once(home) => {
+            let message = with_differences(&problem.to_string());
+            pass.report.set(RECOVERABLE, false, SYNCED_ONCE, message);
+        }
         suspected if !differences.is_empty() => {
             let message = with_differences(suspected.as_ref().map_or("", |it| &it.1));
             pass.report
@@ -49,6 +53,22 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
         }
         None => pass.report.remove(RECOVERABLE),
     }
+}
+
+/// It leaves Protected True, because a relocation is safe and need not wait for another interval.
+fn synced_once(home: &Site) -> Option<Problem> {
+    let pvcs = syncing::synced_once(home);
+    if pvcs.is_empty() {
+        return None;
+    }
+    let problem = Problem::new(
+        format!(
+            "PVC {} could be empty after a failover",
+            syncing::names(&pvcs)
+        ),
+        "it has synced only once, and Ceph discards the newest sync if the site is lost during a transfer",
+    );
+    Some(problem.advise("This ends with the second sync. A relocation loses nothing"))
 }
 
 pub(super) fn is_checking(drpc: &DRPlacementControl) -> bool {

@@ -21,10 +21,6 @@ fn applies(o: &Observed, claim: &Pvc) -> bool {
     o.vrg.condition(CRD_CURRENT).is_none() && o.volume(claim).is_some_and(ceph::is_rbd)
 }
 
-fn reported(status: &Value) -> Option<Time> {
-    serde_json::from_value(status["lastSyncTime"].clone()).ok()
-}
-
 /// Records the syncs that the storage has reported since the last look.
 pub(super) fn update(pass: &mut Pass) {
     let o = pass.o;
@@ -35,7 +31,7 @@ pub(super) fn update(pass: &mut Pass) {
 fn syncs_of(pass: &Pass, claim: &Pvc) -> Option<RbdSyncs> {
     let o = pass.o;
     let replication = ReplicationRef::of_held(o, claim).find(o)?;
-    let last = reported(&replication["status"])?;
+    let last: Time = serde_json::from_value(replication["status"]["lastSyncTime"].clone()).ok()?;
     if summary::joined_after_last_sync(pass, claim, replication) {
         return None;
     }
@@ -61,14 +57,4 @@ fn before_first_record(pass: &Pass, claim: &Pvc, replication: &Value) -> Option<
         return creation_time(replication).map(Time);
     }
     None
-}
-
-/// The time up to which a failover keeps a PVC's writes, given the status of its replication.
-pub(super) fn recovery_point(pass: &Pass, claim: &Pvc, status: &Value) -> Option<Time> {
-    let last = reported(status)?;
-    if !applies(pass.o, claim) {
-        return Some(last);
-    }
-    let mut all = pass.added.rbd_syncs.iter();
-    all.find(|it| it.pvc == path(claim))?.previous.clone()
 }

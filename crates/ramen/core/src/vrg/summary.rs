@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{annotation, label, name, namespace, text};
+use farshore_common::object::{annotation, label, name, namespace, path, text};
 use farshore_common::words::{list, list_by};
 use farshore_common::{Problem, conditions, quantity};
 use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY, NOT_REPLICATED};
@@ -13,11 +13,12 @@ use farshore_ramen_api::meta::labels::{
 use farshore_ramen_api::volsync::{CompletedSync, VolSyncPvc};
 use farshore_ramen_api::vrg::{Identifier, ProtectedPvc};
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
+use super::Pass;
 use super::classify::ClassifiedPvc;
 use super::verdict::Verdict;
-use super::{Pass, rbd_syncs};
 use crate::kinds::VGR;
 use crate::report::Report;
 use crate::stored::Pvc;
@@ -57,6 +58,15 @@ pub(super) fn joined_after_last_sync(pass: &Pass, claim: &Pvc, replication: &Val
     let joined = conditions::get(&entry.conditions, DATA_PROTECTED);
     entry.last_sync_time.is_none()
         && joined.is_some_and(|it| it.status == "False" && last < it.last_transition_time.0)
+}
+
+/// The time up to which a failover keeps a PVC's writes, given the status of its replication.
+fn recovery_point(pass: &Pass, claim: &Pvc, status: &Value) -> Option<Time> {
+    let last = serde_json::from_value(status["lastSyncTime"].clone()).ok()?;
+    match pass.added.rbd_syncs.iter().find(|it| it.pvc == path(claim)) {
+        Some(syncs) => syncs.previous.clone(),
+        None => Some(last),
+    }
 }
 
 /// The size of those PVCs of a replication that wait for their first sync.
@@ -109,7 +119,7 @@ impl PvcState {
             access_modes: spec.access_modes.clone(),
             resources: serde_json::from_value(pvc.claim.json()["spec"]["resources"].take()).ok(),
             volume_mode: spec.volume_mode.clone(),
-            last_sync_time: rbd_syncs::recovery_point(pass, pvc.claim, status),
+            last_sync_time: recovery_point(pass, pvc.claim, status),
             last_sync_duration: text(&status["lastSyncDuration"]).into(),
             last_sync_bytes: status["lastSyncBytes"].as_i64(),
             ..Self::held(pass, pvc.claim, verdict.clone()).entry

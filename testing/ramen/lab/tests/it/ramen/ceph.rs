@@ -158,15 +158,18 @@ async fn a_failover_during_a_transfer_keeps_the_reported_sync_in_virtual_time() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_pvc_is_protected_only_after_its_second_sync_in_virtual_time() -> Result<()> {
+async fn a_new_pvc_is_recoverable_only_after_its_second_sync_in_virtual_time() -> Result<()> {
     let (user, app) = protected().await?;
     declare_two_claims(&user, &app, "1Gi").await?;
-    let named = ["PVC shop-ns/shop-1 needs a second sync"];
-    user.hears(&app, "Protected", "False", &named).await?;
+    let named = ["shop-ns/shop-1 could be empty after a failover"];
+    user.hears(&app, "Recoverable", "False", &named).await?;
+    user.hears(&app, "Protected", "True", &[]).await?;
     let drpc = user.drpc(&app).await?;
     assert!(drpc["status"]["lastGroupSyncTime"].is_null(), "{drpc}");
     assert_ne!(said(&drpc, "Syncing")[0], "True");
-    user.hears(&app, "Protected", "True", &[]).await?;
+    let has_point = |drpc: &Value| !drpc["status"]["lastGroupSyncTime"].is_null();
+    let drpc = user.until_drpc(&app, has_point).await?;
+    assert_ne!(said(&drpc, "Recoverable")[0], "False");
     Ok(())
 }
 
