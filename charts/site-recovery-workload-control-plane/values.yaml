@@ -32,6 +32,9 @@ moduleLoader:
   image: ""
   # Images with the nodes' kernel headers in /usr/src/kernels, separated by commas. If empty, the nodes' own /usr/src is used.
   driverToolkitImage: ""
+# Runs tlshd from the agent's image beside each agent. The zone controller sets this while the zone uses TLS.
+tls:
+  enabled: false
 imagePullSecrets: []
 # Log filter, as in RUST_LOG.
 logLevel: info

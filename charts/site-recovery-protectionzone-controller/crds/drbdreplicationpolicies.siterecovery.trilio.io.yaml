@@ -227,6 +227,10 @@ spec:
                 minimum: 1024.0
                 nullable: true
                 type: integer
+              tls:
+                description: "Encrypts replication with TLS. A change disconnects each VM's replicas for some seconds. Only `false` turns it off: without the field, new VMs are not encrypted, and encrypted ones stay so. Needs DRBD 9 and an agent image with TLS."
+                nullable: true
+                type: boolean
               verifySchedule:
                 description: "When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, only on request."
                 nullable: true

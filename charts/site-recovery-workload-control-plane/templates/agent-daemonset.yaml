@@ -166,6 +166,30 @@ spec:
               mountPath: /run/drbd-node-agent
             - name: liveness
               mountPath: /run/liveness
+        {{- if .Values.tls.enabled }}
+        - name: tlshd
+          image: "{{ .Values.agent.image.repository }}:{{ .Values.agent.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          # The container never fails, so that a node without TLS holds up no rollout. Its agent reports it.
+          command:
+            - /bin/sh
+            - -c
+            - 'while true; do tlshd --stderr; sleep 10; done'
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: ["ALL"]
+              add: ["NET_ADMIN"]
+          resources:
+            requests:
+              cpu: 1m
+              memory: 8Mi
+          volumeMounts:
+            - name: replication-tls
+              mountPath: /etc/replication-tls
+              readOnly: true
+        {{- end }}
       {{- with .Values.agent.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
@@ -210,6 +234,20 @@ spec:
         - name: liveness
           emptyDir:
             medium: Memory
+        {{- if .Values.tls.enabled }}
+        - name: replication-tls
+          secret:
+            secretName: replication-tls
+            optional: true
+            items:
+              - key: ca.crt
+                path: ca.crt
+              - key: tls.crt
+                path: tls.crt
+              - key: tls.key
+                path: tls.key
+                mode: 384
+        {{- end }}
         {{- if .Values.moduleLoader.enabled }}
         - name: kept-modules
           hostPath:

@@ -499,3 +499,15 @@ fn the_zones_settings_reach_the_workload_manager() {
         "Never"
     );
 }
+
+#[test]
+fn tlshd_runs_beside_the_agent_only_with_tls() {
+    for (enabled, containers) in [(false, 1), (true, 2)] {
+        let values = json!({"zone": {"name": "metro1"}, "cluster": {"name": "east"}, "tls": {"enabled": enabled}});
+        let manifests = render(WORKLOAD_CONTROL_PLANE, "r", "ns", values);
+        let pod = &one(&manifests, "DaemonSet")["spec"]["template"]["spec"];
+        assert_eq!(pod["containers"].as_array().unwrap().len(), containers);
+        assert_eq!(pod.to_string().contains("replication-tls"), enabled);
+        assert!(!pod["containers"][0].to_string().contains("tls"));
+    }
+}

@@ -11,6 +11,7 @@ use farshore_site_recovery_core::drbd::link_test::Received;
 use farshore_site_recovery_core::drbd::model::{
     Conflict, Disk, Holder, ResourceConfig, ResourceState, Series, VerifyStep,
 };
+use farshore_site_recovery_core::drbd::tls;
 use futures::future::BoxFuture;
 
 /// The DRBD of the node that this process runs on.
@@ -28,6 +29,9 @@ pub trait Kernel: Volumes + Network + Send + Sync {
 
     /// Which DRBD is ready for use. Loads it where none is.
     fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>>;
+
+    /// Why the node cannot replicate with TLS.
+    fn tls_obstacle(&self) -> BoxFuture<'_, Option<tls::Obstacle>>;
 
     /// Waits until something about any resource of this node may have changed since the last call
     /// (as `drbdsetup events2` tells); returns at once the first time.

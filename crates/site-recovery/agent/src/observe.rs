@@ -61,6 +61,7 @@ pub(crate) async fn observe(
         leftovers,
         interruption,
         series: kernel.series(),
+        tls_obstacle: None,
         anchor: None,
         secret: None,
         volumes: Vec::new(),
@@ -84,6 +85,9 @@ pub(crate) async fn observe(
         last_write: memory.last_write(&(namespace.clone(), name.clone())),
         resource,
     };
+    if seen.needs_tls() {
+        seen.tls_obstacle = kernel.tls_obstacle().await;
+    }
     if roles::must_reconfirm(&seen) {
         seen.found = memory.found_again(&seen.resource, now);
     }

@@ -108,7 +108,14 @@ pub async fn ensure(
         }
     };
     let live = secret.present();
-    let written = write(&secrets, live, zone, pairs.data(live, known.pem(&keep))).await;
+    let written = write(
+        &secrets,
+        SECRET,
+        live,
+        zone,
+        pairs.data(live, known.pem(&keep)),
+    )
+    .await;
     written.map_err(|error| error.to_string())?;
     Ok((outcome, known.base64(&keep)))
 }
@@ -131,14 +138,14 @@ fn seen<T>(read: Result<Option<T>>) -> Seen<T> {
 }
 
 /// A certificate and its key as PEM, and the authority that signed it.
-struct Pair {
+pub(crate) struct Pair {
     certificate: String,
     key: String,
     authority: Vec<u8>,
 }
 
 /// What becomes of the pairs in a Secret.
-enum Pairs {
+pub(crate) enum Pairs {
     Same,
     Served(Pair),
     Next(Pair),
@@ -146,7 +153,11 @@ enum Pairs {
 }
 
 impl Pairs {
-    fn data(self, live: Option<&Secret>, bundle: String) -> BTreeMap<String, ByteString> {
+    pub(crate) fn data(
+        self,
+        live: Option<&Secret>,
+        bundle: String,
+    ) -> BTreeMap<String, ByteString> {
         let bytes = |text: String| Some(ByteString(text.into_bytes()));
         let new = |pair: Pair| [pair.certificate, pair.key].map(bytes);
         let stored = |key: &str| live?.data.as_ref()?.get(key).cloned();
@@ -167,8 +178,9 @@ impl Pairs {
 
 /// Writes the Secret, unless somebody else wrote it since it was read: another leader's next pair must not
 /// be taken for what was decided here.
-async fn write(
+pub(crate) async fn write(
     secrets: &Objects<Secret>,
+    name: &str,
     live: Option<&Secret>,
     zone: &str,
     data: BTreeMap<String, ByteString>,
@@ -179,10 +191,10 @@ async fn write(
     {
         // Somebody put a Secret here that cannot be changed into what it has to be.
         secrets
-            .delete_exactly(SECRET, live.uid(), version.take())
+            .delete_exactly(name, live.uid(), version.take())
             .await?;
     }
-    let mut metadata = json!({"name": SECRET, "labels": {labels::ZONE: zone}});
+    let mut metadata = json!({"name": name, "labels": {labels::ZONE: zone}});
     if let Some(version) = version {
         metadata["resourceVersion"] = version.into();
     }
@@ -192,10 +204,10 @@ async fn write(
 
 /// The authorities that were seen, by fingerprint.
 #[derive(Default)]
-struct Known(BTreeMap<String, Vec<u8>>);
+pub(crate) struct Known(BTreeMap<String, Vec<u8>>);
 
 impl Known {
-    fn held(&mut self, secret: &Secret) -> Held {
+    pub(crate) fn held(&mut self, secret: &Secret) -> Held {
         let text = |key: &str| {
             let data = secret.data.as_ref()?.get(key)?;
             std::str::from_utf8(&data.0).ok()
@@ -276,14 +288,14 @@ impl Known {
     }
 
     /// The bundle with the authority of a new pair.
-    fn with(&mut self, pair: &Pair, mut keep: Vec<String>) -> Vec<String> {
+    pub(crate) fn with(&mut self, pair: &Pair, mut keep: Vec<String>) -> Vec<String> {
         let id = fingerprint(&pair.authority);
         self.0.insert(id.clone(), pair.authority.clone());
         keep.insert(0, id);
         keep
     }
 
-    fn pem(&self, ids: &[String]) -> String {
+    pub(crate) fn pem(&self, ids: &[String]) -> String {
         let all = ids.iter().filter_map(|id| self.0.get(id));
         all.map(|der| pem(der)).collect()
     }
@@ -347,7 +359,7 @@ fn moment(tag: u8, text: &[u8]) -> Option<Timestamp> {
 }
 
 /// Where keys come from.
-enum Keys {
+pub(crate) enum Keys {
     /// The operating system.
     System,
     /// In virtual time nothing is secret and everything repeats.
@@ -355,7 +367,7 @@ enum Keys {
 }
 
 impl Keys {
-    fn key(&self, of: &str) -> Result<KeyPair, rcgen::Error> {
+    pub(crate) fn key(&self, of: &str) -> Result<KeyPair, rcgen::Error> {
         match self {
             Self::System => KeyPair::generate(),
             Self::Seed(seed) => {
@@ -392,38 +404,61 @@ fn made(
 
 /// A pair, signed by an authority of its own, whose key nobody has after this.
 fn issue(service: &Service, keys: &Keys, from: i64) -> Result<Pair, rcgen::Error> {
-    let start = rcgen::date_time_ymd(1970, 1, 1)
-        + std::time::Duration::from_secs(u64::try_from(from).unwrap_or_default());
-    let mut authority = CertificateParams::new(Vec::<String>::new())?;
-    // A subject of its own: some who verify look for the authority by name.
-    let subject = format!("{} webhooks {from}", service.name);
-    authority.distinguished_name = rcgen::DistinguishedName::new();
-    authority
-        .distinguished_name
-        .push(DnType::CommonName, subject);
-    authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    authority.not_before = start;
-    authority.not_after = start + AUTHORITY_LIFE;
-    let authority_key = keys.key("authority")?;
-    let own = authority.self_signed(&authority_key)?;
-    let mut params = CertificateParams::new(service.names().to_vec())?;
-    params.distinguished_name = rcgen::DistinguishedName::new();
-    params
-        .distinguished_name
-        .push(DnType::CommonName, service.name.as_str());
-    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    params.use_authority_key_identifier_extension = true;
-    params.not_before = start;
-    params.not_after = start + LIFE;
-    let key = keys.key("server")?;
-    let certificate = params.signed_by(&key, &Issuer::new(authority, authority_key))?;
-    Ok(Pair {
-        certificate: certificate.pem(),
-        key: key.serialize_pem(),
-        authority: own.der().to_vec(),
-    })
+    let signer = Signer::new(&format!("{} webhooks", service.name), keys, from)?;
+    let usages = [ExtendedKeyUsagePurpose::ServerAuth];
+    signer.sign(&service.names(), &usages, &keys.key("server")?)
+}
+
+/// A new authority. Its key is discarded with this.
+pub(crate) struct Signer {
+    issuer: Issuer<'static, KeyPair>,
+    der: Vec<u8>,
+    /// From the Unix epoch to the start of every validity.
+    from: std::time::Duration,
+}
+
+impl Signer {
+    pub(crate) fn new(name: &str, keys: &Keys, from: i64) -> Result<Self, rcgen::Error> {
+        // A subject of its own: some who verify look for the authority by name.
+        let subject = format!("{name} {from}");
+        let from = std::time::Duration::from_secs(u64::try_from(from).unwrap_or_default());
+        let mut params = CertificateParams::new(Vec::<String>::new())?;
+        params.distinguished_name = rcgen::DistinguishedName::new();
+        params.distinguished_name.push(DnType::CommonName, subject);
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        params.not_before = rcgen::date_time_ymd(1970, 1, 1) + from;
+        params.not_after = params.not_before + AUTHORITY_LIFE;
+        let key = keys.key("authority")?;
+        Ok(Self {
+            der: params.self_signed(&key)?.der().to_vec(),
+            issuer: Issuer::new(params, key),
+            from,
+        })
+    }
+
+    /// The first name is also the subject.
+    pub(crate) fn sign(
+        &self,
+        names: &[String],
+        usages: &[ExtendedKeyUsagePurpose],
+        key: &KeyPair,
+    ) -> Result<Pair, rcgen::Error> {
+        let mut params = CertificateParams::new(names.to_vec())?;
+        params.distinguished_name = rcgen::DistinguishedName::new();
+        let subject = names.first().map_or("", String::as_str);
+        params.distinguished_name.push(DnType::CommonName, subject);
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = usages.to_vec();
+        params.use_authority_key_identifier_extension = true;
+        params.not_before = rcgen::date_time_ymd(1970, 1, 1) + self.from;
+        params.not_after = params.not_before + LIFE;
+        Ok(Pair {
+            certificate: params.signed_by(key, &self.issuer)?.pem(),
+            key: key.serialize_pem(),
+            authority: self.der.clone(),
+        })
+    }
 }
 
 #[cfg(test)]

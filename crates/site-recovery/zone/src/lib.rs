@@ -19,6 +19,7 @@ mod probe;
 mod reconcile;
 mod release;
 mod removal;
+pub mod replication_tls;
 mod values;
 mod wanted;
 

@@ -54,6 +54,7 @@ impl Zones {
         let policies = self.cached().local(POLICY, &namespace);
         let policies = policies.wake_on(&["/spec"]);
         observed.policies = BTreeMap::from_iter(policies.filter_map_if_served("", spec).await?);
+        observed.uses_tls = self.uses_tls(&observed).await?;
         let requests = Requests::read(&self.unwatched(), &namespace).await?;
         observed.requested = requests.0.iter().map(|request| request.vm()).collect();
         (observed.protected_vms, observed.ports) = (requests.protected(), requests.ports());

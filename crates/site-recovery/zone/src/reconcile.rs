@@ -168,6 +168,12 @@ impl Zones {
                 _ => {}
             }
         }
+        // First, so that a new tlshd finds its certificate when it starts.
+        let held = sites
+            .iter()
+            .filter_map(|site| cluster_of(&seen.observed, site));
+        let held = Vec::from_iter(held.map(|cluster| cluster.name.as_str()));
+        outcomes.replication_certificates = self.keep_replication_certificates(seen, &held).await;
         let provisioned = join_all(sites.iter().map(|site| self.provision(seen, site))).await;
         for (site, (crds, deployed)) in sites.into_iter().zip(provisioned) {
             outcomes.crds.insert(site.clone(), crds);

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::{
     TestFailover, restore_request,
 };
 use farshore_site_recovery_core::zone::removal::{self, Cluster, DeletedZone, Step};
-use farshore_site_recovery_core::zone::{Claim, Site};
+use farshore_site_recovery_core::zone::{Claim, Site, replication_tls};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 
@@ -66,6 +66,9 @@ impl Zones {
                         wanted::render(&zone, site, Inputs::everything(), &self.state.values)?;
                     manifests::uninstall(client, &wanted.manifests, &name).await?;
                     certificate::remove(client, site, &zone).await?;
+                    if *site != Site::Hub && replication_tls::was_used(&zone) {
+                        crate::replication_tls::remove(client, &name).await?;
+                    }
                     release::forget(client, &wanted).await?;
                 }
                 Step::Release(cluster) => {

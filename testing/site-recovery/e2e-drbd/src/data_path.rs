@@ -145,6 +145,7 @@ fn file(series: Series, disk: &str, (_, edits): &Tuning) -> anyhow::Result<Strin
         resync_rate: policy.resync_rate,
         strict: false,
         two_copies: false,
+        tls: false,
         term: None,
     };
     let mut text = res_file::render(&config, series);

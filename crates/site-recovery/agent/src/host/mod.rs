@@ -21,6 +21,7 @@ mod settings;
 mod state;
 pub mod status;
 mod store;
+mod tls;
 mod transfer;
 mod verify;
 mod volumes;
@@ -36,6 +37,7 @@ use std::time::Duration;
 use command::Runner;
 use farshore_site_recovery_api::drbd::ReplicationState;
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series, VerifyStep};
+use farshore_site_recovery_core::drbd::tls::Obstacle;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use ledger::Ledgers;
@@ -98,6 +100,7 @@ struct Drbd {
     /// The last step of online verification, by resource.
     verify_steps: std::sync::Mutex<BTreeMap<String, VerifyStep>>,
     module: Module,
+    last_tls_check: tls::LastCheck,
     changed: Notify,
     syncing: AtomicBool,
     /// Held while the state is read and learned from, so that an older state never follows a newer one. It has the last
@@ -121,6 +124,7 @@ impl Host {
             verify_steps: std::sync::Mutex::default(),
             runner: Runner::new(options.path.clone(), options.deadline),
             module: Module::new(options.root.clone(), options.load_module),
+            last_tls_check: tls::LastCheck::default(),
             changed: Notify::new(),
             syncing: AtomicBool::new(false),
             reading: tokio::sync::Mutex::default(),
@@ -227,6 +231,10 @@ impl Kernel for Host {
 
     fn module(&self) -> BoxFuture<'_, Result<Series, KernelError>> {
         self.drbd.series().boxed()
+    }
+
+    fn tls_obstacle(&self) -> BoxFuture<'_, Option<Obstacle>> {
+        self.drbd.tls_obstacle().boxed()
     }
 
     fn has_metadata(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<bool, KernelError>> {

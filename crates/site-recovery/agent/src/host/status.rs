@@ -78,6 +78,8 @@ struct Connection {
     peer_node_id: Option<i32>,
     connection_state: ConnectionState,
     peer_role: Role,
+    #[serde(default)]
+    tls: bool,
     #[serde(default, rename = "peer_devices")]
     peer_devices: Vec<PeerDevice>,
 }
@@ -145,6 +147,7 @@ impl Resource {
                 })
             }),
             verify_step: None,
+            tls: connection.is_some_and(|c| c.tls),
             peer_disk_state: peer.map_or(DiskState::DUnknown, |p| p.peer_disk_state),
             out_of_sync_bytes: bytes(differs),
             sync_percent: if differs == 0 {
@@ -221,6 +224,7 @@ fn add(resource: &mut Resource, event: &Event) -> Result<(), String> {
             peer_node_id: None,
             connection_state: word(event, "connection")?,
             peer_role: word(event, "role")?,
+            tls: false,
             peer_devices: Vec::new(),
         }),
         ("peer-device", Some(connection)) => connection.peer_devices.push(PeerDevice {

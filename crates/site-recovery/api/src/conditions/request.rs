@@ -119,6 +119,13 @@ pub const STATE_TOO_SMALL: &str = "StateTooSmall";
 /// Reason of `StateTooSmall` and of `Validated=False`: KubeVirt tracks more blocks than that volume has room for.
 pub const CHANGED_BLOCK_TRACKING: &str = "ChangedBlockTracking";
 
+/// There while the policy asks for TLS or a replica uses it: whether the kernels connect only with TLS.
+pub const ENCRYPTED: &str = "Encrypted";
+/// Reason of `Encrypted=True`: nothing is left to do.
+pub const TLS: &str = "TLS";
+/// Reason of `Encrypted`: the switch to or from TLS begins when the witness is disarmed.
+pub const WAITING_FOR_WITNESS: &str = "WaitingForWitness";
+
 /// The result of online verification.
 pub const REPLICAS_VERIFIED: &str = "ReplicasVerified";
 /// Reason of `ReplicasVerified=True`.

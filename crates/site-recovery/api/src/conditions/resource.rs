@@ -74,6 +74,13 @@ pub const POINT_DUE: &str = "PointDue";
 /// True while the primary compares a disk in a long verification. Its message has the bytes done and the time left.
 pub const VERIFYING: &str = "Verifying";
 
+/// Only while TLS is asked for: whether the node can use it (agent).
+pub const TLS_READY: &str = "TLSReady";
+/// Reason of `TLSReady=False` and of `Prepared=False`.
+pub const TLS_NOT_READY: &str = "TLSNotReady";
+/// Only while TLS is ordered or in use: whether the kernel connects with it (agent).
+pub const ENCRYPTED: &str = "Encrypted";
+
 // Reasons of `Prepared=False`.
 pub const MODULE_MISSING: &str = "ModuleMissing";
 pub const PORT_TAKEN: &str = "PortTaken";

@@ -65,3 +65,5 @@ pub const DEVICE_DISCOVERY_SAFE: &str = "DeviceDiscoverySafe";
 /// Also the reason of a ProtectionRequest that waits for this.
 pub const LVMS_TAKES_DEVICES: &str = "LVMSTakesDevices";
 pub const LVMS_UNREADABLE: &str = "LVMSUnreadable";
+/// Only while the zone uses TLS for replication: whether both clusters have their certificate.
+pub const REPLICATION_CERTIFICATES_READY: &str = "ReplicationCertificatesReady";

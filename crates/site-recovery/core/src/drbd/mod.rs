@@ -15,6 +15,7 @@ pub mod restore;
 pub mod skew;
 pub mod sync;
 pub(crate) mod term;
+pub mod tls;
 pub(crate) mod verification;
 
 use farshore_site_recovery_api::DRBDResource;

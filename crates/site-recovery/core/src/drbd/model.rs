@@ -86,6 +86,9 @@ pub struct ResourceConfig {
     /// The witness's term for which it is strict. Not part of the file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
+    /// Whether it connects only with TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
 }
 
 /// One side of a resource.
@@ -169,6 +172,9 @@ pub struct ResourceState {
     /// The last step of a verification that was begun, unless it may have been aborted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_step: Option<VerifyStep>,
+    /// Whether the kernel connects only with TLS. That cannot change while it is connected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
 }
 
 /// The progress of one disk's online verification.

@@ -19,6 +19,12 @@ pub struct Options {
     /// Writes wait while the peer is away.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strict: bool,
+    /// The policy asks for TLS: the agent reports whether its node can use it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub check_tls: bool,
+    /// DRBD connects only with TLS.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tls: bool,
     /// On a strict standby: the VM is off, so no write would wait for this side.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub vm_off: bool,

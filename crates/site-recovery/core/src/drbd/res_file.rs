@@ -52,7 +52,7 @@ resource {name} {{
     options {{ {auto_promote}on-no-data-accessible suspend-io; {quorum}}}
     disk {{ on-io-error detach; al-extents {ACTIVITY_LOG_EXTENTS}; c-plan-ahead 20; c-fill-target 1M; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
     net {{
-        protocol {protocol};
+        protocol {protocol};{tls}
         max-buffers {BUFFERS};
         max-epoch-size {BUFFERS};
         cram-hmac-alg sha256;
@@ -78,6 +78,8 @@ resource {name} {{
             rate => rate.clamp(LEAST_MAX_RATE, GREATEST_RATE),
         },
         protocol = r.protocol,
+        // Also for 8.4, which then refuses the file and cannot connect in clear text.
+        tls = if r.tls { " tls yes;" } else { "" },
         secret = quoted(r.shared_secret.reveal()),
         ping_int = r.net.ping_interval_seconds,
         ping_timeout = r.net.ping_timeout_tenths,
@@ -176,6 +178,7 @@ mod tests {
             strict: false,
             term: None,
             two_copies: false,
+            tls: false,
         }
     }
 

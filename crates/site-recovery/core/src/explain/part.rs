@@ -61,7 +61,7 @@ impl<'a> Part<'a> {
         match self {
             Self::Zone(o) => symptom::zone(o),
             Self::Group(o) => symptom::group(o),
-            Self::Request(o) => symptom::request(o),
+            Self::Request(o) => symptom::request(o).or_else(|| symptom::encryption(o)),
             Self::Failover(o) => symptom::failover(o),
             Self::Test(o) => symptom::test(o),
             Self::Replication(o) => symptom::replication(o),

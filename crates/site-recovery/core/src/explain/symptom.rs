@@ -129,6 +129,14 @@ pub fn request(o: &ProtectionRequest) -> Option<Symptom> {
     }
 }
 
+/// Why a VM's replication is not encrypted as its policy says. The VM is protected all the same.
+pub(super) fn encryption(o: &ProtectionRequest) -> Option<Symptom> {
+    let found = o.condition(request::ENCRYPTED);
+    found
+        .filter(|c| c.reason != request::TLS)
+        .map(Symptom::from)
+}
+
 pub(super) fn failover(o: &FailoverRequest) -> Option<Symptom> {
     let Some(status) = &o.status else {
         return untouched(&o.metadata, "the zone manager");

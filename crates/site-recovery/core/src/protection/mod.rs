@@ -109,6 +109,9 @@ pub struct Observed {
     /// Whether the governing policy asks for strict mode.
     #[serde(default)]
     pub strict: bool,
+    /// Its `spec.tls`.
+    #[serde(default)]
+    pub tls: Option<bool>,
     /// Whether the VM's group has a witness.
     #[serde(default)]
     pub has_witness: bool,

@@ -155,6 +155,13 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
         let message = format!("VM {vm} has the annotation replace-node.");
         return changing(witness_need(Activity::MoveStandby), message);
     }
+    let encrypted = pair.request.and_then(|it| it.condition(request::ENCRYPTED));
+    if encrypted
+        .is_some_and(|it| [request::WAITING_FOR_WITNESS, request::SWITCHING].contains(&&*it.reason))
+    {
+        let message = format!("The replicas of VM {vm} reconnect to turn TLS on or off.");
+        return changing(Need::OneCopy, message);
+    }
     if let Some((name, Some(node))) = pair.standby.node()
         && crate::placement::Node::of(node).cordoned
     {

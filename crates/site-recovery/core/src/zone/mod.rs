@@ -16,6 +16,7 @@ pub mod permissions;
 pub mod plan;
 pub mod probe;
 pub mod removal;
+pub mod replication_tls;
 pub mod rollout;
 pub mod settings;
 #[cfg(test)]
@@ -275,6 +276,8 @@ pub struct Observed {
     pub ports: usize,
     /// The specs of the namespace's policies, by name.
     pub policies: BTreeMap<String, Value>,
+    /// Whether a policy asks for TLS, or a VM still uses it.
+    pub uses_tls: bool,
     /// The values of the controller's chart that decide what it installs.
     pub controller: Value,
     /// The clusters in the order of the spec.
@@ -296,6 +299,7 @@ impl Observed {
             protected_vms: 0,
             ports: 0,
             policies: BTreeMap::new(),
+            uses_tls: false,
             controller: Value::Null,
             clusters: Vec::new(),
         }

@@ -83,6 +83,9 @@ pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
     if let Some(network) = network(observed, cluster) {
         values["replicationNetwork"]["cidr"] = json!(network.to_string());
     }
+    if observed.uses_tls {
+        values["tls"]["enabled"] = json!(true);
+    }
     if let Some(size) = &settings.minimum_metadata_size {
         values["minimumMetadataSize"] = json!(size);
     }

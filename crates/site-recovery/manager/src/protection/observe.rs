@@ -234,6 +234,7 @@ pub async fn observe(
         copy_networking: stored.as_ref().and_then(LaterFields::copy_networking),
         is_inherited: stored.is_some_and(|it| it.status.copy_networking_default.is_none()),
         strict: added.strict,
+        tls: added.tls,
         has_witness: reads::has_witness(hub, &request).await?,
         metadata_classes: added.metadata_storage_classes,
         network_mappings: added.network_mappings,

@@ -191,7 +191,14 @@ impl State {
         let (Some(own), Some(peer)) = (self.resources.get(a), self.resources.get(b)) else {
             return;
         };
+        let lacks_tls = |key: &Key| {
+            self.nodes
+                .get(&key.0)
+                .is_some_and(|it| it.tls_obstacle.is_some())
+        };
         if own.config.shared_secret != peer.config.shared_secret
+            || own.config.tls != peer.config.tls
+            || own.config.tls && (lacks_tls(a) || lacks_tls(b))
             || own.config.protocol != peer.config.protocol
         {
             return self.stand_alone(a, b, false);

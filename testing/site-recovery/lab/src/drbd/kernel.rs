@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use farshore_agent::kernel::{Kernel, KernelError};
 use farshore_lab::storage::{Storage, Volume};
 use farshore_site_recovery_core::drbd::model::{ResourceConfig, ResourceState, Series, VerifyStep};
+use farshore_site_recovery_core::drbd::tls::Obstacle;
 use futures::future::BoxFuture;
 use serde_json::json;
 use tokio::sync::watch;
@@ -101,6 +102,10 @@ impl NodeKernel {
 impl Kernel for NodeKernel {
     fn series(&self) -> Series {
         Series::V9
+    }
+
+    fn tls_obstacle(&self) -> BoxFuture<'_, Option<Obstacle>> {
+        Box::pin(async { self.shared.lock().node(&self.place).tls_obstacle.clone() })
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {

@@ -31,6 +31,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use farshore_agent::kernel::{KernelError, SharedKernel};
+use farshore_site_recovery_core::drbd::tls::Obstacle;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -186,6 +187,14 @@ impl Drbd {
     pub fn set_module(&self, cluster: &str, node: &str, loaded: bool) {
         let place = Place::new(cluster, node);
         self.shared.change(|state| state.set_module(&place, loaded));
+    }
+
+    /// Has the TLS handshakes of a cluster's nodes fail, or succeed as they do by default. Connections that exist stay.
+    pub fn set_tls_obstacle(&self, cluster: &str, obstacle: Option<Obstacle>) {
+        let mut state = self.shared.lock();
+        for (_, node) in (state.nodes.iter_mut()).filter(|(place, _)| place.cluster == cluster) {
+            node.tls_obstacle.clone_from(&obstacle);
+        }
     }
 
     /// Whether a node's module is loaded.

@@ -13,6 +13,7 @@ use farshore_site_recovery_core::drbd::link_test::Received;
 use farshore_site_recovery_core::drbd::model::{
     Comparison, Holder, ResourceConfig, ResourceState, VerifyStep,
 };
+use farshore_site_recovery_core::drbd::tls::Obstacle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -167,6 +168,8 @@ impl Connection {
 pub(super) struct Node {
     up: bool,
     pub(super) module: bool,
+    /// Why its TLS handshakes fail.
+    pub(super) tls_obstacle: Option<Obstacle>,
     /// The ports on which other programs listen.
     pub(super) ports: BTreeSet<u16>,
     pub(super) addresses: Vec<IpAddr>,
@@ -228,6 +231,7 @@ impl State {
         self.nodes.entry(place.clone()).or_insert_with(|| Node {
             up: true,
             module: true,
+            tls_obstacle: None,
             ports: BTreeSet::new(),
             addresses: Vec::new(),
             loops: BTreeMap::new(),
@@ -330,6 +334,11 @@ impl State {
         let key = (place.clone(), config.name.clone());
         self.check(&key, config)?;
         if let Some(resource) = self.resources.get_mut(&key) {
+            if resource.config.tls != config.tls && resource.connection.is_some() {
+                return Err(KernelError::Other(
+                    "cannot switch tls while connected".into(),
+                ));
+            }
             let reconnect = resource.config.local != config.local
                 || resource.config.peer != config.peer
                 || resource.config.shared_secret != config.shared_secret
@@ -669,6 +678,7 @@ impl State {
             name: key.1.clone(),
             owner: None,
             term: own.config.term,
+            tls: own.config.tls,
             backing_bytes: None,
             minor: own.config.minor,
             role: own.role,

@@ -125,6 +125,7 @@ impl Pair {
             resync_rate: Default::default(),
             strict: false,
             two_copies: false,
+            tls: false,
             term: None,
         }
     }

@@ -50,6 +50,7 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
         strict,
         term: seen.term().filter(|_| strict),
         two_copies: strict && super::strict::needs_two_copies(seen, &name),
+        tls: seen.options().tls,
         name,
         owner: seen.resource.metadata.uid.clone().unwrap_or_default(),
         minor: names::minor(volume.port),

@@ -25,6 +25,7 @@ mod strict;
 pub mod taint;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod verify;
 mod volume;
 mod watch;
@@ -332,6 +333,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         );
     }
     strict::suspend_or_resume(seen, plan);
+    tls::check_again(seen, plan);
     let found = problems(resource, seen.secret.as_ref(), &seen.others);
     if !found.is_empty() {
         return plan.fail(

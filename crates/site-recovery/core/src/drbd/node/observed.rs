@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::super::model::{Conflict, Disk, Holder, ResourceConfig, ResourceState, Secret, Series};
 use super::super::options::Options;
 use super::super::skew::Interruption;
+use super::super::tls;
 
 /// What the agent looks at.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -46,6 +47,9 @@ pub struct Observed {
     /// Which DRBD the node runs.
     #[serde(default)]
     pub series: Series,
+    /// Why the node cannot use TLS. It is looked for only if [`Self::needs_tls`].
+    #[serde(default)]
+    pub tls_obstacle: Option<tls::Obstacle>,
     /// Why the kernel's state could not be read.
     #[serde(default)]
     pub kernel_error: Option<String>,
@@ -88,6 +92,12 @@ impl Observed {
     /// The added disk that this side checks while the VM may still use its claim.
     pub fn staged_disk(&self) -> Option<&DRBDVolumeSpec> {
         super::super::options::staged_disk(&self.resource)
+    }
+
+    /// Whether TLS is ordered, or is about to be.
+    pub fn needs_tls(&self) -> bool {
+        let options = Options::of(&self.resource);
+        options.tls || options.check_tls
     }
 
     /// What the manager asks for beyond the spec.

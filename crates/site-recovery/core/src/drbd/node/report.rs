@@ -19,7 +19,7 @@ use super::super::skew::{Alignment, Interruption};
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
-    holders, kernel_name, label, node, origin, point_wait, staging, strict, syncing, verify,
+    holders, kernel_name, label, node, origin, point_wait, staging, strict, syncing, tls, verify,
 };
 
 /// The conditions of which the agent is the writer.
@@ -31,7 +31,7 @@ const OWN: [&str; 5] = [
     condition::FRONTEND_READY,
 ];
 /// Those that it writes only while they apply.
-const OPTIONAL: [&str; 10] = [
+const OPTIONAL: [&str; 12] = [
     condition::COMMAND_TIMED_OUT,
     condition::LEGACY_MODULE,
     condition::PREPARED,
@@ -42,6 +42,8 @@ const OPTIONAL: [&str; 10] = [
     condition::DISK_HELD,
     condition::POINT_DUE,
     condition::VERIFYING,
+    condition::TLS_READY,
+    condition::ENCRYPTED,
 ];
 /// Those that hold an [`Interruption`].
 const RECORDS: [&str; 2] = [condition::DISKS_ALIGNED, condition::PEER_DISKS_ALIGNED];
@@ -409,6 +411,8 @@ fn finish(seen: &Observed, plan: &Plan, status: &mut DRBDResourceStatus, now: Ti
         holders::finding(seen),
         point_wait::finding(seen, now),
         verify::finding(seen, now),
+        tls::readiness(seen),
+        tls::encryption(seen),
     ];
     for (type_, finding) in OPTIONAL.into_iter().zip(findings) {
         match finding {
@@ -567,6 +571,14 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
         }
         _ if Due::of(&seen.resource).is_some() => {
             "The disks stay disconnected for a recovery point.".into()
+        }
+        (Some(peer), Some(ConnectionState::StandAlone))
+            if status.split_brain != Some(true) && seen.options().tls =>
+        {
+            format!(
+                "The connection to node {} ({}) on {} is StandAlone. A TLS handshake may have failed: see the condition TLSReady on both sides, and the log of the container tlshd. The node's kernel log has the cause. Retrying.",
+                peer.node_name, peer.address, spec.peer_cluster
+            )
         }
         (Some(peer), Some(ConnectionState::StandAlone)) if status.split_brain != Some(true) => {
             format!(

@@ -15,7 +15,7 @@ use super::images::{self, BLOCK};
 use super::volume::{is_unreadable, waits_for};
 use super::{
     Finding, Observed, Plan, SLOW, Step, VolumeSeen, config, holders, kernel_name, label, node,
-    origin, was_up_to_date,
+    origin, tls, was_up_to_date,
 };
 
 /// Checks and builds. The first cause that is found is the plan's hold.
@@ -50,6 +50,9 @@ pub(super) fn prepare(seen: &Observed, plan: &mut Plan) {
     volumes().for_each(|(volume, known)| check_disks(seen, volume, known, plan));
     if let Some((_, _, message)) = holders::finding(seen) {
         plan.hold(condition::DISK_HELD, message);
+    }
+    if let Some(message) = tls::problem(seen) {
+        plan.hold(condition::TLS_NOT_READY, message);
     }
     // The sizes in the spec are final when the peer is known.
     if spec.peer.is_none() {

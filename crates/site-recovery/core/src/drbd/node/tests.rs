@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::*;
-use crate::drbd::model::ResourceState;
+use crate::drbd::model::{ResourceState, Series};
 use crate::drbd::skew::{Alignment, Interruption};
 
 #[derive(Deserialize)]
@@ -717,5 +717,31 @@ fn a_long_verification_reports_its_bytes_and_time_left_once_a_minute() {
             crate::drbd::verification::progress(&seen.resource),
             expected
         );
+    }
+}
+
+#[test]
+fn tls_is_switched_while_disconnected_and_reported_from_the_kernel() {
+    let mut seen = with_options(r#"{"tls":true}"#);
+    let decision = decide(&seen, now());
+    let [Step::Disconnect(_), Step::Adjust(config)] = &decision.steps[..] else {
+        panic!("{:?}", decision.steps);
+    };
+    for series in [Series::V84, Series::V9] {
+        assert!(crate::drbd::res_file::render(config, series).contains("tls yes;"));
+    }
+    assert_eq!(reason(&decision.status, "Encrypted"), "Pending");
+    state(&mut seen).tls = true;
+    assert_eq!(reason(&decide(&seen, now()).status, "Encrypted"), "TLS");
+}
+
+#[test]
+fn a_node_without_tls_is_named_and_stays_connected() {
+    for options in [r#"{"checkTls":true}"#, r#"{"tls":true}"#] {
+        let mut seen = with_options(options);
+        seen.tls_obstacle = crate::drbd::tls::Obstacle::of_tools("9.22.0");
+        let decision = decide(&seen, now());
+        assert_eq!(decision.steps, []);
+        assert_eq!(reason(&decision.status, "TLSReady"), "TLSNotReady");
     }
 }

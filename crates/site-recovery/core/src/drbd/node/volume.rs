@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::{
     DISK_DETACHED, Observed, Plan, SLOW, Step, UNREADABLE, WAITING, anchor, config, images,
-    kernel_name, label, origin, protection_request, stalled, strict, was_up_to_date,
+    kernel_name, label, origin, protection_request, stalled, strict, tls, was_up_to_date,
 };
 use crate::drbd::model::ResourceState;
 
@@ -117,6 +117,9 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
         }
         return;
     };
+    if tls::switch(seen, state, &wanted, plan) {
+        return;
+    }
     let applied = seen.applied.get(&name);
     let changed = applied.is_none_or(|a| a.config != wanted);
     let given_up = state.connection_state == ConnectionState::StandAlone;

@@ -13,3 +13,4 @@ pub(super) mod report;
 pub mod resource;
 pub mod role_change;
 pub(super) mod state;
+pub(super) mod tls;

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{backing, health, join_checks};
+use super::{backing, health, join_checks, tls};
 use crate::activity::Activity;
 use crate::drbd::options::{Options, VolumeOptions};
 use crate::drbd::sync;
@@ -80,6 +80,7 @@ pub(crate) fn new(
         metadata_class: backing::metadata_class(ctx, side),
         ..Options::default()
     };
+    tls::set_first_options(ctx, peer, &mut options);
     for volume in volumes {
         add_options(ctx, &mut options, volume, side);
     }
@@ -241,6 +242,7 @@ pub(crate) fn changes(
         follow_options(ctx, &mut options, which, spec.joining.is_some());
         options.leaving = leaving_disk(ctx, &live.spec, &spec, options.leaving.take());
         options.metadata_class = backing::metadata_class(ctx, which);
+        tls::set_options(ctx, &mut options);
         adjust(which, live, &mut options);
         spec.paused = is_paused(ctx);
         if let Some(policy) = ctx.policy {

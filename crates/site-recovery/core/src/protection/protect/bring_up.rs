@@ -23,7 +23,7 @@ use crate::protection::context::{RequestContext, Which};
 use crate::protection::downtime::{self, AFTER_FAULT, Stage};
 use crate::protection::manifest::{disk_io, disks};
 use crate::protection::pair::health::{self, Health};
-use crate::protection::pair::{backup, drbd_volumes, report, resource, state};
+use crate::protection::pair::{backup, drbd_volumes, report, resource, state, tls};
 use crate::protection::standby::{dependencies, recoverable};
 use crate::protection::{Decision, MOVING, SETTLED, Side, Step, WAITING, roles};
 use crate::{message, run_state};
@@ -79,6 +79,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     if !staging::is_staged(ctx.s) {
         decision.steps.extend(drbd_volumes::reports(ctx, &health));
         report::progress(ctx, decision, &health);
+        tls::report(ctx, decision);
     }
     let labels = state::use_replicated(ctx, ctx.target, &volumes);
     let labelled = labels.as_ref().is_some_and(Vec::is_empty);

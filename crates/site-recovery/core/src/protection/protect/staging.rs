@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::manifest::disks;
 use crate::protection::pair::health::{self, Degradation};
-use crate::protection::pair::{backing, drbd_volumes, node_storage, resource};
+use crate::protection::pair::{backing, drbd_volumes, node_storage, resource, tls};
 use crate::protection::standby::namespace;
 use crate::protection::{Decision, Side, Step, standby};
 use crate::{refs, vm};
@@ -106,6 +106,10 @@ pub(crate) fn has_standby(ctx: &RequestContext) -> bool {
 pub(crate) fn are_prepared(ctx: &RequestContext) -> bool {
     // Once the source has its devices, waiting prevents nothing.
     if is_staged(ctx.s) && crate::zone::lvms::obstacle(ctx.zone).is_some() {
+        return false;
+    }
+    // An agent of an earlier release would pass its checks, and connect in clear text.
+    if is_staged(ctx.s) && tls::unready_nodes(ctx).is_some() {
         return false;
     }
     // A check of a port that was replaced since does not count.

@@ -22,7 +22,7 @@ use super::manifest::{disk_io, disks};
 use super::pair::drbd_volumes;
 use super::pair::health::{self, Health};
 use super::pair::report;
-use super::pair::{backing, backup, block_tracking, disk_labels, resource, state};
+use super::pair::{backing, backup, block_tracking, disk_labels, resource, state, tls};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{Decision, MOVING, Side, Step, WAITING, replace_node, roles, standby};
@@ -158,6 +158,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     if !flips {
         super::pair::node_storage::report(ctx, decision);
         strict::report(ctx, decision, &health);
+        tls::report(ctx, decision);
         block_tracking::report(ctx, decision);
         if let Some(dependencies) = dependencies::decide(ctx, decision) {
             recoverable::report(ctx, decision, &dependencies);

@@ -15,6 +15,7 @@ use crate::drbd::verification::differing;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::manifest::disk_io;
 use crate::protection::pair::health::Health;
+use crate::protection::pair::tls;
 use crate::protection::{Decision, Step};
 
 /// Reason and message of what keeps the mode off although the policy asks for it.
@@ -73,9 +74,9 @@ pub(crate) fn is_in_force(
         && (in_sync || Options::of(live).strict)
 }
 
-/// A replica that has returned to a drained node for a failover is about to leave again.
+/// A replica that has returned to a drained node for a failover is about to leave again, and so is one that switches TLS.
 fn stays_in_sync(ctx: &RequestContext, health: &Health) -> bool {
-    health.in_sync && !ctx.resources().any(is_on_drained_node)
+    health.in_sync && !ctx.resources().any(is_on_drained_node) && !tls::is_switching(ctx)
 }
 
 /// Why a write would not reach two UpToDate disks, and what ends that.
@@ -114,8 +115,10 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     if let Some((mut reason, message)) = exemption(ctx) {
         let before = conditions::get(&decision.status.conditions, type_);
         let used = before.is_some_and(|c| c.reason == condition::SINGLE_SITE);
-        // The resync of a few differing blocks is too short to be seen.
-        let needed = one_copy(ctx, health).is_some() || differing(ctx.resources()).is_some();
+        // The resync of a few differing blocks is too short to be seen, and so may be a switch of TLS.
+        let needed = one_copy(ctx, health).is_some()
+            || differing(ctx.resources()).is_some()
+            || tls::is_switching(ctx);
         if reason == condition::SINGLE_SITE_ALLOWED && (used || needed) {
             reason = condition::SINGLE_SITE;
         }

@@ -123,6 +123,7 @@ pub fn observed() -> Observed {
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
         strict: false,
+        tls: None,
         metadata_classes: BTreeMap::new(),
         network_mappings: Vec::new(),
         verify_schedule: None,

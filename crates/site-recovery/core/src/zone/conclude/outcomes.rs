@@ -53,6 +53,8 @@ pub struct Outcomes {
     /// Certificates of the stacks' webhooks by site.
     #[serde(with = "pairs")]
     pub certificates: BTreeMap<Site, Certificate>,
+    /// Until when the certificates for replication are valid, or why they were not written.
+    pub replication_certificates: Option<Result<jiff::Timestamp, String>>,
     /// Stacks by site.
     #[serde(with = "pairs")]
     pub stacks: BTreeMap<Site, Stack>,

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::zone_settings::annotations::INACTIVE_NETWORK;
 
 use super::super::network::Cidr;
-use super::super::{Claim, Cluster, hand_over, lvms, settings};
+use super::super::{Claim, Cluster, hand_over, lvms, replication_tls, settings};
 use super::{NewCondition, Writer};
 
 impl Writer<'_> {
@@ -22,6 +22,12 @@ impl Writer<'_> {
             (types::MODULES_LOADED, Some(self.modules())),
             (types::LINK_HEALTHY, Some(self.link())),
             (types::SETTINGS_VALID, self.unknown_cluster()),
+            (
+                types::REPLICATION_CERTIFICATES_READY,
+                (self.observed.uses_tls).then(|| {
+                    replication_tls::condition(self.outcomes.replication_certificates.as_ref())
+                }),
+            ),
         ];
         // These stay as they are while a cluster is unreachable.
         if self.claims_held() {

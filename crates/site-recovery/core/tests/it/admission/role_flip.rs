@@ -190,6 +190,7 @@ fn told(
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
         strict: false,
+        tls: None,
         metadata_classes: [].into(),
         network_mappings: Vec::new(),
         verify_schedule: None,

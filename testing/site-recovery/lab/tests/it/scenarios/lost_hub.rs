@@ -47,7 +47,7 @@ async fn read(lab: &SiteRecoveryLab, cluster: &str) -> recovery::Site {
     }
 }
 
-async fn rebuilt_from(lab: &SiteRecoveryLab, cluster: &str) -> Rebuilt {
+pub(super) async fn rebuilt_from(lab: &SiteRecoveryLab, cluster: &str) -> Rebuilt {
     recovery::rebuild(&[read(lab, cluster).await]).unwrap()
 }
 

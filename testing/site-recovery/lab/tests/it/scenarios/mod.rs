@@ -55,6 +55,7 @@ mod strict;
 mod surroundings;
 mod sync_settings;
 mod test_failover;
+mod tls;
 mod unplanned;
 mod unprotecting;
 mod verification;

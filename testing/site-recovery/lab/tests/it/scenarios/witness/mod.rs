@@ -35,7 +35,7 @@ async fn says(lab: &SiteRecoveryLab, type_: &str, reason: &str) -> String {
     text(&condition(&group, type_)["message"]).to_owned()
 }
 
-async fn armed(lab: &SiteRecoveryLab) {
+pub(super) async fn armed(lab: &SiteRecoveryLab) {
     says(lab, "WitnessArmed", "Armed").await;
 }
 
@@ -49,7 +49,7 @@ async fn with_witness(
 }
 
 /// One VM with two disks.
-async fn automatic() -> (SiteRecoveryLab, Vec<Vm>) {
+pub(super) async fn automatic() -> (SiteRecoveryLab, Vec<Vm>) {
     with_witness(lab_with_vm(2).await, "Automatic").await
 }
 
@@ -91,7 +91,7 @@ async fn writes(lab: &SiteRecoveryLab, vm: &Vm) -> bool {
 }
 
 /// The VM's longest time without an acknowledged write since then, in virtual time.
-fn longest_pause(lab: &SiteRecoveryLab, vm: &Vm, since: Instant) -> Duration {
+pub(super) fn longest_pause(lab: &SiteRecoveryLab, vm: &Vm, since: Instant) -> Duration {
     let gaps = lab.guests.ledger().gaps(&vm.key()).into_iter();
     let lengths = gaps
         .filter(|gap| gap.to > since)

@@ -1,0 +1,86 @@
+//! TLS on one node: the switch to it and back, and what is reported of it.
+//!
+//! The manager orders both sides to switch. Until both have, their handshakes fail and leave one StandAlone, which is
+//! retried like any connection that the kernel has given up.
+
+use farshore_common::conditions::Truth;
+use farshore_site_recovery_api::conditions::resource as condition;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+
+use super::super::model::{ResourceConfig, ResourceState};
+use super::super::tls::Obstacle;
+use super::{Finding, Observed, Plan, SLOW, Step, node, strict};
+
+/// No event tells that `tlshd` has started or ended, and the manager must not switch on an old report.
+pub(super) fn check_again(seen: &Observed, plan: &mut Plan) {
+    let options = seen.options();
+    if seen.tls_obstacle.is_some() || options.check_tls && !options.tls {
+        plan.again(SLOW);
+    }
+}
+
+/// Reconnects a resource whose kernel has the other setting. Returns whether nothing else is to be done with it.
+pub(super) fn switch(
+    seen: &Observed,
+    state: &ResourceState,
+    wanted: &ResourceConfig,
+    plan: &mut Plan,
+) -> bool {
+    if state.tls == wanted.tls {
+        return false;
+    }
+    // Old tools also report a connection with TLS as one without.
+    let obstacle = seen.tls_obstacle.as_ref();
+    if wanted.tls && obstacle.is_some_and(Obstacle::prevents_configuration) {
+        return true;
+    }
+    let name = state.name.clone();
+    plan.steps.push(match state.connection_state {
+        ConnectionState::StandAlone => return false,
+        ConnectionState::Connected => Step::Disconnect(name),
+        _ => Step::StandAlone(name),
+    });
+    // A disk is attached only after its own checks.
+    if state.disk_state != DiskState::Diskless {
+        plan.steps.extend(strict::adjust(state, wanted.clone()));
+    }
+    true
+}
+
+/// Why the node cannot use TLS, as sentences.
+pub(super) fn problem(seen: &Observed) -> Option<String> {
+    let obstacle = seen.tls_obstacle.as_ref()?;
+    let (node, cluster) = (node(seen), &seen.resource.spec.cluster);
+    Some(format!(
+        "Node {node} on {cluster} cannot use TLS: {obstacle}."
+    ))
+}
+
+/// The condition `TLSReady`.
+pub(super) fn readiness(seen: &Observed) -> Option<Finding> {
+    seen.needs_tls().then(|| match problem(seen) {
+        Some(message) => (Truth::False, condition::TLS_NOT_READY, message),
+        None => {
+            let message = format!("Node {} can use TLS.", node(seen));
+            (Truth::True, "Ready", message)
+        }
+    })
+}
+
+/// The condition `Encrypted`. It changes when the last volume has switched.
+pub(super) fn encryption(seen: &Observed) -> Option<Finding> {
+    let (truth, reason, what) = if !seen.options().tls {
+        if !seen.kernel.values().any(|it| it.tls) {
+            return None;
+        }
+        (Truth::True, "TLS", "still uses TLS")
+    } else if seen.kernel.is_empty() {
+        (Truth::Unknown, "DeviceNotUp", "reports no device")
+    } else if seen.kernel.values().all(|it| it.tls) {
+        (Truth::True, "TLS", "connects only with TLS")
+    } else {
+        (Truth::False, "Pending", "does not use TLS yet")
+    };
+    let message = format!("DRBD on node {} {what}.", node(seen));
+    Some((truth, reason, message))
+}
