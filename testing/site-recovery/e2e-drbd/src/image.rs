@@ -19,8 +19,7 @@ const TOOLS: [&str; 7] = [
     "/lib/drbd/drbdsetup-84",
     "/usr/sbin/nft",
 ];
-const MODULES: &str =
-    "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables xxhash_generic";
+const MODULES: &str = "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables xxhash_generic tls gcm ctr ghash_generic";
 
 /// A folder that is removed when this is dropped. The crate `tempfile` turns on a feature of what kube uses, and so
 /// would have everything compiled once more.
@@ -50,6 +49,8 @@ pub struct Image {
     pub initramfs: PathBuf,
     /// Whether it has the modules of DRBD 9. Those for the benchmark are in the folder `/peers`.
     pub has_drbd_9: bool,
+    /// Whether the folder `/tls` has `drbd-utils` and `tlshd`.
+    pub has_tls: bool,
 }
 
 impl Image {
@@ -101,6 +102,7 @@ impl Image {
                 &format!("mkdir -p {updates} && mv peers/* {updates}"),
             )?;
         }
+        let has_tls = has_drbd_9 && prefers_9 && add_tls(&root)?;
         add_modules(&root, &kernel, &version)?;
         fs::write(root.join("init"), include_str!("init.sh"))?;
         fs::set_permissions(root.join("init"), fs::Permissions::from_mode(0o755))?;
@@ -113,6 +115,7 @@ impl Image {
             kernel: kernel.join(format!("boot/vmlinuz-{version}")),
             initramfs: folder.join("initramfs"),
             has_drbd_9,
+            has_tls,
         })
     }
 }
@@ -154,6 +157,27 @@ fn add_drbd_9(root: &Path, version: &str) -> anyhow::Result<bool> {
         built_for.split(' ').next() == Some(version),
         "FARSHORE_PEERS: drbd/drbd.ko was built for {built_for}, and the nodes run {version}"
     );
+    Ok(true)
+}
+
+/// Copies newer drbd-utils and the root folder of `tlshd` from `FARSHORE_PEERS` to `/tls`, and returns whether they are there.
+fn add_tls(root: &Path) -> anyhow::Result<bool> {
+    let peers = PathBuf::from(std::env::var_os("FARSHORE_PEERS").unwrap_or_default());
+    if !["drbd-utils", "tlshd"]
+        .iter()
+        .all(|it| peers.join(it).exists())
+    {
+        return Ok(false);
+    }
+    let peers = fs::canonicalize(peers)?;
+    let peers = peers.display();
+    shell(
+        root,
+        &format!("mkdir tls && cp -RH '{peers}/drbd-utils' '{peers}/tlshd' tls"),
+    )?;
+    for library in shell(root, "ldd tls/drbd-utils/* | grep -o ' /[^ ]*'")?.split_whitespace() {
+        copy(Path::new(library), root, library)?;
+    }
     Ok(true)
 }
 

@@ -12,6 +12,7 @@ mod site;
 mod story;
 mod strict;
 mod takeover;
+mod tls;
 
 use image::{Image, Scratch};
 use site::Site;
@@ -40,8 +41,27 @@ async fn main() -> anyhow::Result<()> {
         agent.display()
     );
     let image = Image::with_agent(&folder.0, &agent)?;
-    let (east, west) = tokio::try_join!(Site::start(&image, 0), Site::start(&image, 1))?;
-    let told = story::run(&east, &west, &steps).await;
+    // It changes the nodes' tools, and so has nodes of its own.
+    let (tls, others): (Vec<_>, Vec<_>) = steps.iter().cloned().partition(|step| step == "tls");
+    if steps.is_empty() || !others.is_empty() {
+        run(&image, &others).await?;
+    }
+    if steps.is_empty() || !tls.is_empty() {
+        if image.has_tls {
+            run(&image, &["tls".into()]).await?;
+        } else {
+            println!(
+                "        SKIPPED  tls: it needs DRBD 9, drbd-utils and tlshd, in the folder that FARSHORE_PEERS names"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Runs these steps, or the whole story, on two new sites.
+async fn run(image: &Image, steps: &[String]) -> anyhow::Result<()> {
+    let (east, west) = tokio::try_join!(Site::start(image, 0), Site::start(image, 1))?;
+    let told = story::run(&east, &west, steps).await;
     if told.is_err() {
         for site in [&east, &west] {
             eprintln!("{}", site.evidence().await);

@@ -234,6 +234,29 @@ impl<'a> Site<'a> {
         self.image.has_drbd_9
     }
 
+    /// The frames that pass this node's end of the link during `work`.
+    pub async fn capture(
+        &self,
+        work: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<Vec<u8>> {
+        let file = self.image.folder.join("link.pcap");
+        let filter =
+            json!({"qom-type": "filter-dump", "id": "capture", "netdev": "link", "file": file});
+        self.machine
+            .lock()
+            .await
+            .control("object-add", filter)
+            .await?;
+        work.await?;
+        let filter = json!({"id": "capture"});
+        self.machine
+            .lock()
+            .await
+            .control("object-del", filter)
+            .await?;
+        Ok(fs::read(file)?)
+    }
+
     /// Has every write to a disk fail from now on, or repairs it.
     pub async fn fail_disk(&self, index: i32, fails: bool) -> anyhow::Result<()> {
         let disk = format!("{}-data{index}", self.name);

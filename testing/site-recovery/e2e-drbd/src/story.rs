@@ -14,10 +14,10 @@ use crate::pair::{
     set_link, stop_counting, write,
 };
 use crate::site::{DISK_BYTES, RESOURCE, SECRET, Site, device, volume};
-use crate::{one_moment, restore, strict, takeover};
+use crate::{one_moment, restore, strict, takeover, tls};
 
 /// The steps that can run by themselves, after the first sync.
-pub const STEPS: [&str; 4] = ["strict", "one-moment", "restore", "takeover"];
+pub const STEPS: [&str; 5] = ["strict", "one-moment", "restore", "takeover", "tls"];
 
 /// Runs these [`STEPS`], or the whole story.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()> {
@@ -43,6 +43,9 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()
     if !only.is_empty() {
         if runs("takeover") {
             takeover::run(east, west, kept).await?;
+        }
+        if runs("tls") {
+            tls::run(east, west, kept).await?;
         }
         println!("DRBD {version}");
         return Ok(());
