@@ -122,6 +122,7 @@ fn change_the_vm(terminal: &Terminal) {
             "docs/site-recovery/dependencies.md",
             "docs/site-recovery/strict-mode.md",
             "docs/site-recovery/disks.md",
+            "docs/site-recovery/tls.md",
         ],
     );
     pages.follow("--server-side", &["db01-root-drbd db01-data-drbd"]);
@@ -137,5 +138,6 @@ fn change_the_vm(terminal: &Terminal) {
 
     pages.follow(r#""strict":true"#, &[]);
     pages.follow("allow-single-site", &[]);
+    pages.follow(r#""tls":true"#, &[]);
     pages.finish();
 }
