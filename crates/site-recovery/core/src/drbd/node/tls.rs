@@ -5,7 +5,7 @@
 
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 
 use super::super::model::{ResourceConfig, ResourceState};
 use super::super::tls::Obstacle;
@@ -16,6 +16,28 @@ pub(super) fn check_again(seen: &Observed, plan: &mut Plan) {
     let options = seen.options();
     if seen.tls_obstacle.is_some() || options.check_tls && !options.tls {
         plan.again(SLOW);
+    }
+}
+
+/// Keeps the kernel's setting while the connection must stay. A witness may have been armed, or a disk may have failed,
+/// since the order was given.
+pub(super) fn postpone(seen: &Observed, state: &ResourceState, wanted: &mut ResourceConfig) {
+    // DRBD refuses to disconnect under quorum, so the step that ends quorum must come first.
+    let applied = seen.applied.get(&state.name);
+    let has_quorum =
+        wanted.strict || state.term.is_some() || applied.is_some_and(|it| it.config.strict);
+    let needs_peer = state.role == Role::Primary && state.disk_state != DiskState::UpToDate
+        || state.peer_role == Role::Primary && state.peer_disk_state != DiskState::UpToDate;
+    // Old tools report every connection as clear text, which must not be written to the file.
+    let is_known = !seen
+        .tls_obstacle
+        .as_ref()
+        .is_some_and(Obstacle::prevents_configuration);
+    if is_known
+        && state.connection_state == ConnectionState::Connected
+        && (has_quorum || needs_peer)
+    {
+        wanted.tls = state.tls;
     }
 }
 
@@ -78,6 +100,9 @@ pub(super) fn encryption(seen: &Observed) -> Option<Finding> {
         (Truth::Unknown, "DeviceNotUp", "reports no device")
     } else if seen.kernel.values().all(|it| it.tls) {
         (Truth::True, "TLS", "connects only with TLS")
+    } else if matches!(seen.tls_obstacle, Some(Obstacle::Tools(_))) {
+        let what = "cannot be asked about TLS with the agent's drbd-utils";
+        (Truth::Unknown, condition::TLS_NOT_READY, what)
     } else {
         (Truth::False, "Pending", "does not use TLS yet")
     };

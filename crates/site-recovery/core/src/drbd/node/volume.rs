@@ -108,7 +108,7 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
     }
     // What is up goes on as it was configured while its devices cannot be seen, for instance when
     // the anchor pod is made again.
-    let Some(wanted) = wanted else {
+    let Some(mut wanted) = wanted else {
         if is_detached {
             images::attach(seen, volume, plan);
         }
@@ -117,6 +117,7 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
         }
         return;
     };
+    tls::postpone(seen, state, &mut wanted);
     if tls::switch(seen, state, &wanted, plan) {
         return;
     }

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
 };
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
 
 use super::health;
@@ -30,7 +30,8 @@ fn is_ordered(resource: &DRBDResource) -> bool {
 
 fn is_wanted(ctx: &RequestContext) -> bool {
     let policy = ctx.seen.tls;
-    policy.unwrap_or_else(|| ctx.resources().any(is_ordered))
+    // A staged VM has encrypted nothing yet, and may be waiting for a node that cannot.
+    policy.unwrap_or_else(|| !ctx.s.options().staged && ctx.resources().any(is_ordered))
 }
 
 fn is_due(ctx: &RequestContext) -> bool {
@@ -94,10 +95,21 @@ pub(crate) fn unready_nodes(ctx: &RequestContext) -> Option<String> {
     (!all.is_empty()).then(|| all.join(" "))
 }
 
+/// Whether a side's disks do not come up, because its node cannot use TLS.
+fn is_down_for_tls(side: &Side) -> bool {
+    let get = |type_| conditions::get(side.conditions(), type_);
+    get(resource_condition::TLS_READY).is_some_and(|it| it.status == "False")
+        && get(resource_condition::ENCRYPTED).is_some_and(|it| it.reason == "DeviceNotUp")
+}
+
 /// What a switch that is due waits for.
 fn wait(ctx: &RequestContext) -> Option<Wait> {
     let waits = |reason, cause: String| Some((reason, format!("{}: {cause}.", fact(ctx))));
     let sides = [(ctx.source, ctx.s), (ctx.target, ctx.t)];
+    // The other site may never return, and a failover needs these disks.
+    if !is_wanted(ctx) && sides.iter().any(|it| is_down_for_tls(it.1)) {
+        return None;
+    }
     if let Some((cluster, _)) = sides.iter().find(|it| it.1.resource.present().is_none()) {
         return waits(WAITING, format!("the replica on {cluster} is unavailable"));
     }
@@ -150,6 +162,10 @@ fn fact(ctx: &RequestContext) -> &'static str {
 /// what lets them connect.
 fn connection_in_use(ctx: &RequestContext) -> Option<String> {
     let (source, target) = (ctx.s.status()?, ctx.t.status()?);
+    // The agent does not reconnect a Primary without a disk.
+    if source.role == Some(Role::Primary) && source.disk_state == Some(DiskState::Diskless) {
+        return Some(format!("a disk on {} has failed", ctx.source));
+    }
     if source.connection_state.min(target.connection_state) != Some(ConnectionState::Connected) {
         return None;
     }

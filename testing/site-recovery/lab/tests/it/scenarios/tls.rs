@@ -132,6 +132,21 @@ async fn a_new_vm_is_not_stopped_and_sends_nothing_before_its_nodes_can_encrypt(
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_vm_that_waits_for_tls_goes_on_when_the_field_is_removed() {
+    let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 1, 32));
+    lab.drbd
+        .set_tls_obstacle("west", Obstacle::of_tools("9.22.0"));
+    set_policy(&lab, json!({"tls": true})).await;
+    user(&lab).create_vm("east", &vm).await.unwrap();
+    request(&lab, &vm, "Online").await;
+    request_says(&lab, "db01", ("Protected", "False"), "cannot use TLS").await;
+    set_policy(&lab, json!({"tls": null})).await;
+    user(&lab).protected(&vm).await.unwrap();
+    let request = stored_request(&lab).await;
+    assert_eq!(*condition(&request, "Encrypted"), Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_strict_vm_switches_only_when_one_site_is_allowed_and_is_strict_again() {
     let (lab, vms) = lab_with_vm(1).await;
     set_policy(&lab, json!({"strict": true})).await;
