@@ -33,13 +33,23 @@ pub fn holder<'a>(
 /// The value by which an operation that has begun triggers a sync: its start, with a fraction that sets this attempt apart
 /// from any other. A run names the trigger that it answers, so no clock decides whether a run is new enough.
 pub(super) fn trigger(operation: &DisasterOperation) -> Option<String> {
+    let is_last_sync = is_failover_in(operation, StepName::Sync);
+    trigger_of(operation, is_last_sync)
+}
+
+/// The trigger that a failover's step FinalSync has set, if it ran.
+pub fn final_sync_trigger(operation: &DisasterOperation) -> Option<String> {
+    trigger_of(operation, false)
+}
+
+fn trigger_of(operation: &DisasterOperation, is_last_sync: bool) -> Option<String> {
     let status = operation.status.as_ref()?;
     let mut attempt = vec![
         json!(operation.metadata.uid),
         json!(status.retry_count),
         json!(status.auto_cancel_triggered),
     ];
-    attempt.extend(is_failover_in(operation, StepName::Sync).then(|| json!(StepName::Sync)));
+    attempt.extend(is_last_sync.then(|| json!(StepName::Sync)));
     let hash = Sha256::digest(json!(attempt).to_string());
     let fraction = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]) % 1_000_000_000;
     Some((status.start_time.as_ref()?.0 + Duration::new(0, fraction)).to_string())

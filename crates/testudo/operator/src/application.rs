@@ -182,7 +182,7 @@ pub(crate) async fn add_further(
 }
 
 /// The optional kinds, and the `holdKinds` of this instance as a cluster defines them.
-async fn further_kinds(
+pub(crate) async fn further_kinds(
     cluster: &ClusterClient,
     settings: Option<&Extended<DisasterInstance>>,
 ) -> Result<FurtherKinds> {

@@ -28,6 +28,8 @@ pub struct Contents {
     pub objects: BTreeMap<&'static str, Vec<Value>>,
     /// All other objects, by their resource with its group. Secrets and ConfigMaps have no data here.
     pub others: BTreeMap<String, Vec<Value>>,
+    /// For each Secret and ConfigMap, by its path in the archive: a digest of all that `others` may lack of it.
+    pub data_digests: BTreeMap<String, String>,
     /// Its PodVolumeBackups.
     pub volume_backups: Vec<Value>,
     /// Each namespaced resource in it, such as `certificates.cert-manager.io`, with its namespace.
@@ -49,6 +51,15 @@ fn indexed() -> impl Iterator<Item = Kind> {
     DATA.into_iter().chain(WORKLOADS).chain(ROUTES)
 }
 
+fn data_digest(mut object: Value) -> String {
+    for field in ["resourceVersion", "managedFields"] {
+        if let Some(value) = object.pointer_mut(&format!("/metadata/{field}")) {
+            value.take();
+        }
+    }
+    farshore_common::digest::of(&object)
+}
+
 impl Contents {
     /// Takes a file of a backup's archive.
     pub fn add(&mut self, path: &str, file: impl io::Read) -> io::Result<()> {
@@ -67,6 +78,8 @@ impl Contents {
         }
         let appliers = crate::field_managers::appliers(&object);
         if matches!(resource, "secrets" | "configmaps") {
+            self.data_digests
+                .insert(path.into(), data_digest(object.clone()));
             // An annotation can repeat the data.
             let metadata = ["name", "namespace", "uid", "labels", "ownerReferences"]
                 .map(|field| (field, object["metadata"][field].clone()));

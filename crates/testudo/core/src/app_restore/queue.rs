@@ -138,7 +138,7 @@ pub(super) fn pod_of<'a>(copy: &Value, target: &'a Target) -> Option<&'a Pod> {
 }
 
 fn has_started(pod: &Pod) -> bool {
-    phase(pod) == "Running"
+    matches!(phase(pod), "Running" | "Succeeded")
         || pod.status.init_container_statuses.iter().any(|c| {
             matches!(&*c.name, "restore-wait" | prune::UNLINKER) && c.state.running.is_some()
         })

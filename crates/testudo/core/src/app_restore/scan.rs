@@ -36,6 +36,11 @@ pub(crate) fn container(main: &Value) -> Value {
     scan
 }
 
+/// Whether a pod of a backup is Testudo's, and not the application's.
+pub(super) fn is_source_pod(pod: &Value) -> bool {
+    items(&pod["spec"]["initContainers"]).any(|it| it["name"] == NAME)
+}
+
 fn finding<'a>(pod: &'a Value, volume: &str) -> Option<&'a str> {
     let status = items(&pod["status"]["initContainerStatuses"]).find(|it| it["name"] == NAME)?;
     let mut lines = text(&status["state"]["terminated"]["message"]).lines();

@@ -42,7 +42,7 @@ pub struct Workload {
 
 impl Workload {
     /// A listed kind has no standard status: it is ready when [`super::Application`] has counted its pods.
-    pub(super) fn read(kind: WorkloadKind, object: &Value) -> Self {
+    pub(crate) fn read(kind: WorkloadKind, object: &Value) -> Self {
         let (metadata, spec, status) = (&object["metadata"], &object["spec"], &object["status"]);
         // A Rollout has its observedGeneration as text.
         let count = |field: &str| {

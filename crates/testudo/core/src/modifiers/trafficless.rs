@@ -19,6 +19,8 @@ pub struct BackedUpPod {
     /// A further container, which runs once when the volumes are restored. Unless it has its own, it gets the
     /// trafficless image, small resources and the application's security context.
     pub extra: Option<Value>,
+    /// Whether that container is the only one. The pod then ends by itself, and its deletion waits for no kubelet.
+    pub ends_with_extra: bool,
     /// An init container that runs before the volumes are restored, with the same defaults.
     pub first: Option<Value>,
     /// Fields of the spec that say where it runs, if that matters.
@@ -185,7 +187,8 @@ impl Rule {
             .collect();
         let holder =
             json!({"name": first["name"], "command": self.command, "volumeMounts": mounts});
-        let containers: Vec<Value> = [holder]
+        let containers: Vec<Value> = (!pod.ends_with_extra)
+            .then_some(holder)
             .into_iter()
             .chain(pod.extra.clone())
             .map(|c| self.container(c, &security))

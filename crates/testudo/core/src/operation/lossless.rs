@@ -32,6 +32,7 @@ use super::syncing::FORCED_SYNC;
 use super::{Action, deadline, step_at_work};
 use crate::app_restore::scan;
 use crate::kinds::POD;
+use crate::queue;
 use crate::sync::source_pod::obstacle;
 use crate::sync::{downtime, last};
 use crate::velero_install::grant;
@@ -529,25 +530,35 @@ impl<'a> Step<'a> {
             }
         }
         let (data, trigger) = (&self.seen.syncs.data, self.trigger());
-        // The objects need no pods, and are synced while those start.
-        let resources = self.sync_except(Some(Part::Data));
-        if let Err(Halt::Fail(..)) = resources {
-            return resources.map(drop);
-        }
         let answer = data.status.answer_to(&trigger);
         let running = data
             .status
             .run
             .as_ref()
             .filter(|run| run.manual.as_ref() == Some(&trigger));
-        match answer.or(running) {
-            None if data.trigger.manual.as_ref() != Some(&trigger) => self.start_source_pods()?,
-            // The backup is complete.
-            Some(run) if run.restore_name.is_some() => drop(self.delete_source_pods()),
-            _ => {}
+        let has_backup = (answer.or(running)).is_some_and(|run| run.restore_name.is_some());
+        let is_objects_turn =
+            has_backup || answer.is_some_and(Run::succeeded) || !self.backs_data_up_first();
+        let resources = is_objects_turn.then(|| self.sync_except(Some(Part::Data)));
+        if let Some(Err(failure @ Halt::Fail(..))) = resources {
+            return Err(failure);
+        }
+        if has_backup {
+            self.delete_source_pods();
+        } else if answer.or(running).is_none() && data.trigger.manual.as_ref() != Some(&trigger) {
+            self.start_source_pods()?;
         }
         self.sync_except(Some(Part::Resources))?;
-        resources.map(drop)
+        resources.transpose().map(drop)
+    }
+
+    /// Velero takes one backup of a namespace at a time, and runs one restore. After a final sync the objects probably need
+    /// none ([`crate::sync::unchanged`]), so they are backed up while the data is restored. Otherwise they come first: they
+    /// need no source pods, and are restored while the data is backed up.
+    fn backs_data_up_first(&self) -> bool {
+        let final_sync = queue::final_sync_trigger(&self.seen.operation).unwrap_or_default();
+        let objects = self.seen.syncs.resources.status.answer_to(&final_sync);
+        self.seen.lossless.wanted && objects.is_some_and(Run::succeeded)
     }
 
     /// For a restore, which goes on even if no source pod will start.

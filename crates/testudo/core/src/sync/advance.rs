@@ -41,6 +41,7 @@ impl Pass<'_> {
             }
             None if self.is_superseded(&run) => self.supersede(run),
             None if run.is_of_point() && run.backup_name.is_none() => self.restored_no_volumes(run),
+            None if observed.failover.is_unchanged => self.end_unchanged(run),
             None if observed.only_backs_up(&run) => match self.is_backed_up(&run) {
                 Ok(true) => self.end_undo_backup(run),
                 Ok(false) => self.keep_running(run),

@@ -19,6 +19,7 @@ pub mod templates;
 #[cfg(test)]
 mod tests;
 mod trigger;
+pub mod unchanged;
 pub mod volume_policy;
 
 use std::collections::BTreeMap;
@@ -169,6 +170,8 @@ pub struct Observed {
     pub inventory: Option<Result<Inventory, Fault>>,
     /// The trigger of the [`last`] sync that a lossless failover waits for.
     pub last_sync: Option<String>,
+    /// That failover.
+    pub failover: unchanged::Failover,
     /// The instance's recovery points.
     pub points: points::Points,
     /// Whether it is a DataSync whose instance has `spec.syncFromSnapshots`. Read only with a run, or when one is due.

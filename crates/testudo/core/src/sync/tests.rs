@@ -40,6 +40,7 @@ backup: None,
             copies_unmounted: false,
             runs_restore_hooks: false,
             live: None,
+            failover: Default::default(),
             inventory: Some(Ok(Inventory { claims: typed([json!({})]), ..Inventory::default() })),
         })
     }

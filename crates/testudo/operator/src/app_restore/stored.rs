@@ -6,6 +6,7 @@ use bytes::Bytes;
 use farshore_common::Seen;
 use farshore_testudo_api::app_restore::reason;
 use farshore_testudo_api::names;
+use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::velero::COMPLETED;
 use farshore_testudo_core::app_restore::Contents;
 use farshore_testudo_core::app_restore::import::Import;
@@ -23,7 +24,17 @@ pub(crate) struct Stored<'a> {
     pub backup: &'a str,
 }
 
-impl Stored<'_> {
+impl<'a> Stored<'a> {
+    /// The backup of a sync's run.
+    pub fn of_run(cx: &'a Context, run: &'a Run) -> Self {
+        Self {
+            cx,
+            repository: run.storage_repository.clone(),
+            source: run.source_cluster.clone(),
+            backup: run.backup_name.as_deref().unwrap_or_default(),
+        }
+    }
+
     /// Velero's objects of the backup. Refuses one that is missing or has failed: Velero would restore what there is of it.
     pub async fn import(&self) -> Result<Import, Fault> {
         let backup: Value = serde_json::from_slice(&self.file(BACKUP_OBJECT).await?)

@@ -161,13 +161,7 @@ async fn compare(cx: &Context, seen: &Observed, run: &Run, later: &mut Later) ->
 }
 
 async fn contents(cx: &Context, run: &Run) -> Result<Contents, Fault> {
-    let stored = Stored {
-        cx,
-        repository: run.storage_repository.clone(),
-        source: run.source_cluster.clone(),
-        backup: run.backup_name.as_deref().unwrap_or_default(),
-    };
-    stored.contents().await
+    Stored::of_run(cx, run).contents().await
 }
 
 /// Returns the objects that stay, each with the cause.

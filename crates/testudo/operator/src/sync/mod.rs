@@ -6,6 +6,7 @@ mod live;
 mod observe;
 mod retention;
 mod snapshots;
+mod unchanged;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,6 +70,7 @@ where
     Box::pin(later::before_restore(cx, &observed)).await;
     observed.points.left = Box::pin(later::after_restore(cx, &mut observed)).await?;
     Box::pin(later::after_undo_backup(cx, &mut observed)).await?;
+    observed.failover.is_unchanged = Box::pin(unchanged::is_unchanged(cx, &observed)).await;
     let notes = Box::pin(follow::after_restore(cx, &mut observed)).await;
     cx.publish(&object, &notes).await;
     let mut decision = if observed.needs_live_source() {

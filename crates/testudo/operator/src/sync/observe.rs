@@ -18,6 +18,7 @@ use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::sync::points::{Points, next_point};
+use farshore_testudo_core::sync::unchanged::Failover;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
 
@@ -47,6 +48,10 @@ pub(super) async fn observe(
         extension,
         progress: None,
         last_sync: (holder.as_ref()).and_then(|it| queue::last_sync_trigger(&it.object)),
+        failover: Failover {
+            final_sync: (holder.as_ref()).and_then(|it| queue::final_sync_trigger(&it.object)),
+            is_unchanged: false,
+        },
         settings: cx.settings(),
         instance,
         config: None,

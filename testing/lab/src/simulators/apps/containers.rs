@@ -36,7 +36,10 @@ pub(in crate::simulators) async fn advance(
         }
     }
     let mut status = start.containers(mounted).await?;
-    let running = status["phase"] == "Running";
+    let has_started = status["phase"] != "Pending";
+    if status["phase"] == "Succeeded" {
+        apps.stop(start.uid);
+    }
     let states = |status: &Value| -> Vec<Value> {
         let all =
             items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
@@ -51,7 +54,7 @@ pub(in crate::simulators) async fn advance(
             apps.stop(start.uid);
         }
     }
-    Ok((!running).then_some(RETRY))
+    Ok((!has_started).then_some(RETRY))
 }
 
 struct Starting<'a> {
@@ -216,8 +219,14 @@ impl Starting<'_> {
         let conditions = conditions.map(|(kind, holds)| {
             json!({ "type": kind, "status": if holds { "True" } else { "False" }, "lastTransitionTime": now })
         });
+        let has_ended = |container: &Value| container["state"]["terminated"].is_object();
+        let phase = match started {
+            false => "Pending",
+            true if spec["restartPolicy"] == "Never" && mains.iter().all(has_ended) => "Succeeded",
+            true => "Running",
+        };
         Ok(json!({
-            "phase": if started { "Running" } else { "Pending" },
+            "phase": phase,
             "startTime": self.pod["status"].get("startTime").unwrap_or(&now),
             "conditions": conditions, "initContainerStatuses": inits, "containerStatuses": mains,
         }))

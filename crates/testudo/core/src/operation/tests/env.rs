@@ -306,11 +306,16 @@ impl OperationEnv {
             queue::holder(&self.instance, &self.operations).and_then(queue::last_sync_trigger);
         for sync in [&mut self.syncs.data, &mut self.syncs.resources] {
             let is_last = last.is_some() && sync.trigger.manual == last;
+            // The objects of a last sync follow its data, and are few.
+            let duration = match sync.part {
+                Part::Resources if is_last => Duration::ZERO,
+                _ => self.sync_time.0,
+            };
             let status = &mut sync.status;
             let asked = status.state.is_none() || status.observed_manual != sync.trigger.manual;
             if let Some(mut run) = status
                 .run
-                .take_if(|run| self.now >= run.start_time.0 + self.sync_time.0)
+                .take_if(|run| self.now >= run.start_time.0 + duration)
             {
                 run.completion_time = Some(time(self.now));
                 run.status = Some(if self.down.is_empty() {

@@ -132,6 +132,52 @@ async fn a_plain_failover_loses_writes_and_a_lossless_one_does_not() -> Result<(
     Ok(())
 }
 
+/// The runs of the objects in a failover's final sync and in its last sync.
+async fn last_object_runs(user: &User) -> Result<[Value; 2]> {
+    let status = user.status("ResourceSync", "dr-rs-shop").await?;
+    let runs = Vec::from_iter(items(&status["history"]).cloned());
+    assert_eq!(runs.last(), Some(&status["lastSuccess"]));
+    Ok(runs.last_chunk().unwrap().clone())
+}
+
+#[tokio::test(start_paused = true)]
+async fn objects_that_the_stop_has_not_changed_add_nothing_to_the_downtime() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&App::shop(), json!({})).await?;
+    let name = in_last_backup(&user, json!({})).await?;
+    pass(20).await;
+    let objects = user.status("ResourceSync", "dr-rs-shop").await?;
+    assert_eq!(
+        objects["state"], "Ready",
+        "they must not be ahead of the data"
+    );
+    hold_backups(&user, false);
+    assert_eq!(verdict(&user.ended(&name).await?), "True");
+    let [before, last] = last_object_runs(&user).await?;
+    assert_ne!(before["backupName"], last["backupName"]);
+    assert_eq!(before["restoreName"], last["restoreName"]);
+    assert_eq!(user.places("shop"), ["west"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_that_changes_during_the_stop_arrives() -> Result<()> {
+    let user = lab().await?;
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "state"}, "data": {"clean": "bm8="}});
+    let app = App::new("shop").stateful_set("db", 1).with(secret);
+    user.protect(&app, json!({})).await?;
+    let name = in_last_backup(&user, json!({})).await?;
+    let secrets = |cluster| user.objects(cluster, "Secret", "shop");
+    let change = json!({"data": {"clean": "eWVz"}});
+    secrets("east").patch("state", change.clone()).await?;
+    hold_backups(&user, false);
+    assert_eq!(verdict(&user.ended(&name).await?), "True");
+    assert_eq!(secrets("west").get("state").await?["data"], change["data"]);
+    let [before, last] = last_object_runs(&user).await?;
+    assert_ne!(before["restoreName"], last["restoreName"]);
+    Ok(())
+}
+
 /// An application whose PVCs are selected only through its pods, under everything that can refuse or misuse another pod.
 fn demanding() -> App {
     let object = |kind: &str, name: &str, spec: Value| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec});
