@@ -4,6 +4,9 @@ use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::velero::HookStatus;
 use farshore_velero::errors;
 
+/// Start of the name of a pod that mounts PVCs for a last sync.
+pub(crate) const LAST_SYNC_POD: &str = "last-sync-";
+
 /// The entry of a PVC.
 pub(crate) fn entry<'a>(all: &'a [Volume], namespace: &str, pvc: &str) -> Option<&'a Volume> {
     all.iter()

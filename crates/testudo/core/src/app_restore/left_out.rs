@@ -64,7 +64,7 @@ pub(crate) fn is_derived(table: &Table, resource: &str) -> bool {
 }
 
 /// Whether it is an object that KEDA has created, and recreates.
-fn is_of_keda(object: &dyn Object) -> bool {
+pub(crate) fn is_of_keda(object: &dyn Object) -> bool {
     label(object, OF_KEDA.0) == OF_KEDA.1
 }
 

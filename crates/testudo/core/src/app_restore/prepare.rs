@@ -244,7 +244,7 @@ impl Pass<'_> {
             let gates = (self.is_data() && restores_nothing(pod, &spec.template, plan))
                 .then(|| json!({"schedulingGates": [{"name": NOTHING_TO_RESTORE}]}));
             // In a last sync the application is down until the pod has gone. Only a restore hook needs it to keep running.
-            let may_end = scan::is_source_pod(pod) && spec.template.hooks.is_none();
+            let may_end = scan::is_of_last_sync(pod) && spec.template.hooks.is_none();
             BackedUpPod {
                 ends_with_extra: may_end && extra.is_some(),
                 pod: with_own_volumes(pod, there, plan),

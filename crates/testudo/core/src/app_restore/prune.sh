@@ -69,6 +69,8 @@ for volume in $TESTUDO_VOLUMES; do (
     files -exec sh -c "$only_old" sh {} + | xargs -0r sh -c "$with_folders" sh |
       LC_ALL=C sort -zru | xargs -0r sh -c "$remove" sh
     left=$(count | cut -d ' ' -f 3)
+    # A node that crashes before it has unmounted the volume would bring them back.
+    sync -f . 2>/dev/null || sync
   fi
   # Kopia copies such a file, and skips what it names without a word.
   ignores=$(files -name .kopiaignore -size +0 ! -exec grep -qs '^# testudo: accepted' {} ';' -print | wc -l)

@@ -1,7 +1,7 @@
 //! The init container of a source pod that finds what Kopia will skip. A folder with a `CACHEDIR.TAG` is backed up as an
 //! empty one, so only the source can tell. The report reaches the restore in the backup, as part of the pod's status.
 
-use farshore_common::object::{items, namespace, text};
+use farshore_common::object::{items, name, namespace, text};
 use farshore_common::{Problem, words};
 use farshore_testudo_api::velero::RestoreSpec;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::plan::{Plan, mapped};
 use super::prune::compact;
 use crate::kinds::POD;
-use crate::volumes::claim_name;
+use crate::volumes::{LAST_SYNC_POD, claim_name};
 
 pub(crate) const NAME: &str = "testudo-scan";
 /// The time for all volumes of a pod. In a last sync the application is down meanwhile.
@@ -36,9 +36,10 @@ pub(crate) fn container(main: &Value) -> Value {
     scan
 }
 
-/// Whether a pod of a backup is Testudo's, and not the application's.
-pub(super) fn is_source_pod(pod: &Value) -> bool {
-    items(&pod["spec"]["initContainers"]).any(|it| it["name"] == NAME)
+/// Whether a pod of a backup is one that Testudo has started for a last sync.
+pub(super) fn is_of_last_sync(pod: &Value) -> bool {
+    name(pod).starts_with(LAST_SYNC_POD)
+        && items(&pod["spec"]["initContainers"]).any(|it| it["name"] == NAME)
 }
 
 fn finding<'a>(pod: &'a Value, volume: &str) -> Option<&'a str> {

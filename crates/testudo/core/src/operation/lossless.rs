@@ -31,6 +31,7 @@ use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_
 use super::syncing::FORCED_SYNC;
 use super::{Action, deadline, step_at_work};
 use crate::app_restore::scan;
+use crate::instance::SyncView;
 use crate::kinds::POD;
 use crate::queue;
 use crate::sync::source_pod::obstacle;
@@ -48,6 +49,8 @@ const START_LIMIT: Duration = Duration::from_mins(5);
 const IDLE_LIMIT: Duration = Duration::from_mins(1);
 /// How long it waits for the pods to be gone. They cannot write, so one on a dead node is no reason to stay down.
 const REMOVAL_LIMIT: Duration = Duration::from_mins(1);
+/// A backup of data is long if it takes so many times that of the objects, which then hardly adds to the downtime.
+const LONG_BACKUP: i64 = 10;
 
 /// What a lossless failover goes by.
 #[derive(Clone, Debug, Default)]
@@ -554,11 +557,20 @@ impl<'a> Step<'a> {
 
     /// Velero takes one backup of a namespace at a time, and runs one restore. After a final sync the objects probably need
     /// none ([`crate::sync::unchanged`]), so they are backed up while the data is restored. Otherwise they come first: they
-    /// need no source pods, and are restored while the data is backed up.
+    /// need no source pods, and are restored while the data is backed up. They also do in a forced failover, which may not
+    /// wait for the data; and before a long backup of data, after which their failure would be noticed late.
     fn backs_data_up_first(&self) -> bool {
         let final_sync = queue::final_sync_trigger(&self.seen.operation).unwrap_or_default();
         let objects = self.seen.syncs.resources.status.answer_to(&final_sync);
-        self.seen.lossless.wanted && objects.is_some_and(Run::succeeded)
+        let seconds = |sync: &SyncView| {
+            let alone = downtime::alone(&sync.status, sync.extension.timing.as_ref());
+            alone.map_or(0, |(backup, _)| backup).max(1)
+        };
+        let syncs = &self.seen.syncs;
+        self.seen.lossless.wanted
+            && !self.spec.force
+            && objects.is_some_and(Run::succeeded)
+            && seconds(&syncs.data) <= LONG_BACKUP * seconds(&syncs.resources)
     }
 
     /// For a restore, which goes on even if no source pod will start.

@@ -20,6 +20,7 @@ use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
 use crate::sync::last;
 use crate::sync::source_pod::{self, EXCLUDED, claims_of, template};
+use crate::volumes::LAST_SYNC_POD;
 
 /// Label of a source pod: the UID of the operation that created it.
 pub const OPERATION: &str = "testudo.softcdata.com/operation-uid";
@@ -227,7 +228,7 @@ impl<'a> Planner<'a> {
                 Some(_) => !runs && self.was_copied_idle(namespace, claim),
                 None => !runs,
             });
-        let prefix = if is_idle { last::IDLE } else { "last-sync-" };
+        let prefix = if is_idle { last::IDLE } else { LAST_SYNC_POD };
         let mut pod = source_pod::manifest(
             original,
             &taken,

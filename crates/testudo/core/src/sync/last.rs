@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use crate::app_restore::Plan;
 use crate::kinds::POD;
 use crate::selectors::require;
+use crate::volumes::LAST_SYNC_POD;
 
 /// Label of a source pod: the name of its instance.
 pub const LABEL: &str = "testudo.softcdata.com/last-sync";
@@ -51,7 +52,7 @@ pub(crate) fn was_idle(volume: &Volume) -> bool {
 /// Whether a PVC was read through a pod of the application, in which backup hooks can run.
 pub(crate) fn was_live(volume: &Volume) -> bool {
     let pod = volume.pod.as_deref().unwrap_or_default();
-    let is_ours = ["last-sync-", "snapshot-", IDLE_LIVE]
+    let is_ours = [LAST_SYNC_POD, "snapshot-", IDLE_LIVE]
         .iter()
         .any(|it| pod.starts_with(it));
     volume.state.is_carried() && !is_ours

@@ -8,17 +8,35 @@ use std::collections::BTreeMap;
 
 use farshore_common::digest;
 use farshore_common::inventory::Resource;
-use farshore_testudo_api::app_restore::{AppRestore, Part};
+use farshore_testudo_api::app_restore::{
+    AppRestore, BACKUP_IMPORT_FORBIDDEN, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part,
+};
+use farshore_testudo_api::sync::condition::STALE_OBJECTS;
 use farshore_testudo_api::sync::{Run, RunResult};
-use farshore_testudo_api::velero::RestoreSpec;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::follow::Id;
 use super::{Observed, Pass};
 use crate::app_restore::{Contents, endpoints, left_out};
 use crate::application::{self, Automation, Workload, WorkloadKind};
-use crate::kinds::group_resource;
+use crate::kinds::{AUTOSCALER, group_resource};
 use crate::served::Table;
+
+/// The findings of a restore that no second one changes.
+const LASTING: [&str; 4] = [
+    BACKUP_IMPORT_FORBIDDEN,
+    OBJECTS_LEFT_OUT,
+    OBJECTS_REDIRECTED,
+    STALE_OBJECTS,
+];
+
+/// What the API server changes along with an object's other fields.
+const COUNTERS: [&str; 4] = [
+    "/metadata/resourceVersion",
+    "/metadata/generation",
+    "/metadata/managedFields",
+    "/metadata/annotations/deprecated.daemonset.template.generation",
+];
 
 /// The failover whose last sync may run.
 #[derive(Clone, Debug, Default)]
@@ -44,10 +62,14 @@ impl Observed {
         (is_wanted && has_final_sync).then_some((before, run))
     }
 
-    /// Whether a run's backup would still be restored in this way. You may have edited the instance since.
-    pub fn would_repeat(&self, run: &Run, restore: &AppRestore) -> bool {
-        self.restore_spec(run)
-            .is_ok_and(|spec| spec == restore.spec)
+    /// Whether another restore of a run's backup would add nothing to this one. An update may have been refused, or you may
+    /// have edited the instance since.
+    pub fn has_brought_all(&self, run: &Run, restore: &AppRestore) -> bool {
+        let mut differences = restore.status.iter().flat_map(|it| it.differences.keys());
+        differences.all(|type_| LASTING.contains(&type_.as_str()))
+            && self
+                .restore_spec(run)
+                .is_ok_and(|spec| spec == restore.spec)
     }
 }
 
@@ -66,7 +88,6 @@ pub struct Comparison<'a> {
     pub table: &'a Table,
     /// The kinds of workload that the failover has stopped.
     pub kinds: &'a [WorkloadKind],
-    pub restore: &'a RestoreSpec,
 }
 
 impl Comparison<'_> {
@@ -83,10 +104,11 @@ impl Comparison<'_> {
             && before.iter().all(is_same)
     }
 
-    /// The objects of a backup, without those that Kubernetes derives from the pods.
+    /// The objects of a backup, without those that their controllers recreate.
     fn restored(self, backup: &Contents) -> BTreeMap<Id, &Value> {
         let is_derived = |resource: &str, object: &Value| {
             left_out::is_derived(self.table, resource)
+                || (resource == group_resource(AUTOSCALER) && left_out::is_of_keda(object))
                 || endpoints::is_generated(backup, object)
                 || (self.kind(resource)).is_some_and(|it| application::is_derived(it.api(), object))
         };
@@ -116,13 +138,13 @@ impl Comparison<'_> {
 
     fn digest(self, id: &Id, object: &Value) -> String {
         let mut object = object.clone();
-        for field in ["resourceVersion", "generation", "managedFields"] {
-            object["metadata"][field] = Value::Null;
-        }
-        // That of a Job or CronJob decides whether it runs again.
+        // The status of a Job or CronJob decides whether it runs again. Velero updates no other.
         let has_runs = self.kind(&id.resource).is_some_and(WorkloadKind::is_batch);
-        if !has_runs && self.restore.restore_status.is_none() {
-            object["status"] = json!({});
+        for pointer in COUNTERS.into_iter().chain((!has_runs).then_some("/status")) {
+            let (parent, field) = pointer.rsplit_once('/').unwrap_or_default();
+            if let Some(fields) = object.pointer_mut(parent).and_then(Value::as_object_mut) {
+                fields.remove(field);
+            }
         }
         digest::of(&object)
     }
@@ -130,6 +152,8 @@ impl Comparison<'_> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     const NOTE: &str = "testudo.softcdata.com/original-replicas";
@@ -142,6 +166,7 @@ mod tests {
             "cronjobs.batch": {"spec": {"suspend": true}, "status": {"lastScheduleTime": "1"}},
             "secrets": {"data": {"password": "YQ=="}},
             "widgets.example.com": {"spec": {"size": 1}},
+            "horizontalpodautoscalers.autoscaling": {"metadata": {"labels": {"app.kubernetes.io/managed-by": "keda-operator"}}},
             "helmreleases.helm.toolkit.fluxcd.io": {"spec": {}},
         })
     }
@@ -159,7 +184,7 @@ mod tests {
         contents
     }
 
-    fn is_unchanged_by(change: Value, restore: &RestoreSpec) -> bool {
+    fn is_unchanged_by(change: Value) -> bool {
         let mut stopped = running();
         let stop = json!({
             "deployments.apps": {
@@ -167,6 +192,7 @@ mod tests {
                 "spec": {"replicas": 0}, "status": {"readyReplicas": 0},
             },
             "replicasets.apps": {"spec": {"replicas": 0}},
+            "horizontalpodautoscalers.autoscaling": null,
             "helmreleases.helm.toolkit.fluxcd.io": {
                 "metadata": {"annotations": {"testudo.softcdata.com/original-fields": r#"{"/spec/suspend":null}"#}},
                 "spec": {"suspend": true},
@@ -177,15 +203,13 @@ mod tests {
         let comparison = Comparison {
             table: &Table::default(),
             kinds: &WorkloadKind::OPTIONAL,
-            restore,
         };
         comparison.is_unchanged(&backup(&running()), &backup(&stopped))
     }
 
     #[test]
     fn only_what_the_stop_itself_has_changed_needs_no_restore() {
-        let plain = RestoreSpec::default();
-        assert!(is_unchanged_by(json!({}), &plain));
+        assert!(is_unchanged_by(json!({})));
         for change in [
             json!({"deployments.apps": {"metadata": {"annotations": {NOTE: "3"}}}}),
             json!({"deployments.apps": {"spec": {"paused": true}}}),
@@ -198,12 +222,7 @@ mod tests {
             json!({"widgets.example.com": null}),
             json!({"gadgets.example.com": {"spec": {}}}),
         ] {
-            assert!(!is_unchanged_by(change.clone(), &plain), "{change}");
+            assert!(!is_unchanged_by(change.clone()), "{change}");
         }
-        let with_status = RestoreSpec {
-            restore_status: Some(json!({})),
-            ..plain
-        };
-        assert!(!is_unchanged_by(json!({}), &with_status));
     }
 }

@@ -26,9 +26,9 @@ async fn compare(cx: &Context, seen: &Observed, before: &Run, run: &Run) -> Resu
     let restore = cx
         .named::<AppRestore>(before.restore_name.as_deref())
         .await?;
-    let Some(restore) = restore.filter(|it| seen.would_repeat(before, it)) else {
+    if !restore.is_some_and(|it| seen.has_brought_all(before, &it)) {
         return Ok(false);
-    };
+    }
     let instances = cx.hub::<Extended<DisasterInstance>>();
     let instance = instances.get(&seen.sync.instance).await?;
     let source = cx.cluster(&run.source_cluster).await;
@@ -36,7 +36,6 @@ async fn compare(cx: &Context, seen: &Observed, before: &Run, run: &Run) -> Resu
     let comparison = Comparison {
         table: &served::table(cx).await,
         kinds: &kinds.usable,
-        restore: &restore.spec.template,
     };
     let running = Stored::of_run(cx, before).contents().await;
     let stopped = Stored::of_run(cx, run).contents().await;

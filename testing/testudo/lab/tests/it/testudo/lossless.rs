@@ -143,7 +143,12 @@ async fn last_object_runs(user: &User) -> Result<[Value; 2]> {
 #[tokio::test(start_paused = true)]
 async fn objects_that_the_stop_has_not_changed_add_nothing_to_the_downtime() -> Result<()> {
     let user = lab().await?;
-    user.protect(&App::shop(), json!({})).await?;
+    let labels = json!({"app": "logs"});
+    let logs = json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "logs"}, "spec": {
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": "logs"}]}},
+    }});
+    user.protect(&App::shop().with(logs), json!({})).await?;
     let name = in_last_backup(&user, json!({})).await?;
     pass(20).await;
     let objects = user.status("ResourceSync", "dr-rs-shop").await?;
@@ -175,6 +180,37 @@ async fn a_secret_that_changes_during_the_stop_arrives() -> Result<()> {
     assert_eq!(secrets("west").get("state").await?["data"], change["data"]);
     let [before, last] = last_object_runs(&user).await?;
     assert_ne!(before["restoreName"], last["restoreName"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_that_the_standby_refused_in_the_final_sync_is_repeated() -> Result<()> {
+    let user = lab().await?;
+    let ports = |port: u16| json!({"selector": {"app": "db"}, "ports": [{"port": port}]});
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "db"}, "spec": ports(1)});
+    let app = App::new("shop").stateful_set("db", 1).with(service);
+    user.protect(&app, json!({})).await?;
+    let webhooks = user.objects("west", "ValidatingWebhookConfiguration", "");
+    let down = json!({"metadata": {"name": "down"}, "webhooks": [{
+        "name": "down.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+        "clientConfig": {"service": {"namespace": "shop", "name": "gone"}},
+        "matchConditions": [{"name": "edited", "expression": "object.spec.ports[0].port == 2"}],
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["services"], "operations": ["UPDATE"]}],
+    }]});
+    webhooks.create(down).await?;
+    let services = |cluster| user.objects(cluster, "Service", "shop");
+    let port =
+        async || anyhow::Ok(services("west").get("db").await?["spec"]["ports"][0]["port"].take());
+    services("east")
+        .patch("db", json!({"spec": ports(2)}))
+        .await?;
+
+    let name = in_last_backup(&user, json!({})).await?;
+    assert_eq!(port().await?, 1);
+    webhooks.delete("down").await?;
+    hold_backups(&user, false);
+    assert_eq!(verdict(&user.ended(&name).await?), "True");
+    assert_eq!(port().await?, 2);
     Ok(())
 }
 
