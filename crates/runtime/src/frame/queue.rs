@@ -15,6 +15,10 @@ pub struct Pace {
     /// Reconciles that may come early. One is regained in each `interval`. So a few changes wait for nothing, and a flood of
     /// them is taken in batches.
     pub burst: u32,
+    /// If no change has come for this long, the rest of the interval is not waited for: the batch is complete.
+    pub quiet: Option<Duration>,
+    /// How long the first change waits in any case.
+    pub delay: Duration,
     /// Higher goes first. Finishing what was begun keeps each object's time short.
     pub priority: u8,
 }
@@ -25,20 +29,35 @@ impl Pace {
         Self::bursts(0, interval)
     }
 
-    /// The same, after so many reconciles in a row.
+    /// The same, and no sooner after the first change.
+    pub const fn after(delay: Duration) -> Self {
+        Self {
+            delay,
+            ..Self::every(delay)
+        }
+    }
+
+    /// At least so long between two reconciles, after so many in a row.
     pub const fn bursts(burst: u32, interval: Duration) -> Self {
         Self {
             interval,
             burst,
+            quiet: None,
+            delay: Duration::ZERO,
             priority: 0,
         }
     }
 
     /// Of a group whose reconcile reads all its members. A small one waits for nothing. The changes of a large one are taken
-    /// in batches, at an interval that grows with it: otherwise the work would grow with the square of its size.
+    /// in batches, at an interval that grows with it: otherwise the work would grow with the square of its size. The last
+    /// batch, which the next step waits for, is taken almost at once.
     pub fn of_group(members: usize) -> Self {
         let millis = u32::try_from(members).unwrap_or(u32::MAX).clamp(500, 2000);
-        Self::bursts(10_000 / millis, Duration::from_millis(millis.into()))
+        let interval = Duration::from_millis(millis.into());
+        Self {
+            quiet: Some(interval / 10),
+            ..Self::bursts(10_000 / millis, interval)
+        }
     }
 
     /// The same pace with this priority.
@@ -86,14 +105,23 @@ impl<'a> Queue<'a> {
     }
 
     pub fn add(&mut self, reader: Reader) {
+        self.wake(reader, true);
+    }
+
+    /// `has_changed` is false for a timer, which every change replaces.
+    fn wake(&mut self, reader: Reader, has_changed: bool) {
         if let Some(State::Running { woken }) = self.states.get_mut(&reader) {
             *woken = true;
             return;
         }
-        let pace = (self.pace)(&reader).unwrap_or_else(|| {
+        let mut pace = (self.pace)(&reader).unwrap_or_else(|| {
             self.rested.remove(&reader);
             Pace::default()
         });
+        if !has_changed {
+            pace.quiet = pace.quiet.and(Some(Duration::ZERO));
+            pace.delay = Duration::ZERO;
+        }
         self.schedule(reader, pace);
     }
 
@@ -104,10 +132,16 @@ impl<'a> Queue<'a> {
             let by_burst = rested.checked_sub(pace.interval * pace.burst)?;
             Some(by_burst.min(*began + pace.interval))
         });
-        let mut later = allowed.filter(|at| *at > Instant::now());
+        let now = Instant::now();
+        let allowed = allowed.map(|at| pace.quiet.map_or(at, |quiet| at.min(now + quiet)));
+        let delayed = match self.states.get(&reader) {
+            Some(State::Due(at)) => (now + pace.delay).min(*at),
+            _ => now + pace.delay,
+        };
+        let mut later = allowed.max(Some(delayed)).filter(|at| *at > now);
         self.arrivals += 1;
         let behind = HEAD_START * (u8::MAX - pace.priority).into();
-        let position = (Instant::now() + behind, self.arrivals);
+        let position = (now + behind, self.arrivals);
         match self.states.get(&reader) {
             Some(State::Waiting(own)) if *own < position => return,
             Some(State::Waiting(position)) => {
@@ -135,7 +169,7 @@ impl<'a> Queue<'a> {
     pub fn take(&mut self) -> Option<Reader> {
         let now = Instant::now();
         while let Some((_, reader)) = self.timers.first().filter(|(at, _)| *at <= now) {
-            self.add(reader.clone());
+            self.wake(reader.clone(), false);
         }
         let (_, (reader, interval)) = self.waiting.pop_first()?;
         if !interval.is_zero() {
@@ -186,5 +220,45 @@ mod tests {
             queue.done(high, Some(Duration::ZERO));
         }
         assert_eq!(began.elapsed(), HEAD_START);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_changes_is_taken_in_batches_and_its_end_at_once() {
+        const TICK: Duration = Duration::from_millis(100);
+        let group = Reader {
+            kind: String::new(),
+            namespace: String::new(),
+            name: "large".into(),
+        };
+        let pace = |_: &Reader| Some(Pace::of_group(2000));
+        let (mut queue, mut runs) = (Queue::new(&pace), Vec::new());
+        for tick in 0..100 {
+            if tick <= 45 {
+                queue.add(group.clone());
+            }
+            if let Some(group) = queue.take() {
+                runs.push(tick);
+                queue.done(group, None);
+            }
+            tokio::time::advance(TICK).await;
+        }
+        assert_eq!(runs, [0, 1, 2, 3, 4, 5, 20, 40, 47]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_delay_counts_from_the_first_change() {
+        let member = Reader {
+            kind: String::new(),
+            namespace: String::new(),
+            name: "member".into(),
+        };
+        let pace = |_: &Reader| Some(Pace::after(Duration::from_secs(15)));
+        let (mut queue, began) = (Queue::new(&pace), Instant::now());
+        while queue.take().is_none() {
+            assert!(began.elapsed().as_secs() < 15);
+            queue.add(member.clone());
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(began.elapsed().as_secs(), 15);
     }
 }
