@@ -14,15 +14,19 @@ pub(super) fn hold(
     ask: Ask<'_>,
 ) -> Result<bool, String> {
     let seen = |value: Option<&Value>| condition::of(value.unwrap_or(&Value::Null));
-    let variables = [
-        ("object", seen(object)),
-        ("oldObject", seen(old)),
+    let mut unconverted = [("object", object), ("oldObject", old)].map(Some);
+    let mut variables = vec![
         ("request", condition::of(request)),
         ("authorizer", authorizer::of(about(request))),
     ];
     let mut failures = Vec::new();
     for condition in conditions {
         let expression = condition["expression"].as_str().unwrap_or("");
+        // Often a condition on the user decides first, and converting an object costs more than that.
+        for slot in &mut unconverted {
+            let named = slot.take_if(|(name, _)| expression.contains(*name));
+            variables.extend(named.map(|(name, value)| (name, seen(value))));
+        }
         let why = match condition::holds(expression, &variables, ask) {
             Ok(true) => continue,
             Ok(false) => return Ok(false),
