@@ -170,6 +170,14 @@ spec:
             summary: {{`"A webhook certificate of zone {{ $labels.zone }} expires within 15 days"`}}
             description: "It should have been renewed 15 days ago. See the zone's condition WebhookCertificatesReady."
             runbook_url: "{{ $docs }}/operations/security.md#webhook-certificates"
+        - alert: SiteRecoveryTLSCertificatesNotReady
+          expr: siterecovery_replication_certificates_ready == 0
+          for: 6h
+          labels: { severity: warning }
+          annotations:
+            summary: {{`"The replication certificates of zone {{ $labels.zone }} cannot be issued or renewed"`}}
+            description: "Once they expire, replicas cannot reconnect. See the zone's condition ReplicationCertificatesReady."
+            runbook_url: "{{ $docs }}/site-recovery/tls.md#certificates"
         - alert: SiteRecoveryZoneControllerDown
           expr: absent(farshore_build_info{process="protectionzone"})
           for: 5m
