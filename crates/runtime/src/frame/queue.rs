@@ -15,10 +15,9 @@ pub struct Pace {
     /// Reconciles that may come early. One is regained in each `interval`. So a few changes wait for nothing, and a flood of
     /// them is taken in batches.
     pub burst: u32,
-    /// If no change has come for this long, the rest of the interval is not waited for: the batch is complete.
+    /// If no change has come for this long, the rest of the interval is not waited for: the batch is complete. It doubles
+    /// with each such reconcile in a row, so that a trickle of changes is still taken in batches.
     pub quiet: Option<Duration>,
-    /// How long the first change waits in any case.
-    pub delay: Duration,
     /// Higher goes first. Finishing what was begun keeps each object's time short.
     pub priority: u8,
 }
@@ -29,21 +28,12 @@ impl Pace {
         Self::bursts(0, interval)
     }
 
-    /// The same, and no sooner after the first change.
-    pub const fn after(delay: Duration) -> Self {
-        Self {
-            delay,
-            ..Self::every(delay)
-        }
-    }
-
-    /// At least so long between two reconciles, after so many in a row.
+    /// The same, after so many reconciles in a row.
     pub const fn bursts(burst: u32, interval: Duration) -> Self {
         Self {
             interval,
             burst,
             quiet: None,
-            delay: Duration::ZERO,
             priority: 0,
         }
     }
@@ -75,20 +65,45 @@ type Position = (Instant, u64);
 
 #[derive(Clone, Copy)]
 enum State {
+    /// It has asked to run again then.
     Due(Instant),
+    /// It has changed, and its pace lets it run then.
+    Batching(Instant),
     Waiting(Position),
-    Running { woken: bool },
+    Running {
+        woken: bool,
+    },
+}
+
+/// How often [`Pace::quiet`] doubles at most.
+const MOST_EARLY: u8 = 8;
+
+/// What an object has used up of its pace.
+struct Rest {
+    /// When its last reconcile began.
+    began: Instant,
+    /// When it has its whole burst again.
+    until: Instant,
+    /// How many reconciles in a row have come before their time, by [`Pace::quiet`].
+    early: u8,
+}
+
+impl Rest {
+    fn allows(&self, pace: Pace) -> Option<Instant> {
+        let by_burst = self.until.checked_sub(pace.interval * pace.burst)?;
+        // Its pace may have been slower until now.
+        Some(by_burst.min(self.began + pace.interval))
+    }
 }
 
 pub(super) struct Queue<'a> {
     /// None for an object that is gone.
     pace: &'a (dyn Fn(&Reader) -> Option<Pace> + Sync),
     states: BTreeMap<Reader, State>,
-    /// Each with the interval that its run uses up.
-    waiting: BTreeMap<Position, (Reader, Duration)>,
+    /// Each with the pace that its run counts against.
+    waiting: BTreeMap<Position, (Reader, Pace)>,
     timers: BTreeSet<(Instant, Reader)>,
-    /// When an object's last reconcile began, and when it has its whole burst again.
-    rested: BTreeMap<Reader, (Instant, Instant)>,
+    rested: BTreeMap<Reader, Rest>,
     arrivals: u64,
 }
 
@@ -105,11 +120,11 @@ impl<'a> Queue<'a> {
     }
 
     pub fn add(&mut self, reader: Reader) {
-        self.wake(reader, true);
+        self.wake(reader, false);
     }
 
-    /// `has_changed` is false for a timer, which every change replaces.
-    fn wake(&mut self, reader: Reader, has_changed: bool) {
+    /// `is_batch_over` when the timer of [`State::Batching`] has fired, which every change sets again.
+    fn wake(&mut self, reader: Reader, is_batch_over: bool) {
         if let Some(State::Running { woken }) = self.states.get_mut(&reader) {
             *woken = true;
             return;
@@ -118,27 +133,18 @@ impl<'a> Queue<'a> {
             self.rested.remove(&reader);
             Pace::default()
         });
-        if !has_changed {
+        if is_batch_over {
             pace.quiet = pace.quiet.and(Some(Duration::ZERO));
-            pace.delay = Duration::ZERO;
         }
         self.schedule(reader, pace);
     }
 
     fn schedule(&mut self, reader: Reader, pace: Pace) {
-        let rested = (self.rested.get(&reader)).filter(|_| !pace.interval.is_zero());
-        // Its pace may have been slower until now.
-        let allowed = rested.and_then(|(began, rested)| {
-            let by_burst = rested.checked_sub(pace.interval * pace.burst)?;
-            Some(by_burst.min(*began + pace.interval))
-        });
         let now = Instant::now();
-        let allowed = allowed.map(|at| pace.quiet.map_or(at, |quiet| at.min(now + quiet)));
-        let delayed = match self.states.get(&reader) {
-            Some(State::Due(at)) => (now + pace.delay).min(*at),
-            _ => now + pace.delay,
-        };
-        let mut later = allowed.max(Some(delayed)).filter(|at| *at > now);
+        let rest = (self.rested.get(&reader)).filter(|_| !pace.interval.is_zero());
+        let allowed = rest.and_then(|rest| rest.allows(pace));
+        let quiet = (rest.zip(pace.quiet)).map(|(rest, quiet)| now + quiet * (1 << rest.early));
+        let mut later = allowed.map(|at| at.min(quiet.unwrap_or(at)));
         self.arrivals += 1;
         let behind = HEAD_START * (u8::MAX - pace.priority).into();
         let position = (now + behind, self.arrivals);
@@ -148,20 +154,20 @@ impl<'a> Queue<'a> {
                 self.waiting.remove(position);
                 later = None;
             }
-            Some(State::Due(at)) => {
+            Some(State::Due(at) | State::Batching(at)) => {
                 self.timers.remove(&(*at, reader.clone()));
             }
             Some(State::Running { .. }) | None => {}
         }
-        if let Some(at) = later {
-            return self.set_timer(reader, at);
+        if let Some(at) = later.filter(|at| *at > now) {
+            return self.set_timer(reader, at, State::Batching);
         }
         self.states.insert(reader.clone(), State::Waiting(position));
-        self.waiting.insert(position, (reader, pace.interval));
+        self.waiting.insert(position, (reader, pace));
     }
 
-    fn set_timer(&mut self, reader: Reader, at: Instant) {
-        self.states.insert(reader.clone(), State::Due(at));
+    fn set_timer(&mut self, reader: Reader, at: Instant, state: fn(Instant) -> State) {
+        self.states.insert(reader.clone(), state(at));
         self.timers.insert((at, reader));
     }
 
@@ -169,12 +175,21 @@ impl<'a> Queue<'a> {
     pub fn take(&mut self) -> Option<Reader> {
         let now = Instant::now();
         while let Some((_, reader)) = self.timers.first().filter(|(at, _)| *at <= now) {
-            self.wake(reader.clone(), false);
+            let is_batch_over = matches!(self.states.get(reader), Some(State::Batching(_)));
+            self.wake(reader.clone(), is_batch_over);
         }
-        let (_, (reader, interval)) = self.waiting.pop_first()?;
-        if !interval.is_zero() {
-            let (began, rested) = self.rested.entry(reader.clone()).or_insert((now, now));
-            (*began, *rested) = (now, now.max(*rested) + interval);
+        let (_, (reader, pace)) = self.waiting.pop_first()?;
+        if !pace.interval.is_zero() {
+            let rest = self.rested.entry(reader.clone()).or_insert(Rest {
+                began: now,
+                until: now,
+                early: 0,
+            });
+            rest.early = match rest.allows(pace) {
+                Some(at) if now < at => (rest.early + 1).min(MOST_EARLY),
+                _ => 0,
+            };
+            (rest.began, rest.until) = (now, now.max(rest.until) + pace.interval);
         }
         self.states
             .insert(reader.clone(), State::Running { woken: false });
@@ -190,7 +205,7 @@ impl<'a> Queue<'a> {
         } else if matches!(state, Some(State::Running { woken: true })) {
             self.add(reader);
         } else if let Some(at) = again.and_then(|pause| Instant::now().checked_add(pause)) {
-            self.set_timer(reader, at);
+            self.set_timer(reader, at, State::Due);
         }
     }
 
@@ -222,9 +237,8 @@ mod tests {
         assert_eq!(began.elapsed(), HEAD_START);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_flood_of_changes_is_taken_in_batches_and_its_end_at_once() {
-        const TICK: Duration = Duration::from_millis(100);
+    /// The tenths of a second at which a large group is reconciled, with a change in each of these.
+    async fn runs(changes: impl Iterator<Item = u32> + Clone) -> Vec<u32> {
         let group = Reader {
             kind: String::new(),
             namespace: String::new(),
@@ -232,33 +246,29 @@ mod tests {
         };
         let pace = |_: &Reader| Some(Pace::of_group(2000));
         let (mut queue, mut runs) = (Queue::new(&pace), Vec::new());
-        for tick in 0..100 {
-            if tick <= 45 {
+        for tick in 0..1000 {
+            if changes.clone().any(|at| at == tick) {
                 queue.add(group.clone());
             }
             if let Some(group) = queue.take() {
                 runs.push(tick);
                 queue.done(group, None);
             }
-            tokio::time::advance(TICK).await;
+            tokio::time::advance(Duration::from_millis(100)).await;
         }
-        assert_eq!(runs, [0, 1, 2, 3, 4, 5, 20, 40, 47]);
+        runs
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_delay_counts_from_the_first_change() {
-        let member = Reader {
-            kind: String::new(),
-            namespace: String::new(),
-            name: "member".into(),
-        };
-        let pace = |_: &Reader| Some(Pace::after(Duration::from_secs(15)));
-        let (mut queue, began) = (Queue::new(&pace), Instant::now());
-        while queue.take().is_none() {
-            assert!(began.elapsed().as_secs() < 15);
-            queue.add(member.clone());
-            tokio::time::advance(Duration::from_secs(1)).await;
+    async fn a_flood_of_changes_is_taken_in_batches_and_its_end_at_once() {
+        assert_eq!(runs(0..=45).await, [0, 1, 2, 3, 4, 5, 20, 40, 47]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_trickle_of_changes_costs_about_two_reconciles_in_an_interval() {
+        for gap in [3, 5, 9] {
+            let count = runs((0..1000).step_by(gap)).await.len();
+            assert!(count <= 105, "{count} with a gap of {gap}");
         }
-        assert_eq!(began.elapsed().as_secs(), 15);
     }
 }

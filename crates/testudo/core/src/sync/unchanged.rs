@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::digest;
 use farshore_common::inventory::Resource;
+use farshore_common::{conditions, digest};
 use farshore_testudo_api::app_restore::{
     AppRestore, BACKUP_IMPORT_FORBIDDEN, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part,
 };
-use farshore_testudo_api::sync::condition::STALE_OBJECTS;
+use farshore_testudo_api::sync::condition::{OBJECTS_OUTDATED, STALE_OBJECTS};
 use farshore_testudo_api::sync::{Run, RunResult};
 use serde_json::Value;
 
@@ -67,6 +67,7 @@ impl Observed {
     pub fn has_brought_all(&self, run: &Run, restore: &AppRestore) -> bool {
         let mut differences = restore.status.iter().flat_map(|it| it.differences.keys());
         differences.all(|type_| LASTING.contains(&type_.as_str()))
+            && conditions::get(&self.sync.status.conditions, OBJECTS_OUTDATED).is_none()
             && self
                 .restore_spec(run)
                 .is_ok_and(|spec| spec == restore.spec)
