@@ -60,6 +60,8 @@ pub struct Hub {
     claims: Arc<Mutex<BTreeMap<String, (Claim, Record)>>>,
     /// The last round of a failover that stops or starts VMs, by the name of each of its ProtectionRequests.
     moved: Arc<Mutex<BTreeMap<String, Instant>>>,
+    /// The same while it promotes the disks and starts the VMs of a large group.
+    starting: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) findings: Arc<Findings>,
 }
@@ -136,6 +138,7 @@ impl Hub {
             identity: Arc::default(),
             claims: Arc::default(),
             moved: Arc::default(),
+            starting: Arc::default(),
             heartbeats: Arc::default(),
             findings: Arc::default(),
         })
@@ -326,6 +329,24 @@ impl Hub {
     pub fn is_failing_over(&self) -> bool {
         let (now, moved) = (Instant::now(), lock(&self.moved));
         moved.values().any(|at| now - *at < ROUND_VALID)
+    }
+
+    /// Notes whether a failover is starting the VMs of these many ProtectionRequests. They are woken when that ends.
+    pub fn note_large_start(&self, members: impl IntoIterator<Item = String>, goes_on: bool) {
+        let (now, mut starting) = (Instant::now(), lock(&self.starting));
+        starting.retain(|_, at| now - *at < ROUND_VALID);
+        for name in members {
+            if goes_on {
+                starting.insert(name, now);
+            } else if starting.remove(&name).is_some() {
+                self.wake("ProtectionRequest", &self.namespace, &name);
+            }
+        }
+    }
+
+    /// Whether that was just noted of this ProtectionRequest, and has not ended.
+    pub fn is_starting_with_many(&self, request: &str) -> bool {
+        (lock(&self.starting).get(request)).is_some_and(|at| at.elapsed() < ROUND_VALID)
     }
 
     /// Both workload clusters; none without a zone.

@@ -13,9 +13,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::{Seen, meta};
+use farshore_common::{Seen, conditions, meta};
 use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
+use farshore_site_recovery_api::conditions::failover::TARGET_RUNNING;
 use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::failover_request::FailoverState::{
     PromotingTarget, RemovingTaints, RollingBack, RunningPreHooks, StartingOnTarget,
@@ -35,6 +36,8 @@ use tokio::time::{Instant, timeout};
 use crate::hub::Hub;
 use crate::status::WithProgress;
 
+/// With more members than are reconciled at a time, the reports of their role changes would delay the starts of the others.
+const LARGE_GROUP: usize = 16;
 /// Pause after another writer was first.
 const AFTER_CONFLICT: Duration = Duration::from_millis(200);
 /// How long the plan of an unplanned failover waits for a cluster: a site is probably lost, and a user is waiting.
@@ -200,10 +203,16 @@ async fn round(
         }
     }
     // A restore takes its members out of sync, which they must report at once.
-    if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state
-        && seen.request.point().is_none()
-    {
-        hub.note_failover(seen.members.iter().map(|member| member.name_any()));
+    if seen.request.point().is_none() {
+        let members = || seen.members.iter().map(|member| member.name_any());
+        if let Some(StoppingOnSource | PromotingTarget | StartingOnTarget) = decision.status.state {
+            hub.note_failover(members());
+        }
+        let is_starting = matches!(
+            decision.status.state,
+            Some(PromotingTarget | StartingOnTarget)
+        ) && !conditions::is_true(&decision.status.conditions, TARGET_RUNNING);
+        hub.note_large_start(members(), is_starting && seen.members.len() > LARGE_GROUP);
     }
     let requests = hub.objects::<FailoverRequest>();
     let requests = match decision.notes.is_empty() && before.state != Some(Validating) {

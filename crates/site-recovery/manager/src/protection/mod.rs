@@ -31,7 +31,7 @@ use crate::status::WithProgress;
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
 const PACE: Pace = Pace::every(Duration::from_millis(500));
 /// The same while a failover stops or starts its VM. The checks that rest on its status have passed by then.
-const DURING_FAILOVER: Pace = Pace::after(Duration::from_secs(15));
+const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(15));
 /// The fields of a status that only report progress.
 const PROGRESS: &[&str] = &["message", "syncPercent", "outOfSyncBytes", "progress"];
 
@@ -40,7 +40,6 @@ struct Protection {
     hub: Hub,
     /// Held from the read of the ports that others have until one's own are written: no two requests get the same.
     ports: Arc<tokio::sync::Mutex<host_ports::HostPorts>>,
-    reports: role_change::Reports,
 }
 
 impl AsMut<Frame> for Protection {
@@ -53,22 +52,19 @@ pub fn controller(hub: &Hub) -> Controller {
     let context = Protection {
         hub: hub.clone(),
         ports: Arc::default(),
-        reports: role_change::Reports::default(),
     };
-    let own = context.clone();
+    let own = hub.clone();
     Controller::new(&context, |cx, request| Box::pin(reconcile(cx, request)))
         .paced_by(move |request| pace(&own, request))
         .named(managers::PROTECTION)
         .concurrency(16)
 }
 
-/// A role change that has begun ends before the next begins, and is reported after all. A VM that is down for its protection
-/// comes before those that run.
-fn pace(cx: &Protection, request: &ProtectionRequest) -> Pace {
+/// A role change that has begun ends before the next begins, and a VM that is down for its protection comes before those that run.
+fn pace(hub: &Hub, request: &ProtectionRequest) -> Pace {
     use ProtectionPhase::{CreatingDRBD, Degraded, FailingOver, Protected, Syncing, Unprotecting};
-    let is_in_failover = || cx.hub.is_in_failover(meta::name(&request.metadata));
+    let is_in_failover = || hub.is_in_failover(meta::name(&request.metadata));
     match request.status.as_ref().and_then(|status| status.phase) {
-        Some(FailingOver) if cx.reports.is_due(request) => Pace::default().first(1),
         Some(FailingOver) => Pace::default().first(3),
         _ if protection::is_changing_roles(request) => Pace::default().first(2),
         Some(CreatingDRBD | Syncing) => PACE.first(1),
@@ -94,20 +90,9 @@ fn is_forced(request: &ProtectionRequest) -> bool {
 }
 
 async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeue, ReconcileError> {
-    if let Some(requeue) = role_change::run(&cx.hub, &cx.reports, &request).await? {
+    if let Some(requeue) = role_change::run(&cx.hub, &request).await? {
         return Ok(requeue);
     }
-    let name = meta::name(&request.metadata).to_owned();
-    let result = reconcile_whole(cx, request).await;
-    // Not before: a reconcile begins again when it must read live.
-    cx.reports.done(&name);
-    result
-}
-
-async fn reconcile_whole(
-    cx: &Protection,
-    request: ProtectionRequest,
-) -> Result<Requeue, ReconcileError> {
     let hub = &match is_down(&request)
         || protection::is_changing_roles(&request) && is_forced(&request)
     {

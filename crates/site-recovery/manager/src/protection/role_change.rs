@@ -1,11 +1,7 @@
 //! Runs the short path of a role change, which reads the two DRBDResources and nothing else of the VM.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
-
 use farshore_common::meta;
-use farshore_runtime::frame::{Evidence, lock};
+use farshore_runtime::frame::Evidence;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::{ProtectionRequest, names};
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
@@ -16,31 +12,14 @@ use super::evidence::RESOURCES;
 use crate::hub::{Hub, named};
 use crate::resources::whole;
 
-/// The requests whose short path has ended. Their VMs start without the whole reconcile that reports it, so that waits in the
-/// queue behind the role changes of VMs that are still down.
-#[derive(Clone, Default)]
-pub struct Reports(Arc<Mutex<BTreeSet<String>>>);
-
-impl Reports {
-    pub fn is_due(&self, request: &ProtectionRequest) -> bool {
-        lock(&self.0).contains(meta::name(&request.metadata))
-    }
-
-    pub fn done(&self, request: &str) {
-        lock(&self.0).remove(request);
-    }
-}
-
 /// None if the request needs a whole reconcile.
 pub async fn run(
     hub: &Hub,
-    reports: &Reports,
     request: &ProtectionRequest,
 ) -> Result<Option<Requeue>, ReconcileError> {
-    if reports.is_due(request) {
-        return Ok(None);
-    }
-    let change = RoleChange::of(request, hub.now()).filter(|_| hub.failed_steps().is_none());
+    let in_large_group = hub.is_starting_with_many(meta::name(&request.metadata));
+    let change = RoleChange::of(request, in_large_group, hub.now());
+    let change = change.filter(|_| hub.failed_steps().is_none());
     let Some(change) = change else {
         return Ok(None);
     };
@@ -62,10 +41,7 @@ pub async fn run(
     };
     let (source, target) = (whole(&source, &name).await, whole(&target, &name).await);
     match change.next(&side(source), &side(target)) {
-        None => {
-            lock(&reports.0).insert(meta::name(&request.metadata).into());
-            return Ok(Some(Requeue::After(Duration::ZERO)));
-        }
+        None => return Ok(None),
         Some(Next::Wait) => {}
         Some(Next::Patch(cluster, patch)) => {
             // The old side's role carries the epoch that it answers, and the patch carries the resourceVersion.

@@ -20,6 +20,9 @@ use crate::protection::{Side, roles};
 /// status: one before any role is touched, one after.
 pub(crate) const GRACE: SignedDuration = SignedDuration::from_secs(10);
 
+/// The same while the failover of a large group starts its VMs. The report of a promotion waits for that too.
+const GRACE_IN_LARGE_GROUP: SignedDuration = SignedDuration::from_secs(30);
+
 /// A role change whose epoch is stored.
 #[derive(Clone, Copy, Debug)]
 pub struct RoleChange<'a> {
@@ -30,6 +33,7 @@ pub struct RoleChange<'a> {
     /// Time until the status must say what the change waits for.
     pub grace: Duration,
     epoch: i64,
+    in_large_group: bool,
 }
 
 /// What a role change does next.
@@ -37,13 +41,18 @@ pub struct RoleChange<'a> {
 pub enum Next<'a> {
     /// Sends this merge patch to the DRBDResource on this cluster.
     Patch(&'a str, Value),
-    /// A node agent has not seen its order yet.
+    /// A node agent has not seen its order yet, or the report can wait.
     Wait,
 }
 
 impl<'a> RoleChange<'a> {
-    /// None unless the request is in the first moments of a role change that is not forced.
-    pub fn of(request: &'a ProtectionRequest, now: Timestamp) -> Option<Self> {
+    /// None unless the request is in the first moments of a role change that is not forced. `in_large_group` while the
+    /// failover of one is starting the VMs.
+    pub fn of(
+        request: &'a ProtectionRequest,
+        in_large_group: bool,
+        now: Timestamp,
+    ) -> Option<Self> {
         let status = request.status.as_ref()?;
         let (source, target) = (
             &request.spec.source_cluster,
@@ -51,7 +60,12 @@ impl<'a> RoleChange<'a> {
         );
         let epoch = status.role_epoch?;
         let began = message::since(&status.conditions, condition::PROTECTED, Truth::False, now);
-        let grace = Duration::try_from(GRACE.saturating_sub(now.duration_since(began))).ok()?;
+        let limit = if in_large_group {
+            GRACE_IN_LARGE_GROUP
+        } else {
+            GRACE
+        };
+        let grace = Duration::try_from(limit.saturating_sub(now.duration_since(began))).ok()?;
         let is_routine = status.phase == Some(ProtectionPhase::FailingOver)
             && source != target
             && !grace.is_zero()
@@ -62,6 +76,7 @@ impl<'a> RoleChange<'a> {
             target,
             grace,
             epoch,
+            in_large_group,
         })
     }
 
@@ -84,7 +99,10 @@ impl<'a> RoleChange<'a> {
             return Some(Next::Patch(cluster, patch));
         }
         let seen = resource.status.as_ref()?.observed_generation;
-        (seen < resource.metadata.generation).then_some(Next::Wait)
+        // The VM starts without the report, which would take the API servers' time from the VMs that are still down.
+        let defers =
+            self.in_large_group && roles::seen(&source.resource, Role::Primary, self.epoch);
+        (seen < resource.metadata.generation || defers).then_some(Next::Wait)
     }
 
     fn is_routine(&self, resource: &DRBDResource) -> bool {

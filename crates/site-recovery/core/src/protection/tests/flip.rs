@@ -61,7 +61,7 @@ fn a_brisk_flip_writes_the_status_twice_and_a_slow_one_says_who_is_slow() {
 
 fn short_path(world: &World) -> Option<Next<'_>> {
     let (change, sides) = (
-        RoleChange::of(&world.seen.request, world.now)?,
+        RoleChange::of(&world.seen.request, false, world.now)?,
         &world.seen.sides,
     );
     change.next(&sides[change.source], &sides[change.target])
@@ -320,4 +320,28 @@ fn a_claim_that_was_enlarged_too_late_is_reported_until_the_primary_follows() {
         let reason = world.says("ResizePending").map(|it| it.1);
         assert_eq!(reason.as_deref(), expected);
     }
+}
+
+#[test]
+fn a_large_group_reports_a_promotion_after_its_starts_but_within_half_a_minute() {
+    let mut world = flipped();
+    for cluster in [EAST, WEST] {
+        let Some(Next::Patch(_, patch)) = short_path(&world) else {
+            panic!("no order for {cluster}")
+        };
+        change_resource(&mut world, cluster, |resource| {
+            resource.spec.role = serde_json::from_value(patch["spec"]["role"].clone()).unwrap();
+            resource.spec.role_epoch = patch["spec"]["roleEpoch"].as_i64().unwrap();
+        });
+        world.agent(cluster);
+    }
+    let waits = |in_large_group, seconds| {
+        let now = world.now + std::time::Duration::from_secs(seconds);
+        let change = RoleChange::of(&world.seen.request, in_large_group, now);
+        let sides = &world.seen.sides;
+        change.and_then(|it| it.next(&sides[WEST], &sides[EAST])) == Some(Next::Wait)
+    };
+    assert!(!waits(false, 0));
+    assert!(waits(true, 20));
+    assert!(!waits(true, 31));
 }
