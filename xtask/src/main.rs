@@ -19,7 +19,7 @@ usage: cargo xtask <task>
   bench [what]       benchmark the lab, or: site-recovery (1,000 VMs), testudo (200 instances),
                      ramen (500 VRGs), apiserver (against the real one in KUBEBUILDER_ASSETS)
   e2e-drbd [step …]  run the node agent on a real kernel, in two QEMU virtual machines;
-                     --benchmark compares our DRBD configuration with one tuned by hand
+                     --benchmark [part …] compares our DRBD configuration with one tuned by hand
   mutants [name …]   check that the simulation detects the faults in testing/mutations
   fuzz [target …] [--seconds N]
                      fuzz the embedded API server, 600 seconds for each target by default";

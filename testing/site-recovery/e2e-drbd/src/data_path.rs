@@ -19,19 +19,20 @@ use tokio::time::Instant;
 
 use crate::image::Image;
 use crate::machine::Machine;
+use crate::tls;
 
 const SITES: [&str; 2] = ["east", "west"];
 const ADDRESSES: [&str; 2] = ["192.0.2.1", "192.0.2.2"];
 const MIB: u64 = 1 << 20;
 /// The disk that is synced, and the data on it.
-const DISK: u64 = 128 * MIB;
-const DATA: u64 = 32 * MIB;
+const DISK: u64 = 512 * MIB;
+const DATA: u64 = 128 * MIB;
 /// The disk that is written to. It has more extents than DRBD's default activity log.
 const LARGE_DISK: u64 = 8192 * MIB;
 const DEVICE: &str = "/dev/drbd1000";
 const SYNC_LIMIT: Duration = Duration::from_secs(300);
 /// Each file is measured so often, in turns.
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 5;
 /// QEMU holds each side's packets back for up to this long, which makes it the mean round trip.
 const DELAY_MICROS: u32 = 5000;
 
@@ -41,7 +42,7 @@ type Tuning = (&'static str, &'static [(&'static str, &'static str)]);
 const SHA256: (&str, &str) = ("csums-alg \"xxhash64\"", "csums-alg \"sha256\"");
 const BUFFERS: (&str, &str) = ("max-buffers 8000", "max-buffers 36864");
 const EPOCH: (&str, &str) = ("max-epoch-size 8000", "max-epoch-size 20000");
-const FILL: (&str, &str) = ("c-fill-target 1M", "c-fill-target 4M");
+const FILL: (&str, &str) = ("c-fill-target 4M", "c-fill-target 1M");
 /// The standby zeroes what the primary reports as zeros. That assumes nothing of the storage, and keeps QEMU's disks thin.
 const ZERO_OUT: (&str, &str) = (
     "on-io-error detach;",
@@ -52,53 +53,94 @@ const NO_CHECKSUMS: (&str, &str) = ("csums-alg \"xxhash64\";", "");
 /// The second is as DRBD's user guide suggests for throughput.
 const COMPARED: [Tuning; 2] = [
     ("a new zone", &[]),
-    ("by hand", &[BUFFERS, EPOCH, FILL, ZERO_OUT, NO_CHECKSUMS]),
+    ("by hand", &[BUFFERS, EPOCH, ZERO_OUT, NO_CHECKSUMS]),
 ];
 /// Each changes one setting, to show what a sync's time depends on.
-const VARIED: [Tuning; 3] = [
+const VARIED: [Tuning; 4] = [
     ("SHA-256", &[SHA256]),
     ("larger buffers", &[BUFFERS, EPOCH]),
-    ("larger c-fill-target", &[FILL]),
+    ("c-fill-target 1M", &[FILL]),
+    ("a new zone", &[]),
 ];
+
+/// The parts that can run by themselves.
+pub const PARTS: [&str; 4] = ["syncs", "writes", "tls", "settings"];
 
 type Figure = (&'static str, f64);
 
-/// Prints the median of each measure, without and with a delay on the link.
-pub async fn run(image: &Image) -> anyhow::Result<()> {
+/// Runs these [`PARTS`] or all, without and with a delay on the link.
+pub async fn run(image: &Image, only: &[String]) -> anyhow::Result<()> {
     let (east, west) = tokio::try_join!(boot(image, 0), boot(image, 1))?;
     let mut pair = Pair {
         image,
         machines: [east, west],
     };
     let series = pair.load_module().await?;
-    println!("{series:?}: median (least to most) of {ROUNDS} rounds.");
-    compare(&mut pair, series, &VARIED).await?;
+    let mut parts = Vec::from(PARTS);
+    parts.retain(|part| only.is_empty() || only.iter().any(|named| named == part));
+    if parts.contains(&"tls") && image.has_tls {
+        pair.start_tlshd().await?;
+    } else if parts.contains(&"tls") {
+        println!(
+            "SKIPPED tls: it needs DRBD 9, drbd-utils and tlshd, in the folder that FARSHORE_PEERS names"
+        );
+        parts.retain(|part| *part != "tls");
+    }
+    println!(
+        "{series:?}: median (least to most) of {ROUNDS} rounds, and its ratio to the last line's."
+    );
+    for part in &parts {
+        compare(&mut pair, series, part).await?;
+    }
     println!("With a round trip of {} ms:", DELAY_MICROS / 1000);
     pair.delay_link().await?;
-    compare(&mut pair, series, &[]).await
+    for part in parts.iter().filter(|part| **part != "settings") {
+        compare(&mut pair, series, part).await?;
+    }
+    Ok(())
 }
 
-async fn compare(pair: &mut Pair<'_>, series: Series, varied: &[Tuning]) -> anyhow::Result<()> {
-    let mut results = BTreeMap::<(&str, &str), Vec<f64>>::new();
-    for _ in 0..ROUNDS {
-        for tuning in COMPARED.iter().chain(varied) {
-            let small = file(series, "/dev/vda", tuning)?;
-            let mut figures = pair.sync(&small).await?;
-            if COMPARED.contains(tuning) {
-                figures.push(pair.write_during_sync(&small).await?);
-                figures.extend(pair.write(&file(series, "/dev/vdb", tuning)?).await?);
-            }
-            eprintln!("{}: {figures:.2?}", tuning.0);
+async fn compare(pair: &mut Pair<'_>, series: Series, part: &str) -> anyhow::Result<()> {
+    let tunings: &[Tuning] = if part == "settings" {
+        &VARIED
+    } else {
+        &COMPARED
+    };
+    let mut results = BTreeMap::<&str, Vec<Vec<f64>>>::new();
+    for round in 0..ROUNDS {
+        // None is always the first: emulation gets faster as QEMU translates more.
+        for turn in 0..tunings.len() {
+            let index = (turn + round) % tunings.len();
+            let file = |disk| file(series, disk, part == "tls", &tunings[index]);
+            let figures = match part {
+                "writes" | "tls" => pair.write(&file("/dev/vdb")?).await?.into(),
+                "settings" => pair.sync(&file("/dev/vda")?).await?,
+                _ => {
+                    let mut figures = pair.sync(&file("/dev/vda")?).await?;
+                    figures.push(pair.write_during_sync(&file("/dev/vda")?).await?);
+                    figures
+                }
+            };
+            eprintln!("{}: {figures:.2?}", tunings[index].0);
             for (measure, value) in figures {
-                results.entry((measure, tuning.0)).or_default().push(value);
+                let empty = || vec![Vec::new(); tunings.len()];
+                results.entry(measure).or_insert_with(empty)[index].push(value);
             }
         }
     }
-    pair.ensure_equal("large").await?;
-    for ((measure, tuning), mut all) in results {
-        all.sort_by(f64::total_cmp);
-        let (median, least, most) = (all[ROUNDS / 2], all[0], all[ROUNDS - 1]);
-        println!("{measure:<40}{tuning:<24}{median:.2} ({least:.2} to {most:.2})");
+    if matches!(part, "writes" | "tls") {
+        pair.ensure_equal("large").await?;
+    }
+    for (measure, mut rows) in results {
+        rows.iter_mut().for_each(|all| all.sort_by(f64::total_cmp));
+        let reference = rows[tunings.len() - 1][ROUNDS / 2];
+        for ((tuning, _), all) in tunings.iter().zip(&rows) {
+            let (median, least, most) = (all[ROUNDS / 2], all[0], all[ROUNDS - 1]);
+            let ratio = median / reference;
+            println!(
+                "{part:<10}{measure:<40}{tuning:<24}{median:.2} ({least:.2} to {most:.2})  {ratio:.2}"
+            );
+        }
     }
     Ok(())
 }
@@ -114,7 +156,7 @@ async fn boot(image: &Image, side: usize) -> anyhow::Result<Machine> {
     Machine::boot(image, names, ADDRESSES[side], &disks).await
 }
 
-fn file(series: Series, disk: &str, (_, edits): &Tuning) -> anyhow::Result<String> {
+fn file(series: Series, disk: &str, tls: bool, (_, edits): &Tuning) -> anyhow::Result<String> {
     let host = |side: u8| Host {
         cluster: SITES[usize::from(side)].into(),
         node: String::new(),
@@ -145,7 +187,7 @@ fn file(series: Series, disk: &str, (_, edits): &Tuning) -> anyhow::Result<Strin
         resync_rate: policy.resync_rate,
         strict: false,
         two_copies: false,
-        tls: false,
+        tls,
         term: None,
     };
     let mut text = res_file::render(&config, series);
@@ -169,7 +211,7 @@ impl Pair<'_> {
     /// `adm` is drbdadm for the one resource.
     async fn on(&mut self, side: usize, command: &str) -> anyhow::Result<String> {
         let adm = format!(
-            "adm() {{ __DRBD_NODE__={} drbdadm -c /r.res \"$@\" r; }}",
+            "PATH=/tls/drbd-utils:$PATH; adm() {{ __DRBD_NODE__={} drbdadm -c /r.res \"$@\" r; }}",
             SITES[side]
         );
         self.machines[side].run(&format!("{adm}; {command}")).await
@@ -188,6 +230,16 @@ impl Pair<'_> {
         // The kernel's own module has brought in what both need.
         self.both("rmmod drbd; cd /peers; [ ! -e handshake.ko ] || insmod handshake.ko; insmod drbd.ko usermode_helper=disabled; insmod drbd_transport_tcp.ko").await?;
         Ok(Series::V9)
+    }
+
+    async fn start_tlshd(&mut self) -> anyhow::Result<()> {
+        for (side, secret) in tls::certificates()?.iter().enumerate() {
+            self.on(side, &tls::tlshd_command()).await?;
+            for command in tls::mount_commands(secret) {
+                self.on(side, &command).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn up(&mut self, file: &str) -> anyhow::Result<()> {
@@ -278,9 +330,9 @@ impl Pair<'_> {
         ])
     }
 
-    /// The first sync of a full disk fills the link.
+    /// The data of a first sync fills the link.
     async fn write_during_sync(&mut self, file: &str) -> anyhow::Result<Figure> {
-        self.fill(DISK)?;
+        self.fill(DISK / 2)?;
         self.up(file).await?;
         self.primary("adm primary --force").await?;
         let random = self.fio("--rw=randwrite --bs=4k --runtime=2").await?;

@@ -102,7 +102,7 @@ impl Image {
                 &format!("mkdir -p {updates} && mv peers/* {updates}"),
             )?;
         }
-        let has_tls = has_drbd_9 && prefers_9 && add_tls(&root)?;
+        let has_tls = has_drbd_9 && add_tls(&root)?;
         add_modules(&root, &kernel, &version)?;
         fs::write(root.join("init"), include_str!("init.sh"))?;
         fs::set_permissions(root.join("init"), fs::Permissions::from_mode(0o755))?;

@@ -26,12 +26,16 @@ async fn main() -> anyhow::Result<()> {
             if steps
                 .iter()
                 .all(|step| story::STEPS.contains(&step.as_str())) => {}
-        [one] if one == "--benchmark" => {
-            return data_path::run(&Image::for_benchmark(&folder.0)?).await;
+        [flag, parts @ ..]
+            if flag == "--benchmark"
+                && (parts.iter()).all(|part| data_path::PARTS.contains(&part.as_str())) =>
+        {
+            return data_path::run(&Image::for_benchmark(&folder.0)?, parts).await;
         }
         _ => anyhow::bail!(
-            "usage: cargo xtask e2e-drbd [{} | --benchmark]",
-            story::STEPS.join(" | ")
+            "usage: cargo xtask e2e-drbd [{} | --benchmark [{}]]",
+            story::STEPS.join(" | "),
+            data_path::PARTS.join(" | ")
         ),
     }
     let agent = std::env::current_exe()?.with_file_name("farshore-operator");

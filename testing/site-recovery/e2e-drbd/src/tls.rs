@@ -27,8 +27,7 @@ const KNOWN_BYTES: usize = 256 << 10;
 const ROOT: &str = "/tls/tlshd";
 
 pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Result<()> {
-    let mut secrets = <[Secret; 2]>::default();
-    advance(&mut secrets, LIFE - RENEWAL + SETTLE)?;
+    let mut secrets = certificates()?;
     for (site, secret) in [east, west].into_iter().zip(&secrets) {
         site.run("dmesg -c >/dev/null").await?;
         site.annotate(OPTIONS, Some(r#"{"checkTls":true}"#)).await?;
@@ -75,6 +74,13 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
     Ok(())
 }
 
+/// The Secrets of east and west, shortly after their renewal has become due.
+pub fn certificates() -> Result<[Secret; 2]> {
+    let mut secrets = <[Secret; 2]>::default();
+    advance(&mut secrets, LIFE - RENEWAL + SETTLE)?;
+    Ok(secrets)
+}
+
 /// The zone controller's next step, so long ago.
 fn advance(secrets: &mut [Secret; 2], ago: Duration) -> Result<()> {
     let now = Clock::system().now() - ago;
@@ -96,29 +102,37 @@ async fn install_tools(site: &Site<'_>) -> Result<()> {
         .map(drop)
 }
 
-/// With the configuration of `Containerfile.tls`.
 async fn start_tlshd(site: &Site<'_>) -> Result<()> {
+    site.run(&tlshd_command()).await.map(drop)
+}
+
+/// Starts `tlshd` with the configuration of `Containerfile.tls`.
+pub fn tlshd_command() -> String {
     let files = format!(
         r"x509.truststore=/{CERTIFICATE_FOLDER}/ca.crt\nx509.certificate=/{CERTIFICATE_FOLDER}/tls.crt\nx509.private_key=/{CERTIFICATE_FOLDER}/tls.key"
     );
-    site.run(&format!(
+    let configure = format!(
         r"mkdir -p {ROOT}/{CERTIFICATE_FOLDER}; printf '[authenticate.%s]\n{files}\n' client server >{ROOT}/etc/tlshd.conf"
-    ))
-    .await?;
-    site.run(&format!(
-        "chroot {ROOT} /usr/sbin/tlshd --stderr >>/agent.log 2>&1 & echo $! >/tlshd.pid"
-    ))
-    .await
-    .map(drop)
+    );
+    format!(
+        "{configure}; chroot {ROOT} /usr/sbin/tlshd --stderr >>/agent.log 2>&1 & echo $! >/tlshd.pid"
+    )
+}
+
+async fn mount(site: &Site<'_>, secret: &Secret) -> Result<()> {
+    for command in mount_commands(secret) {
+        site.run(&command).await?;
+    }
+    Ok(())
 }
 
 /// What the kubelet does with the Secret.
-async fn mount(site: &Site<'_>, secret: &Secret) -> Result<()> {
-    for (name, content) in secret.data.iter().flatten() {
+pub fn mount_commands(secret: &Secret) -> Vec<String> {
+    let files = secret.data.iter().flatten().map(|(name, content)| {
         let content = BASE64_STANDARD.encode(&content.0);
-        site.run(&format!("echo {content} | base64 -d >/new; chmod 600 /new; mv /new {ROOT}/{CERTIFICATE_FOLDER}/{name}")).await?;
-    }
-    Ok(())
+        format!("echo {content} | base64 -d >/new; chmod 600 /new; mv /new {ROOT}/{CERTIFICATE_FOLDER}/{name}")
+    });
+    files.collect()
 }
 
 async fn write_known_bytes(site: &Site<'_>) -> Result<()> {
