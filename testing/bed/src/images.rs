@@ -17,6 +17,7 @@ pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
 /// Not `latest`, which a kubelet would try to pull.
 pub const LOADER: &str = "localhost/loader:1";
+pub const TLS_AGENT: &str = "registry.example:5000/dr/drbd-node-agent-tls";
 const PRODUCT: &str =
     "protectionzone tsr-manager workload-manager drbd-node-agent anchor plan-operator";
 
@@ -66,7 +67,7 @@ pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> any
 async fn site_recovery_images() -> anyhow::Result<String> {
     let repository = quote(layout::repository());
     let busybox = busybox_image(REGISTRY).await?;
-    let previous = previous::images();
+    let (previous, tls) = (previous::images(), tls_image().await?);
     let launcher = if layout::STORAGE.is_set() {
         let qemu = quote(&packages::qemu().await?);
         format!(
@@ -89,7 +90,26 @@ async fn site_recovery_images() -> anyhow::Result<String> {
         {launcher}
         own Containerfile loader {LOADER}
         {busybox}
-        {previous}"#
+        {previous}
+        {tls}"#
+    ))
+}
+
+/// The lines of the image script that build `Containerfile.tls`, for the story of an upgrade. The peers' drbd-utils become the
+/// package that it asks for.
+async fn tls_image() -> anyhow::Result<String> {
+    let Some(utils) = previous::Release::current().and(peers::drbd_utils()) else {
+        return Ok(String::new());
+    };
+    let [utils, trixie] = [utils, packages::trixie().await?].map(|path| quote(&path));
+    let repository = quote(layout::repository());
+    Ok(format!(
+        r"mkdir -p deb/{{DEBIAN,usr/sbin,var/lib/drbd}} tls && cp {utils}/* deb/usr/sbin
+        printf '%s\n' 'Package: drbd-utils' 'Version: 9' 'Architecture: amd64' 'Maintainer: none' 'Description: DRBD' >deb/DEBIAN/control
+        dpkg-deb --build deb tls/drbd-utils.deb >/dev/null
+        cp {trixie} own && build --target trixie --tag localhost/trixie own
+        build --file {repository}/Containerfile.tls --tag agent-tls --build-arg AGENT=localhost/drbd-node-agent --build-arg BASE=localhost/trixie tls
+        buildah push --quiet agent-tls docker-archive:archives/agent-tls:{TLS_AGENT}:$version"
     ))
 }
 

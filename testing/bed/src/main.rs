@@ -65,9 +65,9 @@ enum Command {
         /// Run Site Recovery's story of a lost hub in place of the main one
         #[arg(long, group = "story")]
         worst_night: bool,
-        /// Run Site Recovery's story of an upgrade from release 0.1.0 in place of the main one
-        #[arg(long, group = "story")]
-        upgrade: bool,
+        /// Run Site Recovery's story of an upgrade from this release in place of the main one
+        #[arg(long, group = "story", value_name = "RELEASE", num_args = 0..=1, require_equals = true, default_missing_value = "0.2.0")]
+        upgrade: Option<previous::Release>,
         /// Run the story of a recovery point in place of the main one
         #[arg(long, group = "story")]
         points: bool,
@@ -98,7 +98,7 @@ enum Command {
         /// Run Ramen's story with Ceph's mirroring and PostgreSQL in place of the main one
         #[arg(long, group = "story")]
         ceph: bool,
-        /// Measure Ramen beside the original operator in place of the story
+        /// Measure Testudo at two sizes, or Ramen beside the original operator, in place of the story
         #[arg(long, group = "story")]
         benchmark: bool,
         /// Leave the bed running afterwards
@@ -204,7 +204,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             let variant = [
                 (slow, Variant::Slow),
                 (worst_night, Variant::WorstNight),
-                (upgrade, Variant::Upgrade),
+                (upgrade.is_some(), Variant::Upgrade),
                 (points, Variant::Points),
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
@@ -229,13 +229,13 @@ async fn run(command: Command) -> anyhow::Result<()> {
             }
             // These stories run on the bed of another.
             let variant = match (build.engine, variant) {
-                (Engine::Testudo, Variant::Points) => Variant::Main,
+                (Engine::Testudo, Variant::Points | Variant::Benchmark) => Variant::Main,
                 (_, Variant::DeletedNamespace | Variant::Backup | Variant::Unattended) => {
                     Variant::Libvirt
                 }
                 _ => variant,
             };
-            test(build, variant, steps, keep, from).await
+            test(build, variant, upgrade, steps, keep, from).await
         }
         Command::Exec { command } => {
             let error = shell::in_bed(&command[0])
@@ -272,6 +272,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
 async fn test(
     build: Build,
     variant: Variant,
+    upgrade: Option<previous::Release>,
     mut steps: Vec<String>,
     keep: bool,
     from: Option<String>,
@@ -279,6 +280,9 @@ async fn test(
     let mut skipped = String::new();
     if Peers::from_environment()?.drbd.is_none() {
         skipped += &stories::skip(&mut steps, "strict", "DRBD 9");
+    }
+    if peers::drbd_utils().is_none() {
+        skipped += &stories::skip(&mut steps, "encrypt", "DRBD 9 or drbd-utils");
     }
     if peers::cloudnativepg().is_err() {
         skipped += &stories::skip(&mut steps, "cnpg-", "CloudNativePG");
@@ -318,8 +322,8 @@ async fn test(
     let result = interruptible(async {
         if from.is_none() {
             // First, because both builds may use one target folder.
-            if variant == Variant::Upgrade {
-                previous::select().await?;
+            if let Some(release) = upgrade {
+                previous::select(release).await?;
             }
             up(build).await?;
         }

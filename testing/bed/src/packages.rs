@@ -142,6 +142,12 @@ pub async fn postgresql() -> anyhow::Result<PathBuf> {
     once("postgresql.tar", "PostgreSQL", &postgresql).await
 }
 
+/// An archive of a minimal Debian 13, which stands for `debian:trixie-slim`.
+pub async fn trixie() -> anyhow::Result<PathBuf> {
+    let base = format!("{DEBIAN} --format=tar trixie out");
+    once("trixie.tar", "Debian 13", &base).await
+}
+
 /// An archive of Debian with the programs that VolSync's mover calls. Python runs rsync's `munge-symlinks`.
 pub async fn rsync() -> anyhow::Result<PathBuf> {
     let rsync =

@@ -40,6 +40,15 @@ pub const BESIDE_CEPH: [&str; 4] = [
     "velero-plugin-for-aws",
 ];
 
+/// The folder with drbd-utils that can use TLS, if DRBD 9 is there too.
+pub fn drbd_utils() -> Option<PathBuf> {
+    let utils = Peers::from_environment()
+        .ok()?
+        .drbd?
+        .with_file_name("drbd-utils");
+    utils.join("drbdadm").is_file().then_some(utils)
+}
+
 pub struct Peers {
     /// The folder with virt-api and virt-controller.
     pub kubevirt: Option<PathBuf>,

@@ -1,15 +1,58 @@
-//! Release 0.1.0, from which the story of an upgrade starts.
+//! The release from which the story of an upgrade starts.
 
 use std::path::PathBuf;
 
 use anyhow::Context;
+use clap::ValueEnum;
 
 use crate::shell::{progress, quote, run};
 use crate::{layout, programs};
 
-const COMMIT: &str = "9d6f2be";
 pub const REGISTRY: &str = "registry.example:5000/previous";
 const IMAGES: &str = "protectionzone tsr-manager workload-manager drbd-node-agent anchor";
+
+#[derive(Clone, Copy, ValueEnum)]
+pub enum Release {
+    #[value(name = "0.1.0")]
+    First,
+    #[value(name = "0.2.0")]
+    Latest,
+}
+
+impl Release {
+    /// The one that the running bed has.
+    pub fn current() -> Option<Self> {
+        let source = folder().canonicalize().ok()?;
+        let mut all = Self::value_variants().iter().copied();
+        all.find(|release| source.ends_with(release.folder_name()))
+    }
+
+    pub fn version(self) -> &'static str {
+        match self {
+            Self::First => "0.1.0",
+            Self::Latest => "0.2.0",
+        }
+    }
+
+    /// Its guide to installing Site Recovery.
+    pub fn install_page(self) -> &'static str {
+        match self {
+            Self::First => "docs/install.md",
+            Self::Latest => "docs/install/site-recovery.md",
+        }
+    }
+
+    fn commit(self) -> &'static str {
+        match self {
+            Self::First => "9d6f2be",
+            Self::Latest => "0d9bdee0",
+        }
+    }
+
+    fn folder_name(self) -> String {
+        format!("release-{}", self.commit())
+    }
+}
 
 /// The running bed's link to the release's source, which has the programs in `bin`.
 pub fn folder() -> PathBuf {
@@ -17,13 +60,14 @@ pub fn folder() -> PathBuf {
 }
 
 /// Builds the release once, from the repository's history, and adds it to a new bed.
-pub async fn select() -> anyhow::Result<()> {
-    let source = layout::packages().join(format!("release-{COMMIT}"));
+pub async fn select(release: Release) -> anyhow::Result<()> {
+    let (version, commit) = (release.version(), release.commit());
+    let source = layout::packages().join(release.folder_name());
     let quoted = quote(&source);
     if !source.join("bin").exists() {
-        progress(&format!("Taking release 0.1.0 from commit {COMMIT}"));
+        progress(&format!("Taking release {version} from commit {commit}"));
         let unpack = format!(
-            "rm -rf {quoted} && mkdir {quoted} && git archive {COMMIT} | tar -x -C {quoted}"
+            "rm -rf {quoted} && mkdir {quoted} && git archive {commit} | tar -x -C {quoted}"
         );
         let unpacked = run(layout::repository(), &unpack).await;
         unpacked.context("--upgrade needs a clone with the whole history")?;
@@ -39,14 +83,15 @@ pub async fn select() -> anyhow::Result<()> {
 
 /// The lines of the image script that build its images, if the bed has the release.
 pub fn images() -> String {
-    let Ok(source) = folder().canonicalize() else {
+    let (Some(release), Ok(source)) = (Release::current(), folder().canonicalize()) else {
         return String::new();
     };
+    let version = release.version();
     let source = quote(&source);
     format!(
         "for image in {IMAGES}; do
             build --target $image --tag previous-$image --build-arg BASE=localhost/base --build-context programs={source}/bin {source}
-            buildah push --quiet previous-$image docker-archive:archives/previous-$image:{REGISTRY}/$image:0.1.0
+            buildah push --quiet previous-$image docker-archive:archives/previous-$image:{REGISTRY}/$image:{version}
         done"
     )
 }

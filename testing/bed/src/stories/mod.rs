@@ -38,10 +38,9 @@ pub enum Variant {
 /// The names of the steps to take.
 pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Result<Vec<String>> {
     let mut names = match (engine, variant) {
-        (Engine::Testudo, Variant::Points) => names(testudo::steps(true)),
         (Engine::Ramen, Variant::Points) => bail!("--points: Ramen has no recovery points"),
-        (Engine::SiteRecovery | Engine::Testudo, Variant::Benchmark) => {
-            bail!("--benchmark: only Ramen has one")
+        (Engine::SiteRecovery, Variant::Benchmark) => {
+            bail!("--benchmark: only Testudo and Ramen have one")
         }
         (
             Engine::Testudo | Engine::Ramen,
@@ -69,7 +68,7 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
         ) => names(libvirt::steps(variant)),
         (Engine::SiteRecovery, _) => names(site_recovery::steps(variant)),
         (Engine::Ramen, _) => names(ramen::steps(variant == Variant::Benchmark)),
-        (Engine::Testudo, _) => names(testudo::steps(false)),
+        (Engine::Testudo, _) => names(testudo::steps(variant)),
     };
     let first = from.map_or(Some(0), |from| names.iter().position(|name| name == from));
     let first =

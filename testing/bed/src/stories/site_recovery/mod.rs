@@ -4,6 +4,7 @@ mod backup;
 mod checks;
 mod deleted_namespace;
 mod disks;
+mod encryption;
 mod leftovers;
 pub mod libvirt;
 mod linux;
@@ -62,6 +63,9 @@ pub enum Step {
     ProtectWithPrevious,
     Upgrade,
     UpgradedRoundTrip,
+    SpeedUp,
+    Encrypt,
+    EncryptedRoundTrip,
     UninstallUpgraded,
     QuickInstall,
     StartGuest,
@@ -100,6 +104,9 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             ProtectWithPrevious,
             Upgrade,
             UpgradedRoundTrip,
+            SpeedUp,
+            Encrypt,
+            EncryptedRoundTrip,
             UninstallUpgraded,
             QuickInstall,
         ],
@@ -262,6 +269,9 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::ProtectWithPrevious => upgrade::protect_with_previous().await,
         Step::Upgrade => upgrade::upgrade().await,
         Step::UpgradedRoundTrip => upgrade::round_trip().await,
+        Step::SpeedUp => encryption::speed_up().await,
+        Step::Encrypt => encryption::turn_on().await,
+        Step::EncryptedRoundTrip => encryption::round_trip().await,
         Step::UninstallUpgraded => upgrade::uninstall().await,
         Step::QuickInstall => upgrade::start_afresh().await,
         Step::StartGuest => storage::start().await,

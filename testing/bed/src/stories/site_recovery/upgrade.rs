@@ -1,6 +1,6 @@
-//! Release 0.1.0 protects a VM, and is upgraded while the VM writes. After the uninstallation, a new user starts afresh.
+//! An earlier release protects a VM, and is upgraded while the VM writes. After the uninstallation, a new user starts afresh.
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 
 use super::disks::ROOT_DISK;
 use super::user::{command, show};
@@ -11,16 +11,20 @@ use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, quote, until};
 use crate::{layout, nodes, previous};
 
-/// Runs a command with the charts, programs and images of release 0.1.0.
+fn release() -> anyhow::Result<previous::Release> {
+    previous::Release::current().context("the bed was started without --upgrade")
+}
+
+/// Runs a command with the charts, programs and images of that release.
 async fn with_previous(line: &str) -> anyhow::Result<()> {
-    progress(&format!("  0.1.0 $ {line}"));
+    progress(&format!("  {} $ {line}", release()?.version()));
     let (folder, registry) = (quote(&previous::folder()), previous::REGISTRY);
     let script = format!("cd {folder} && export PATH=$PWD/bin:$PATH REGISTRY={registry}\n{line}");
     crate::shell::user(&script).await.map(drop)
 }
 
 pub async fn install_previous() -> anyhow::Result<()> {
-    let page = std::fs::read_to_string(previous::folder().join("docs/install.md"))?;
+    let page = std::fs::read_to_string(previous::folder().join(release()?.install_page()))?;
     for heading in [manual::CONTROLLER, manual::ZONE] {
         for line in manual::commands(&page, heading)? {
             with_previous(&line).await?;
@@ -91,7 +95,7 @@ pub async fn start_afresh() -> anyhow::Result<()> {
     move_to("failover", West).await
 }
 
-async fn move_to(verb: &str, site: Cluster) -> anyhow::Result<()> {
+pub async fn move_to(verb: &str, site: Cluster) -> anyhow::Result<()> {
     show(&format!("kubectl dr {verb} shop --yes --wait")).await?;
     command("pgctl status shop --wait").await?;
     checks::disks(&[ROOT_DISK], site, BOTH, BOTH).await?;
@@ -122,7 +126,7 @@ async fn operators_are_replaced(cluster: Cluster) -> anyhow::Result<()> {
 }
 
 /// Each line of the sites' kernel logs that tells of a resync, or of the end of a connection.
-async fn interruptions() -> anyhow::Result<Vec<String>> {
+pub async fn interruptions() -> anyhow::Result<Vec<String>> {
     let mut lines = Vec::new();
     for node in layout::Node::all().filter(|node| BOTH.contains(&node.cluster)) {
         let log = nodes::run(node, "dmesg | grep -E 'Began resync|conn\\( Connected ->'").await?;
@@ -131,7 +135,7 @@ async fn interruptions() -> anyhow::Result<Vec<String>> {
     Ok(lines)
 }
 
-async fn not_interrupted(before: &[String]) -> anyhow::Result<()> {
+pub async fn not_interrupted(before: &[String]) -> anyhow::Result<()> {
     let mut new = interruptions().await?;
     new.retain(|line| !before.contains(line));
     ensure!(

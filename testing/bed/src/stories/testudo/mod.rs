@@ -4,6 +4,7 @@
 
 mod application;
 pub mod applications;
+mod benchmark;
 mod manual;
 mod point;
 mod timing;
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 
 use self::application::Start;
 use self::user::{INSTANCE, VELERO, command, object, operate, protected_on, time};
+use super::Variant;
 use crate::api::{Api, CORE, holds, is_ready, items, text};
 use crate::clusters;
 use crate::layout::Cluster::{self, East, West};
@@ -39,18 +41,27 @@ pub enum Step {
     FirstPoint,
     Point,
     PointReprotect,
+    Small,
+    Grow,
+    Large,
 }
 
-/// The steps of the story of recovery points, or of the main one.
-pub(super) fn steps(points: bool) -> &'static [Step] {
-    match points {
-        true => &[
+pub(super) fn steps(variant: Variant) -> &'static [Step] {
+    match variant {
+        Variant::Benchmark => &[
+            Step::StartApp,
+            Step::Install,
+            Step::Small,
+            Step::Grow,
+            Step::Large,
+        ],
+        Variant::Points => &[
             Step::StartApp,
             Step::FirstPoint,
             Step::Point,
             Step::PointReprotect,
         ],
-        false => &Step::value_variants()[..Step::FirstPoint as usize],
+        _ => &Step::value_variants()[..Step::FirstPoint as usize],
     }
 }
 
@@ -96,6 +107,9 @@ pub(super) async fn take(step: Step) -> anyhow::Result<()> {
         Step::FirstPoint => point::take_first().await,
         Step::Point => point::restore().await,
         Step::PointReprotect => point::reprotected().await,
+        Step::Small => benchmark::small().await,
+        Step::Grow => benchmark::grow().await,
+        Step::Large => benchmark::large().await,
     }
 }
 

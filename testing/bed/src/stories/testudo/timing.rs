@@ -13,7 +13,7 @@ use super::user::{
 };
 use crate::api::{Api, items, text};
 use crate::layout;
-use crate::layout::Cluster::{East, West};
+use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, until};
 use crate::stories::database::ledger::now;
 
@@ -125,15 +125,14 @@ pub async fn by_hand() -> anyhow::Result<()> {
 
 /// A lossless failover syncs twice. The part that does what a failover by hand does is its downtime.
 pub async fn failover(operation: &Value, outage: i64) -> anyhow::Result<()> {
-    let downtime = step(operation, "ScaleDownSource")?.start..step(operation, "CheckReplicas")?.end;
-    print_timeline(operation, downtime.start).await?;
+    downtime(operation, West).await?;
     progress(&format!(
         "  time  the client could not commit for {outage} s"
     ));
     let by_hand = kept("failover-by-hand")?;
     compare(
         "the failover from the stop of the source",
-        seconds(downtime),
+        seconds(stopped(operation)?),
         by_hand,
     )?;
     compare(
@@ -143,8 +142,48 @@ pub async fn failover(operation: &Value, outage: i64) -> anyhow::Result<()> {
     )
 }
 
+/// From the stop of the source until the target's pods are ready.
+fn stopped(operation: &Value) -> anyhow::Result<Range<Timestamp>> {
+    Ok(step(operation, "ScaleDownSource")?.start..step(operation, "CheckReplicas")?.end)
+}
+
+/// Divides a lossless failover's downtime into what any failover with Velero takes, and what Testudo adds.
+pub async fn downtime(operation: &Value, target: Cluster) -> anyhow::Result<()> {
+    let down = stopped(operation)?;
+    print_timeline(operation, down.start, target).await?;
+    let run = object(SYNCS[0]).await?["status"]["lastSuccess"].take();
+    let backup = text(&run, "/backupName");
+    let took = async |site, resource: &str, field: &str| {
+        let api = Api::new(site, "admin").await?;
+        let all = api.list(&format!("{VELERO}/{resource}")).await?;
+        let found = all.iter().find(|it| text(it, field) == backup);
+        let found = found.with_context(|| format!("none of the {resource} is of {backup}"))?;
+        anyhow::Ok(seconds(
+            time(found, "/status/startTimestamp")?..time(found, "/status/completionTimestamp")?,
+        ))
+    };
+    let stop = seconds(step(operation, "ScaleDownSource")?);
+    let backup = took(target.peer(), "backups", "/metadata/name").await?;
+    let restore = took(target, "restores", "/spec/backupName").await?;
+    let start = seconds(step(operation, "ScaleUpTarget")?.start..down.end);
+    let (all, needed) = (seconds(down), stop + backup + restore + start);
+    progress(&format!(
+        "  time  down for {all:.0} s with {} bytes: stop {stop:.0} s, Backup {backup:.0} s, Restore {restore:.0} s, start {start:.0} s. \
+         The rest is {:.0} s, or {:.1} % of those",
+        run["bytes"],
+        all - needed,
+        100.0 * (all - needed) / needed
+    ));
+    progress(&format!(
+        "  time  the last sync took {:.0} s, and was predicted at {} s",
+        seconds(step(operation, "Sync")?),
+        operation["status"]["predictedSyncSeconds"]
+    ));
+    Ok(())
+}
+
 /// The steps, and what Velero has done since the stop. Whatever lies between Velero's lines is Testudo's or the kubelet's.
-async fn print_timeline(operation: &Value, stop: Timestamp) -> anyhow::Result<()> {
+async fn print_timeline(operation: &Value, stop: Timestamp, target: Cluster) -> anyhow::Result<()> {
     let mut lines = Vec::new();
     for step in items(operation, "/status/steps") {
         if let Ok(Range { start, end }) = period(step) {
@@ -152,10 +191,10 @@ async fn print_timeline(operation: &Value, stop: Timestamp) -> anyhow::Result<()
         }
     }
     for (site, resource) in [
-        (East, "backups"),
-        (East, "podvolumebackups"),
-        (West, "restores"),
-        (West, "podvolumerestores"),
+        (target.peer(), "backups"),
+        (target.peer(), "podvolumebackups"),
+        (target, "restores"),
+        (target, "podvolumerestores"),
     ] {
         let api = Api::new(site, "admin").await?;
         for object in api.list(&format!("{VELERO}/{resource}")).await? {

@@ -48,11 +48,16 @@ pub async fn set_schedules(schedule: &str) -> anyhow::Result<()> {
 
 /// Creates an operation on the instance, and returns its name.
 pub async fn create_operation(kind: &str) -> anyhow::Result<String> {
+    create_with(kind, json!({})).await
+}
+
+async fn create_with(kind: &str, mut spec: Value) -> anyhow::Result<String> {
     progress(&format!("  $ operate {kind}"));
+    (spec["instanceName"], spec["operationType"]) = ("shop".into(), kind.into());
     let operation = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterOperation",
         "metadata": {"generateName": format!("shop-{kind}-"), "namespace": "disaster-system"},
-        "spec": {"instanceName": "shop", "operationType": kind},
+        "spec": spec,
     });
     shell::user(&format!(
         "kubectl create -o jsonpath={{.metadata.name}} -f - <<<'{operation}'"
@@ -61,11 +66,13 @@ pub async fn create_operation(kind: &str) -> anyhow::Result<String> {
 }
 
 pub async fn operate(kind: &str) -> anyhow::Result<Value> {
-    completed(&format!(
-        "disasteroperations/{}",
-        create_operation(kind).await?
-    ))
-    .await
+    operate_with(kind, json!({})).await
+}
+
+/// `spec` has further fields of the operation.
+pub async fn operate_with(kind: &str, spec: Value) -> anyhow::Result<Value> {
+    let name = create_with(kind, spec).await?;
+    completed(&format!("disasteroperations/{name}")).await
 }
 
 pub async fn apply_operation(example: &str, name: &str) -> anyhow::Result<Value> {

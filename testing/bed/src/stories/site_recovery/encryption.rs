@@ -1,0 +1,86 @@
+//! A running VM gets the settings of a new zone and TLS, by the manual's commands and with the image of `Containerfile.tls`.
+
+use anyhow::ensure;
+
+use super::disks::ROOT_DISK;
+use super::user::{command, reported};
+use super::{BOTH, checks, manual, upgrade};
+use crate::images::TLS_AGENT;
+use crate::layout::Cluster::{East, West};
+use crate::nodes;
+use crate::shell::{progress, until};
+
+const SPEED_PAGE: &str = include_str!("../../../docs/site-recovery/sync-speed.md");
+const TLS_PAGE: &str = include_str!("../../../docs/site-recovery/tls.md");
+const PATCH: &str = "kubectl -n dr-metro patch drbdreplicationpolicy metro-default --type=merge";
+
+pub async fn speed_up() -> anyhow::Result<()> {
+    let before = upgrade::interruptions().await?;
+    command(manual::block(SPEED_PAGE, &format!("{PATCH} \\"))?).await?;
+    for site in BOTH {
+        until("DRBD to use the new hash", async || {
+            nodes::run(
+                site.first_node(),
+                "grep '^xxhash_generic [0-9]* [1-9]' /proc/modules",
+            )
+            .await
+        })
+        .await?;
+    }
+    checks::disks(&[ROOT_DISK], East, BOTH, BOTH).await?;
+    upgrade::not_interrupted(&before).await
+}
+
+pub async fn turn_on() -> anyhow::Result<()> {
+    let instances = checks::instances()?;
+    command(&format!(
+        "helm upgrade site-recovery charts/site-recovery-protectionzone-controller --namespace site-recovery-system \
+         --reset-then-reuse-values --set workload.agent.image.repository={TLS_AGENT} --wait"
+    ))
+    .await?;
+    command(&manual::block(TLS_PAGE, PATCH)?.replace("--timeout=5m", "--timeout=15m")).await?;
+    command("pgctl status shop --wait").await?;
+    checks::disks(&[ROOT_DISK], East, BOTH, BOTH).await?;
+    checks::same_instances(&instances)?;
+    is_encrypted().await
+}
+
+pub async fn round_trip() -> anyhow::Result<()> {
+    for (verb, site) in [("failover", West), ("failback", East)] {
+        upgrade::move_to(verb, site).await?;
+        is_encrypted().await?;
+    }
+    Ok(())
+}
+
+async fn is_encrypted() -> anyhow::Result<()> {
+    reported("protectionrequests/db01", "Encrypted", Some(true), &[]).await?;
+    for site in BOTH {
+        let sockets = "awk '/TlsCurrTxSw/ { print $2 }' /proc/net/tls_stat";
+        let sockets = nodes::run(site.first_node(), sockets).await?;
+        // One for data, and one for DRBD's own messages.
+        ensure!(
+            sockets.trim() == "2",
+            "{} has {sockets} sockets with TLS",
+            site.name()
+        );
+    }
+    progress("  ok  both kernels encrypt both of DRBD's sockets");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_guides_have_the_commands_that_the_bed_runs() {
+        let speed = manual::block(SPEED_PAGE, &format!("{PATCH} \\")).unwrap();
+        assert!(speed.contains("xxhash64"));
+        assert!(
+            manual::block(TLS_PAGE, PATCH)
+                .unwrap()
+                .contains("--timeout=5m")
+        );
+    }
+}
