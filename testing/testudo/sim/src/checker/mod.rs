@@ -173,7 +173,8 @@ impl Checker {
             && old
                 .last()
                 .is_some_and(|it| text(&it["manual"]).starts_with("restore-"));
-        if run["status"] != "Completed" || is_undo_point {
+        if run["status"] != "Completed" || is_undo_point || self.repeats_final_sync(sync, old, run)
+        {
             return Ok(());
         }
         let (target, backup) = (text(&run["targetCluster"]), text(&run["backupName"]));
@@ -198,6 +199,30 @@ impl Checker {
             );
         }
         Ok(())
+    }
+
+    /// Whether a run is the last sync of a lossless failover's objects, and names the restore of that failover's final sync.
+    fn repeats_final_sync(&self, sync: &Value, earlier: &[Value], run: &Value) -> bool {
+        let Some(before) = earlier.last() else {
+            return false;
+        };
+        let is_its_failover = |operation: &Value| {
+            operation["spec"]["lossless"] == true
+                && text(&operation["status"]["startTime"]) <= text(&before["startTime"])
+                && items(&operation["status"]["steps"]).any(|step| {
+                    step["name"] == "Sync"
+                        && step["startTime"].is_string()
+                        && text(&step["startTime"]) <= text(&run["startTime"])
+                })
+        };
+        sync["kind"] == "ResourceSync"
+            && ["status", "restoreName", "targetCluster"]
+                .iter()
+                .all(|field| before[field] == run[field])
+            && self
+                .model
+                .all("hub", "DisasterOperation")
+                .any(is_its_failover)
     }
 
     /// For a moment at which no run is in progress.
