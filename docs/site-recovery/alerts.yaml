@@ -193,6 +193,19 @@ spec:
         3600
       labels:
         severity: warning
+    - alert: SiteRecoveryTLSCertificatesNotReady
+      annotations:
+        description: >-
+          Once they expire, replicas cannot reconnect. See the zone's condition
+          ReplicationCertificatesReady.
+        runbook_url: docs/site-recovery/tls.md#certificates
+        summary: >-
+          The replication certificates of zone {{ $labels.zone }} cannot be issued or
+          renewed
+      expr: siterecovery_replication_certificates_ready == 0
+      for: 6h
+      labels:
+        severity: warning
     - alert: SiteRecoveryReconcileErrors
       annotations:
         description: Its log in namespace {{ $labels.namespace }} has the object and the cause.
