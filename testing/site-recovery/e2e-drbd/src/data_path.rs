@@ -43,6 +43,7 @@ const SHA256: (&str, &str) = ("csums-alg \"xxhash64\"", "csums-alg \"sha256\"");
 const BUFFERS: (&str, &str) = ("max-buffers 8000", "max-buffers 36864");
 const EPOCH: (&str, &str) = ("max-epoch-size 8000", "max-epoch-size 20000");
 const FILL: (&str, &str) = ("c-fill-target 4M", "c-fill-target 1M");
+const START: (&str, &str) = ("resync-rate 40M;", "");
 /// The standby zeroes what the primary reports as zeros. That assumes nothing of the storage, and keeps QEMU's disks thin.
 const ZERO_OUT: (&str, &str) = (
     "on-io-error detach;",
@@ -56,10 +57,11 @@ const COMPARED: [Tuning; 2] = [
     ("by hand", &[BUFFERS, EPOCH, ZERO_OUT, NO_CHECKSUMS]),
 ];
 /// Each changes one setting, to show what a sync's time depends on.
-const VARIED: [Tuning; 4] = [
+const VARIED: [Tuning; 5] = [
     ("SHA-256", &[SHA256]),
     ("larger buffers", &[BUFFERS, EPOCH]),
     ("c-fill-target 1M", &[FILL]),
+    ("no resync-rate", &[START]),
     ("a new zone", &[]),
 ];
 

@@ -20,6 +20,9 @@ const ACTIVITY_LOG_EXTENTS: u32 = 6007;
 const BUFFERS: u32 = 8000;
 /// What a sync has requested and not yet received, equal blocks included. With a round trip of 5 ms, it allows 800 MiB/s.
 const SYNC_IN_FLIGHT: &str = "4M";
+/// With this rate, a sync requests that much at once. From DRBD's default it begins with small requests, which cost more.
+/// `c-max-rate` still applies.
+const SYNC_START_RATE: &str = "40M";
 
 /// Prints a resource as a file that stands alone (`drbdadm -c FILE`): one bad file among several that are read together
 /// fails every command for all of them. `usage-count no` keeps drbdadm from asking the network, and its own 5 s for a
@@ -52,7 +55,7 @@ global {{ usage-count no; cmd-timeout-short 30; }}
 
 resource {name} {{
     options {{ {auto_promote}on-no-data-accessible suspend-io; {quorum}}}
-    disk {{ on-io-error detach; al-extents {ACTIVITY_LOG_EXTENTS}; c-plan-ahead 20; c-fill-target {SYNC_IN_FLIGHT}; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
+    disk {{ on-io-error detach; al-extents {ACTIVITY_LOG_EXTENTS}; resync-rate {SYNC_START_RATE}; c-plan-ahead 20; c-fill-target {SYNC_IN_FLIGHT}; c-min-rate {min_rate}k; c-max-rate {max_rate}k; }}
     net {{
         protocol {protocol};{tls}
         max-buffers {BUFFERS};
