@@ -431,9 +431,9 @@ pub fn protection_lost(seen: &FailoverContext) -> Option<String> {
         if leaves(seen, request) {
             return Some("is being unprotected");
         }
-        let protected = request.condition(condition::PROTECTED)?;
-        let new_disk = protected.reason == condition::UNREPLICATED_VOLUME;
-        (protected.status == "False" && new_disk && !unplanned::is(seen))
+        let is_reported = (request.condition(condition::PROTECTED))
+            .is_some_and(|it| it.status == "False" && it.reason == condition::UNREPLICATED_VOLUME);
+        ((is_reported || seen.with_new_disks.contains(&member.vm)) && !unplanned::is(seen))
             .then_some("has a disk that is not replicated")
     };
     let bad: Vec<String> = seen

@@ -27,7 +27,9 @@ use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{DRBDResource, FailoverRequest};
 use farshore_site_recovery_core::failover::evidence::is_primary;
 use farshore_site_recovery_core::failover::plan::plan;
-use farshore_site_recovery_core::failover::{LOOK_AGAIN, Observed, Side, decide, needs, turn};
+use farshore_site_recovery_core::failover::{
+    LOOK_AGAIN, Observed, Side, decide, needs, turn, unplanned,
+};
 use kube::ResourceExt;
 use observe::ZoneFailovers;
 use survey::Survey;
@@ -175,6 +177,16 @@ async fn round(
     }
     keep(&survey);
     let mut decision = decide(&seen, hub.now());
+    if matches!(before.state, Some(StoppingOnSource | RemovingTaints))
+        && decision.status.state == Some(PromotingTarget)
+        && !unplanned::is(&seen)
+        && seen.request.point().is_none()
+    {
+        observe::add_new_disks(hub, &mut seen).await;
+        if !seen.with_new_disks.is_empty() {
+            decision = decide(&seen, hub.now());
+        }
+    }
     let is_stalled = survey.informed.is_none_or(|at| at.elapsed() >= LOOK_AGAIN);
     let is_news = decision.status != before;
     // These waits can take hours, and no VM is down for them.

@@ -24,6 +24,7 @@ use farshore_site_recovery_core::failover::{
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, VM};
 use farshore_site_recovery_core::placement::{self, Binding, Constraints, Placed};
+use farshore_site_recovery_core::protection::manifest::disks;
 use farshore_site_recovery_core::replication::known_loss;
 use futures::StreamExt;
 use futures::future::join_all;
@@ -89,6 +90,7 @@ pub(super) async fn observe(
         running: Seen::Absent,
         jobs: BTreeMap::new(),
         guests: Arc::default(),
+        with_new_disks: Default::default(),
         refusals: vec![],
         unrenewed: vec![],
         known_loss: BTreeMap::new(),
@@ -265,6 +267,26 @@ pub(super) async fn add_guests(hub: &Hub, seen: &mut Observed, survey: &mut Surv
     {
         survey.probe(&target).await;
         seen.refusals.clone_from(&survey.refusals);
+    }
+}
+
+/// Adds the members that got a disk during the stop. Their own statuses are updated too rarely then to show it.
+pub(super) async fn add_new_disks(hub: &Hub, seen: &mut Observed) {
+    let Some(source) = reachable(hub, seen, &seen.source).await else {
+        return;
+    };
+    let members = seen.members.iter();
+    let replicated =
+        BTreeMap::from_iter(members.filter_map(|m| Some((m.vm(), &m.status.as_ref()?.volumes))));
+    let places = (replicated.keys().cloned()).map(|vm| (vm.namespace, vm.name));
+    let has_new_disk = |machine: Value| {
+        let vm = VmRef::of(&machine);
+        let added = disks::unreplicated(&machine, None, replicated.get(&vm)?);
+        (!added.is_empty()).then_some(vm)
+    };
+    let machines = source.cached().json(VM, "").by_each(Index::NAME, places);
+    if let Seen::Present(vms) = machines.look_some("", has_new_disk).await {
+        seen.with_new_disks = vms.into_iter().collect();
     }
 }
 

@@ -30,7 +30,7 @@ use crate::status::WithProgress;
 
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
 const PACE: Pace = Pace::every(Duration::from_millis(500));
-/// The same while a failover stops or starts its VM. The checks that rest on its status have passed by then.
+/// The same while a failover stops or starts its VM. The failover itself looks for disks that are added meanwhile.
 const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(15));
 /// The fields of a status that only report progress.
 const PROGRESS: &[&str] = &["message", "syncPercent", "outOfSyncBytes", "progress"];

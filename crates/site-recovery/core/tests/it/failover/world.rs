@@ -98,6 +98,7 @@ impl World {
             standby: Seen::Present(vms().into_iter().map(|vm| (vm, tolerant())).collect()),
             jobs: BTreeMap::new(),
             guests: Arc::default(),
+            with_new_disks: Default::default(),
             refusals: vec![],
             unrenewed: vec![],
             known_loss: BTreeMap::new(),

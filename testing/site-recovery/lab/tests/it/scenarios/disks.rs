@@ -1,5 +1,7 @@
 //! Disks of protected VMs are added, grown and lost.
 
+use std::time::Duration;
+
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
@@ -8,7 +10,7 @@ use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::protection::{protected_says, set_volumes};
 use super::{assert_no_data_loss, lab_with_group, lab_with_vm, pass, plain, user};
@@ -62,6 +64,34 @@ async fn a_disk_that_is_added_later_is_said_and_holds_up_a_failover_until_it_is_
         .await
         .unwrap();
     assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_is_added_during_the_stop_turns_the_failover_back() {
+    let (lab, vms) = lab_with_group().await;
+    let machine = user(&lab).machines("east", "shop").get("db01").await;
+    let mut volumes = plain(&machine.unwrap())["spec"]["template"]["spec"]["volumes"].take();
+    let manifest = user(&lab).failover_manifest("go", "shop", "west");
+    user(&lab).apply("hub", &manifest).await.unwrap();
+    let requests = user(&lab).hub("FailoverRequest");
+    let is_stopping = |request: &Value| request["status"]["state"] == "StoppingOnSource";
+    let poll = (Duration::from_millis(10), Duration::from_secs(120));
+    requests.until("go", poll, &is_stopping).await.unwrap();
+    // By now its request has seen the stop begin, and will not look again for a while.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let extra = json!({ "name": "extra", "persistentVolumeClaim": { "claimName": "db01-extra" } });
+    volumes.as_array_mut().unwrap().push(extra);
+    set_volumes(&lab, "db01", &volumes).await;
+
+    let has_turned = |request: &Value| !is_stopping(request);
+    requests.until("go", poll, &has_turned).await.unwrap();
+    let request = requests.get("go").await.unwrap();
+    assert_eq!(request["status"]["state"], "RollingBack", "{request}");
+    let said = request["status"].to_string();
+    assert!(said.contains("has a disk that is not replicated"), "{said}");
+    for vm in &vms {
+        assert!(!lab.guests.places(&vm.key()).contains(&"west".into()));
+    }
 }
 
 /// Gives a VM one more disk of this size, where it runs.
