@@ -419,4 +419,6 @@ pub mod reason {
     pub const LAST_SYNC_SKIPPED: &str = "LastSyncSkipped";
     /// The last sync could not copy some PVCs.
     pub const VOLUMES_SKIPPED: &str = "VolumesSkipped";
+    /// The search of the stopped source found no file that makes Velero skip others.
+    pub const NONE_FOUND: &str = "NoneFound";
 }

@@ -1,6 +1,7 @@
 //! The scheduler's filters for a pod or a VM: node selector and affinity, taints, requests, and the topology and room
 //! of volumes. Written apart from the product's, so that they share no mistake.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use farshore_common::quantity;
@@ -19,7 +20,7 @@ const NO_MATCH: &str = "node(s) didn't match Pod's node affinity/selector";
 pub struct Constraints<'a> {
     /// Namespace of the claims.
     pub namespace: &'a str,
-    /// Its `nodeSelector`, its `tolerations`, and the required node affinity in its `affinity` count.
+    /// Its `nodeSelector`, its `tolerations`, and the node affinity in its `affinity` count.
     pub spec: &'a Value,
     /// Claims whose volumes must be reachable from it.
     pub claims: &'a [String],
@@ -60,7 +61,7 @@ enum NoNode {
     Nodes(Vec<(String, Refusal)>),
 }
 
-/// Chooses the first node in name order that fits, and tells it to the claims that wait for their first consumer.
+/// Chooses the most preferred node that fits, or the first by name, and tells it to the claims that wait for their first consumer.
 /// The reason to wait reads as the real scheduler's.
 pub async fn choose(sim: &Sim, constraints: &Constraints<'_>) -> Result<Choice, SimError> {
     let (nodes, why) = match find(sim, constraints, &|_| None).await? {
@@ -144,7 +145,9 @@ async fn find(
         }
     }
     let mut refusals = Vec::new();
-    for node in sim.objects("Node", "").list("").await? {
+    let mut nodes = sim.objects("Node", "").list("").await?;
+    nodes.sort_by_key(|node| Reverse(preference(constraints.spec, node)));
+    for node in nodes {
         let name = name_of(&node);
         let other = || objection(&node).map(|why| Refusal::new(why.clone(), why));
         if let Some(refusal) = refusal(sim, &node, constraints.spec, &topologies)
@@ -163,6 +166,16 @@ async fn find(
         return Ok(Ok(name.into()));
     }
     Ok(Err(NoNode::Nodes(refusals)))
+}
+
+/// The weights of the preferred node affinities that a node matches.
+fn preference(spec: &Value, node: &Value) -> u64 {
+    let all = &spec["affinity"]["nodeAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
+    let labels = &node["metadata"]["labels"];
+    items(all)
+        .filter(|it| admits(&json!([it["preference"]]), labels, name_of(node)))
+        .filter_map(|it| it["weight"].as_u64())
+        .sum()
 }
 
 fn reserve(sim: &Sim, node: &Value, constraints: &Constraints<'_>) -> Result<(), Refusal> {

@@ -1,7 +1,8 @@
-//! The init container of a source pod that finds what Kopia will skip. A folder with a `CACHEDIR.TAG` is backed up as an
-//! empty one, so only the source can tell. The report reaches the restore in the backup, as part of the pod's status.
+//! The container that finds what Kopia skips. A folder with a `CACHEDIR.TAG` is backed up as an empty one, so only the
+//! source can tell. As a source pod's init container, its report reaches the restore in the backup, in the pod's status.
 
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{items, label, name, namespace, text};
+use farshore_common::projection::Pod;
 use farshore_common::{Problem, words};
 use farshore_testudo_api::velero::RestoreSpec;
 use serde_json::{Value, json};
@@ -9,10 +10,11 @@ use serde_json::{Value, json};
 use super::plan::{Plan, mapped};
 use super::prune::compact;
 use crate::kinds::POD;
+use crate::sync::last;
 use crate::volumes::{LAST_SYNC_POD, claim_name};
 
 pub(crate) const NAME: &str = "testudo-scan";
-/// The time for all volumes of a pod. In a last sync the application is down meanwhile.
+/// The time for all volumes of a pod. The application may be down meanwhile.
 const SECONDS: usize = 60;
 
 /// It has the image, user, resources and volumes of the pod's container.
@@ -38,39 +40,61 @@ pub(crate) fn container(main: &Value) -> Value {
 
 /// Whether a pod of a backup is one that Testudo has started for a last sync.
 pub(super) fn is_of_last_sync(pod: &Value) -> bool {
-    name(pod).starts_with(LAST_SYNC_POD)
-        && items(&pod["spec"]["initContainers"]).any(|it| it["name"] == NAME)
+    name(pod).starts_with(LAST_SYNC_POD) && !label(pod, last::LABEL).is_empty()
 }
 
-fn finding<'a>(pod: &'a Value, volume: &str) -> Option<&'a str> {
-    let status = items(&pod["status"]["initContainerStatuses"]).find(|it| it["name"] == NAME)?;
-    let mut lines = text(&status["state"]["terminated"]["message"]).lines();
-    lines.find_map(|line| line.strip_prefix(volume)?.strip_prefix(' '))
+/// What a pod's search has found, if it has ended: a line for each volume with a finding.
+pub(crate) fn report(pod: &Pod) -> Option<&str> {
+    let status = pod.container_statuses().find(|it| it.name == NAME)?;
+    let ended = status.state.terminated.as_ref()?;
+    (ended.exit_code == 0).then(|| ended.message.trim())
+}
+
+/// The PVCs of which Kopia skips a part, and those that could not be searched.
+#[derive(Default)]
+pub(crate) struct Findings {
+    partial: Vec<String>,
+    unknown: Vec<String>,
+}
+
+impl Findings {
+    /// Adds what a pod's report says of the volume through which it mounts a PVC.
+    pub(crate) fn add(&mut self, claim: String, report: &str, volume: &str) {
+        match (report.lines()).find_map(|line| line.strip_prefix(volume)?.strip_prefix(' ')) {
+            Some("?") => self.unknown.push(claim),
+            Some(file) => self.partial.push(format!("{claim} ({file:?})")),
+            None => {}
+        }
+    }
+
+    pub(crate) fn message(&self) -> Option<String> {
+        let mut sentences = Vec::from_iter(not_copied(&self.partial));
+        if !self.unknown.is_empty() {
+            let problem = Problem::new(cannot_tell(&self.unknown), "the search for CACHEDIR.TAG timed out, or the pod's user cannot read a folder")
+                .advise("Set runAsUser in the application. Or search the volume yourself, and add the line \"# testudo: accepted\" to a .kopiaignore in its root");
+            sentences.push(problem.to_string());
+        }
+        (!sentences.is_empty()).then(|| sentences.join(" "))
+    }
+}
+
+pub(crate) fn cannot_tell(claims: &[String]) -> String {
+    let claims = words::list(claims);
+    format!("Cannot tell whether all files of {claims} are copied")
 }
 
 /// A message on what the source pods of a backup have reported, if anything.
 pub(super) fn ignored_files(template: &RestoreSpec, plan: &Plan) -> Option<String> {
-    let (mut partial, mut unknown) = (Vec::new(), Vec::new());
+    let mut findings = Findings::default();
     for pod in plan.contents.of(POD) {
+        let status = items(&pod["status"]["initContainerStatuses"]).find(|it| it["name"] == NAME);
+        let report = status.map_or("", |it| text(&it["state"]["terminated"]["message"]));
         for volume in plan.volumes_through(pod, mapped(template, namespace(pod))) {
-            match finding(pod, volume.volume.as_deref().unwrap_or_default()) {
-                Some("?") => unknown.push(claim_name(volume)),
-                Some(file) => partial.push(format!("{} ({file:?})", claim_name(volume))),
-                None => {}
-            }
+            let mounted_as = volume.volume.as_deref().unwrap_or_default();
+            findings.add(claim_name(volume), report, mounted_as);
         }
     }
-    let mut sentences = Vec::from_iter(not_copied(&partial));
-    if !unknown.is_empty() {
-        let fact = format!(
-            "Cannot tell whether all files of {} are copied",
-            words::list(&unknown)
-        );
-        let problem = Problem::new(fact, "the search for CACHEDIR.TAG timed out, or the pod's user cannot read a folder")
-            .advise("Set runAsUser in the application. Or search the volume yourself, and add the line \"# testudo: accepted\" to a .kopiaignore in its root");
-        sentences.push(problem.to_string());
-    }
-    (!sentences.is_empty()).then(|| sentences.join(" "))
+    findings.message()
 }
 
 /// A message on the volumes of which Kopia skips a part, if there are any.

@@ -5,6 +5,8 @@ use farshore_common::projection::Pod;
 use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
 
+use crate::app_restore::scan;
+
 /// A pod that Testudo may delete: usually one through which a restore writes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TrafficlessPod {
@@ -17,6 +19,8 @@ pub struct TrafficlessPod {
     pub claims: Vec<String>,
     /// When its grace period ends, if it was deleted.
     pub deletion_time: Option<Timestamp>,
+    /// What its search for files that Kopia skips has found, once that has ended.
+    pub scan_report: Option<String>,
 }
 
 impl TrafficlessPod {
@@ -28,6 +32,7 @@ impl TrafficlessPod {
             restore: label(pod, labels::TRAFFICLESS_RUN).into(),
             claims: pod.claims().map(|(_, it)| it.claim_name.clone()).collect(),
             deletion_time: deletion_time(pod),
+            scan_report: scan::report(pod).map(Into::into),
         }
     }
 }

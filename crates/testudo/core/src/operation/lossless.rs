@@ -1,7 +1,8 @@
 //! The lossless failover: a last sync between the stop of the source and the start of the target.
 //!
 //! Before the stop, the [`source_pods`] are planned from the running application, tried by dry run, and recorded. The step
-//! `Sync` creates them, and only then sets its trigger, so the backup is taken after the application's last pod has gone.
+//! `Sync` creates those that have not [started early](super::early_start), and only then sets its trigger, so the backup is
+//! taken after the application's last pod has gone.
 //!
 //! The standby stays locked. The syncs answer this one trigger all the same, for as long as the condition `Lossless` is
 //! Unknown ([`crate::queue::last_sync_trigger`]). So the step first settles that condition, and then sees the syncs idle.
@@ -31,6 +32,7 @@ use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_
 use super::syncing::FORCED_SYNC;
 use super::{Action, deadline, step_at_work};
 use crate::app_restore::scan;
+use crate::application::TrafficlessPod;
 use crate::instance::SyncView;
 use crate::kinds::POD;
 use crate::queue;
@@ -65,6 +67,8 @@ pub struct Observed {
     pub source: Option<Seen<Source>>,
     /// The pods that a dry run has refused, by `namespace/name`.
     pub refusals: BTreeMap<String, Refusal>,
+    /// Whether a dry run has refused a pod that would run beside the application.
+    pub refuses_early_pods: bool,
     /// Velero's namespace on the source, for the command that updates the credential's permissions.
     pub velero_namespace: String,
 }
@@ -111,7 +115,7 @@ pub fn probes(planner: Planner, plan: &Plan) -> Vec<Value> {
 }
 
 impl<'a> Step<'a> {
-    fn planner(&self) -> Outcome<Planner<'a>> {
+    pub(super) fn planner(&self) -> Outcome<Planner<'a>> {
         Ok(Planner {
             instance: self.instance()?,
             syncs: &self.seen.syncs,
@@ -361,7 +365,7 @@ impl<'a> Step<'a> {
         }))
     }
 
-    fn on_source(&self, pod: &dyn Object) -> ObjectRef {
+    pub(super) fn on_source(&self, pod: &dyn Object) -> ObjectRef {
         ObjectRef::new("Pod", namespace(pod), name(pod)).on(self.source.cluster)
     }
 
@@ -389,7 +393,7 @@ impl<'a> Step<'a> {
             self.forget_standby_warnings();
             return wait("ending the last sync".into(), self.source.show_pods());
         };
-        let left = self.delete_source_pods();
+        let left = self.delete_source_pods(|_| true);
         // Again: the recovery point has moved, and a run that was abandoned may have torn the standby.
         self.secure_standby()?;
         if let Some(pod) = left.first() {
@@ -413,7 +417,11 @@ impl<'a> Step<'a> {
         }
         // Half of the step's time is left for what follows.
         let limit = FORCED_SYNC.min(self.timeout / 2);
-        let why = match self.await_last_runs().and_then(|()| self.check_copied()) {
+        let synced = self.await_last_runs().and_then(|()| self.check_copied());
+        if self.has_last_backup() && !matches!(synced, Err(Halt::Fail(..))) {
+            self.advance_scan();
+        }
+        let why = match synced {
             Err(Halt::Fail(_, why)) if self.spec.force => why,
             Err(Halt::Fail(reason, why))
                 if self.seen.syncs.data.is_torn_on(self.target.cluster) =>
@@ -431,6 +439,7 @@ impl<'a> Step<'a> {
             }
             Err(halt) => return Err(halt),
             Ok(()) => {
+                self.await_scan()?;
                 self.report_last_sync();
                 return Ok(());
             }
@@ -473,7 +482,9 @@ impl<'a> Step<'a> {
     }
 
     fn ignored_files(&self) -> Option<String> {
-        let found = conditions::get(&self.seen.syncs.data.status.conditions, FILES_IGNORED);
+        let own = conditions::get(&self.out.status.conditions, FILES_IGNORED);
+        let of_sync = conditions::get(&self.seen.syncs.data.status.conditions, FILES_IGNORED);
+        let found = own.filter(|it| it.status != "False").or(of_sync);
         found.map(|it| it.message.clone())
     }
 
@@ -534,12 +545,7 @@ impl<'a> Step<'a> {
         }
         let (data, trigger) = (&self.seen.syncs.data, self.trigger());
         let answer = data.status.answer_to(&trigger);
-        let running = data
-            .status
-            .run
-            .as_ref()
-            .filter(|run| run.manual.as_ref() == Some(&trigger));
-        let has_backup = (answer.or(running)).is_some_and(|run| run.restore_name.is_some());
+        let has_backup = self.has_last_backup();
         let is_objects_turn =
             has_backup || answer.is_some_and(Run::succeeded) || !self.backs_data_up_first();
         let resources = is_objects_turn.then(|| self.sync_except(Some(Part::Data)));
@@ -547,12 +553,24 @@ impl<'a> Step<'a> {
             return Err(failure);
         }
         if has_backup {
-            self.delete_source_pods();
-        } else if answer.or(running).is_none() && data.trigger.manual.as_ref() != Some(&trigger) {
+            let is_scanned = self.has_scan_result();
+            self.delete_source_pods(|pod| is_scanned || !source_pods::is_scanner(&pod.name));
+        } else if self.last_data_run().is_none() && data.trigger.manual.as_ref() != Some(&trigger) {
             self.start_source_pods()?;
         }
         self.sync_except(Some(Part::Resources))?;
         resources.transpose().map(drop)
+    }
+
+    /// The run of the data that answers this operation's trigger, whether or not it has ended.
+    fn last_data_run(&self) -> Option<&'a Run> {
+        let (status, trigger) = (&self.seen.syncs.data.status, self.trigger());
+        let running = (status.run.as_ref()).filter(|run| run.manual.as_ref() == Some(&trigger));
+        status.answer_to(&trigger).or(running)
+    }
+
+    fn has_last_backup(&self) -> bool {
+        (self.last_data_run()).is_some_and(|run| run.restore_name.is_some())
     }
 
     /// Velero takes one backup of a namespace at a time, and runs one restore. After a final sync the objects probably need
@@ -614,8 +632,7 @@ impl<'a> Step<'a> {
         let pods = source.contents.pods.iter().map(|pod| &**pod);
         let own = pods.filter(|pod| label(pod, OPERATION) == planner.operation);
         let findings = own.filter_map(|pod| {
-            let status = pod.container_statuses().find(|it| it.name == scan::NAME)?;
-            let report = status.state.terminated.as_ref()?.message.trim();
+            let report = scan::report(pod)?;
             (!report.is_empty()).then(|| format!("pod {} reports {report:?}", path(pod)))
         });
         Ok(findings.collect())
@@ -692,6 +709,9 @@ impl<'a> Step<'a> {
                 Some(pod) if phase(pod) == "Running" => continue,
                 _ if self.age >= START_LIMIT => return self.cannot_start(wanted, found),
                 Some(_) => {}
+                None if planner.is_restored => {
+                    self.create(self.source.cluster, POD, source_pods::without_scan(wanted));
+                }
                 None => self.create(self.source.cluster, POD, wanted.clone()),
             }
             outcome = wait_on(self.on_source(wanted), "is starting");
@@ -699,8 +719,8 @@ impl<'a> Step<'a> {
         outcome
     }
 
-    /// Deletes the instance's source pods, of whichever operation. Returns those that still exist.
-    fn delete_source_pods(&mut self) -> Vec<ObjectRef> {
+    /// Deletes these of the instance's source pods, of whichever operation. Returns those that still exist.
+    fn delete_source_pods(&mut self, which: impl Fn(&TrafficlessPod) -> bool) -> Vec<ObjectRef> {
         let (Some(source), Some(instance)) = (self.source.seen.present(), &self.seen.instance)
         else {
             return Vec::new();
@@ -711,7 +731,7 @@ impl<'a> Step<'a> {
         for pod in source
             .trafficless_pods
             .iter()
-            .filter(|pod| pod.restore == run)
+            .filter(|pod| pod.restore == run && which(pod))
         {
             left.push(ObjectRef::new("Pod", &pod.namespace, &pod.name).on(cluster));
             if pod.deletion_time.is_none() {
@@ -724,7 +744,7 @@ impl<'a> Step<'a> {
     /// ScaleUpSource. Source pods hold the volumes, so they are deleted; the application need not wait for that to end.
     pub(super) fn return_to_source(&mut self) -> Outcome {
         let before = self.out.actions.len();
-        let left = self.delete_source_pods();
+        let left = self.delete_source_pods(|_| true);
         let deleting = left.first().filter(|_| self.out.actions.len() > before);
         match (self.scale_up_source(), deleting) {
             (Ok(_) | Err(Halt::Skip(_)), Some(pod)) => wait_on(pod.clone(), "is being deleted"),

@@ -27,6 +27,8 @@ mod automation;
 pub mod checks;
 mod deadline;
 pub mod drill_steps;
+mod early_start;
+mod file_scan;
 mod isolation;
 pub mod levels;
 pub mod lossless;

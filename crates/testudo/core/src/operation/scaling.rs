@@ -173,6 +173,7 @@ impl Step<'_> {
             if !self.spec.force {
                 wait_for_unmanaged()?;
                 self.check_stop()?;
+                self.start_source_pods_early()?;
             }
             // In status before the first write, so that a rollback knows whether there is anything to start again.
             self.report(

@@ -15,6 +15,7 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use serde_json::{Value, json};
 
+use crate::app_restore::scan;
 use crate::application::excludes;
 use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
@@ -24,6 +25,9 @@ use crate::volumes::LAST_SYNC_POD;
 
 /// Label of a source pod: the UID of the operation that created it.
 pub const OPERATION: &str = "testudo.softcdata.com/operation-uid";
+
+/// Start of the name of a pod that only searches the volumes of a source pod.
+const SCANNER: &str = "scan-";
 
 /// What the source has in the instance's namespaces.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +66,43 @@ pub(super) fn copied_claims(pod: &Value) -> impl Iterator<Item = String> {
 /// Whether a source pod replaces no running pod, and so needs room of its own in a quota.
 pub(super) fn is_additional(pod: &dyn Object) -> bool {
     name(pod).starts_with(last::IDLE)
+}
+
+/// A source pod of a lossless failover, which leaves the search of its volumes to its [`scanner`].
+pub(super) fn without_scan(pod: &Value) -> Value {
+    let mut pod = pod.clone();
+    if let Some(spec) = pod["spec"].as_object_mut() {
+        spec.remove("initContainers");
+    }
+    pod
+}
+
+/// A source pod that can run beside the application.
+pub fn early(pod: &Value) -> Value {
+    let mut pod = without_scan(pod);
+    source_pod::shrink(&mut pod);
+    for volume in pod["spec"]["volumes"].as_array_mut().into_iter().flatten() {
+        // Else the kubelet would change the files' group and SELinux label under the running application.
+        if let Some(claim) = volume.get_mut("persistentVolumeClaim") {
+            claim["readOnly"] = true.into();
+        }
+    }
+    pod
+}
+
+/// The pod that searches what a source pod has offered to Velero, and then ends.
+pub(super) fn scanner(pod: &Value) -> Option<Value> {
+    copied_claims(pod).next()?;
+    let mut scanner = without_scan(pod);
+    scanner["metadata"]["name"] = names::label(&format!("{SCANNER}{}", name(pod))).into();
+    scanner["metadata"]["labels"][EXCLUDED] = "true".into();
+    scanner["spec"]["restartPolicy"] = "Never".into();
+    scanner["spec"]["containers"] = json!([scan::container(&pod["spec"]["containers"][0])]);
+    Some(scanner)
+}
+
+pub(super) fn is_scanner(name: &str) -> bool {
+    name.starts_with(SCANNER)
 }
 
 /// Whether a ResourceQuota allows less than its pods already use. Pods that stop then free no room for others.
@@ -149,16 +190,13 @@ impl<'a> Planner<'a> {
 
     /// A pod without volumes that ends at once, to see before the stop that the image can be pulled where this one will run.
     pub fn probe(self, pod: &Value) -> Value {
-        let mut probe = pod.clone();
+        let mut probe = without_scan(pod);
         let instance = meta::name(&self.instance.metadata);
         probe["metadata"]["name"] = names::label(&format!("last-sync-probe-{instance}")).into();
         probe["metadata"]["labels"][EXCLUDED] = "true".into();
         let spec = &mut probe["spec"];
         spec["restartPolicy"] = "Never".into();
         spec["volumes"] = json!([]);
-        if let Some(fields) = spec.as_object_mut() {
-            fields.remove("initContainers");
-        }
         let container = &mut spec["containers"][0];
         container["command"] = json!(["true"]);
         container["volumeMounts"] = json!([]);

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use farshore_common::extension::Extended;
-use farshore_common::object::{name, namespace, path, uid};
+use farshore_common::object::{find, label, name, namespace, path, uid};
 use farshore_common::{Cause, CauseKind, Seen, meta};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
-use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source};
+use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source, early};
 use farshore_testudo_core::operation::{Observed, takes_undo_point, wants_undo_point};
 use farshore_testudo_core::queue;
 use kube::{Resource, ResourceExt};
@@ -98,10 +98,21 @@ async fn read_source(
         Stage::Check => lossless::probes(planner, &plan),
         _ => Vec::new(),
     };
-    for pod in plan.pods.iter().chain(&probes) {
-        let refusal = dry_run(&remote, pod).await?;
-        out.refusals
-            .extend(refusal.map(|refusal| (path(pod), refusal)));
+    let exists = |pod: &Value| {
+        find(&source.contents.pods, namespace(pod), name(pod))
+            .is_some_and(|found| label(found, OPERATION) == planner.operation)
+    };
+    // Early pods start only when these have passed, and count against the quota.
+    if !plan.pods.iter().any(exists) {
+        for pod in plan.pods.iter().chain(&probes) {
+            let refusal = dry_run(&remote, pod).await?;
+            out.refusals
+                .extend(refusal.map(|refusal| (path(pod), refusal)));
+        }
+    }
+    let to_start = |pod: &&Value| stage == Stage::BeforeStop && !exists(pod);
+    for pod in plan.pods.iter().filter(to_start) {
+        out.refuses_early_pods |= dry_run(&remote, &early(pod)).await?.is_some();
     }
     Ok(source)
 }

@@ -5,6 +5,7 @@ use farshore_lab::objects::{condition, items, name_of, text};
 use farshore_lab::scenario::{engine, slow_down, until};
 use farshore_lab::simulators::apps::WRITER;
 use farshore_testudo_lab::{App, User};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::operations::reaches;
@@ -646,18 +647,110 @@ async fn nothing_is_lost_while_api_servers_are_slow() -> Result<()> {
     Ok(())
 }
 
+/// Begins a lossless failover, and returns when it has begun to stop the application.
+async fn in_stop(user: &User) -> Result<String> {
+    let name = user.begin("shop", "failover", lossless()).await?;
+    let is_stopping =
+        |status: &Value| items(&status["conditions"]).any(|it| it["type"] == "SourceFenced");
+    user.until(OPERATION, &name, is_stopping).await?;
+    Ok(name)
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_folder_that_kopia_skips_is_named_and_the_failover_is_not_lossless() -> Result<()> {
+async fn a_source_pod_runs_before_the_stop_and_cannot_change_the_volume() -> Result<()> {
+    let user = lab().await?;
+    let mut app = App::new("shop").stateful_set("db", 2);
+    app.pod_spec("StatefulSet", "db")["affinity"] = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
+        {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "db"}}},
+    ]}});
+    user.protect(&app, json!({})).await?;
+    let name = in_stop(&user).await?;
+    let pods = user.objects("east", "Pod", "shop");
+    for early in ["last-sync-data-db-0", "last-sync-data-db-1"] {
+        let pod = pods.get(early).await?;
+        assert_eq!(pod["status"]["phase"], "Running", "{pod}");
+        let claim = &pod["spec"]["volumes"][0]["persistentVolumeClaim"];
+        assert_eq!(claim["readOnly"], true);
+    }
+    let status = user.ended(&name).await?;
+    assert_eq!(verdict(&status), "True", "{status}");
+    assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_pod_that_cannot_run_beside_the_application_starts_after_the_stop() -> Result<()> {
+    let object = |kind: &str, spec: Value| json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "tight"}, "spec": spec});
+    let db = || App::new("shop").stateful_set("db", 1);
+    let mut exclusive = db();
+    exclusive.manifest("StatefulSet", "db")["spec"]["volumeClaimTemplates"][0]["spec"]["accessModes"] =
+        json!(["ReadWriteOncePod"]);
+    let full = db().with(object("ResourceQuota", json!({"hard": {"pods": "1"}})));
+    for app in [exclusive, full] {
+        let user = lab().await?;
+        user.protect(&app, json!({})).await?;
+        let name = in_stop(&user).await?;
+        assert!(!has_source_pod(&user).await?);
+        let status = user.ended(&name).await?;
+        assert_eq!(verdict(&status), "True", "{status}");
+        assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_pod_that_does_not_start_early_delays_the_stop_and_not_the_last_sync() -> Result<()>
+{
+    let user = protected_db().await?;
+    let name = user.begin("shop", "failover", lossless()).await?;
+    reaches(&user, &name, "FinalSync").await?;
+    user.apps("east").refuse_image("busybox:1.36", true);
+    reaches(&user, &name, "ScaleDownSource").await?;
+    pass(20).await;
+    assert!(has_source_pod(&user).await?);
+    assert_eq!(user.places("shop"), ["east"]);
+    reaches(&user, &name, "Sync").await?;
+    user.apps("east").refuse_image("busybox:1.36", false);
+    let status = user.ended(&name).await?;
+    assert_eq!(verdict(&status), "True", "{status}");
+    let time = |of, field| text(&step(&status, of)[field]).parse::<Timestamp>();
+    let waited = time("ScaleDownSource", "startTime")?.as_second()
+        - time("FinalSync", "completionTime")?.as_second();
+    assert!((30..40).contains(&waited), "{status}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_folder_that_kopia_skips_is_named_even_if_it_is_made_during_the_stop() -> Result<()> {
     let user = lab().await?;
     user.protect(&super::small_shop(), json!({})).await?;
+    let name = in_stop(&user).await?;
     let tag = "Signature: 8a477f597d28d172789f06886806bc55";
     let volume = user.volume("east", "shop", "web")?;
     volume.write("models/CACHEDIR.TAG", tag, user.lab.clock.now());
-    let status = user.operate("shop", "failover", lossless()).await?;
+    let status = user.ended(&name).await?;
     assert_eq!(verdict(&status), "False");
     assert!(
         text(&status["message"]).contains("models/CACHEDIR.TAG"),
         "{status}"
     );
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_that_does_not_end_is_named_and_does_not_keep_the_application_down() -> Result<()>
+{
+    let user = protected_db().await?;
+    let name = in_last_backup(&user, json!({})).await?;
+    user.apps("east").refuse_image("busybox:1.36", true);
+    hold_backups(&user, false);
+    let status = user.ended(&name).await?;
+    assert_eq!(
+        [text(&status["state"]), &verdict(&status)],
+        ["Completed", "False"]
+    );
+    let why = "Cannot tell whether all files of PVC shop/data-db-0 are copied";
+    assert!(text(&status["message"]).contains(why), "{status}");
+    assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
+    until_no_source_pod(&user).await
 }
