@@ -97,7 +97,7 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         nodes: Default::default(),
         jobs: Default::default(),
         guests: Default::default(),
-        with_new_disks: Default::default(),
+        with_new_disks: Seen::Absent,
         refusals: Default::default(),
         unrenewed: Default::default(),
         known_loss: Default::default(),

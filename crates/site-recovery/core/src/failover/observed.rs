@@ -90,8 +90,8 @@ pub struct Observed {
     pub jobs: BTreeMap<String, Seen<Job>>,
     /// The members' instances on the source, as they were before the stop. Empty if they could not be read.
     pub guests: Arc<BTreeMap<VmRef, Guest>>,
-    /// The members whose manifest on the source has a disk that is not replicated. Read once, when they have stopped.
-    pub with_new_disks: BTreeSet<VmRef>,
+    /// The members whose manifest on the source has a disk that is not replicated. Absent until the roles are about to change.
+    pub with_new_disks: Seen<BTreeSet<VmRef>>,
     /// The VMs whose pods the target refused in a dry run. Only a planned failover tries that.
     pub refusals: Vec<(Vec<VmRef>, Cause)>,
     /// The processes that were not seen to renew their Lease lately. Only a planned failover reads those.

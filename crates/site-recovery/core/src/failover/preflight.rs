@@ -433,7 +433,8 @@ pub fn protection_lost(seen: &FailoverContext) -> Option<String> {
         }
         let is_reported = (request.condition(condition::PROTECTED))
             .is_some_and(|it| it.status == "False" && it.reason == condition::UNREPLICATED_VOLUME);
-        ((is_reported || seen.with_new_disks.contains(&member.vm)) && !unplanned::is(seen))
+        let is_found = (seen.with_new_disks.present()).is_some_and(|vms| vms.contains(&member.vm));
+        ((is_reported || is_found) && !unplanned::is(seen))
             .then_some("has a disk that is not replicated")
     };
     let bad: Vec<String> = seen

@@ -183,7 +183,7 @@ async fn round(
         && seen.request.point().is_none()
     {
         observe::add_new_disks(hub, &mut seen).await;
-        if !seen.with_new_disks.is_empty() {
+        if !(seen.with_new_disks.present()).is_some_and(|vms| vms.is_empty()) {
             decision = decide(&seen, hub.now());
         }
     }

@@ -90,7 +90,7 @@ pub(super) async fn observe(
         running: Seen::Absent,
         jobs: BTreeMap::new(),
         guests: Arc::default(),
-        with_new_disks: Default::default(),
+        with_new_disks: Seen::Absent,
         refusals: vec![],
         unrenewed: vec![],
         known_loss: BTreeMap::new(),
@@ -285,9 +285,8 @@ pub(super) async fn add_new_disks(hub: &Hub, seen: &mut Observed) {
         (!added.is_empty()).then_some(vm)
     };
     let machines = source.cached().json(VM, "").by_each(Index::NAME, places);
-    if let Seen::Present(vms) = machines.look_some("", has_new_disk).await {
-        seen.with_new_disks = vms.into_iter().collect();
-    }
+    let found = machines.look_some("", has_new_disk).await;
+    seen.with_new_disks = found.map_into(BTreeSet::from_iter);
 }
 
 /// Adds the processes that have shown no sign of life, while a planned failover has stopped nothing.

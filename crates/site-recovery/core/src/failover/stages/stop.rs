@@ -202,6 +202,10 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
                 .run(seen.hub_command("get protectionrequests")),
         );
     }
+    if let Some(why) = seen.with_new_disks.unknown() {
+        let problem = Problem::new("Cannot tell whether a VM got a disk during the stop", why);
+        return stage.wait(reason::CLUSTER_UNREACHABLE, problem, vec![]);
+    }
     // Only now, with no writer left, equal disks mean that every acknowledged write is there.
     if let Some(obstacle) = preflight::disks(seen) {
         // Without a source nothing ends a skew, and a request with `force` needs the lock.

@@ -98,7 +98,7 @@ impl World {
             standby: Seen::Present(vms().into_iter().map(|vm| (vm, tolerant())).collect()),
             jobs: BTreeMap::new(),
             guests: Arc::default(),
-            with_new_disks: Default::default(),
+            with_new_disks: Seen::Absent,
             refusals: vec![],
             unrenewed: vec![],
             known_loss: BTreeMap::new(),
