@@ -69,6 +69,8 @@ pub mod annotations {
     pub const RESTART_TIMESTAMP: &str = "testudo.softcdata.com/restart-timestamp";
     /// "true" on a DisasterOperation: as `spec.skipScaleDownSource`.
     pub const SKIP_SCALE_DOWN_SOURCE: &str = "testudo.softcdata.com/skip-scale-down-source";
+    /// On a DisasterInstance: further CSI drivers that can mount a volume read-only beside a pod that writes to it.
+    pub const SHARED_MOUNT_DRIVERS: &str = "testudo.softcdata.com/shared-mount-drivers";
     /// "true" on an object that is being deleted: its finalizer waits for nothing.
     pub const FORCE_DELETE: &str = "testudo.softcdata.com/force-delete";
     /// On a Cluster: a StorageRepository for which it shall get a BackupStorageLocation. Removed when done.

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use farshore_chart::merged;
 use farshore_lab::lab::{Lab, LabOptions, namespace};
 use farshore_lab::objects::{Objects, items, name_of, text};
+use farshore_lab::simulators::PROVISIONER;
 use farshore_lab::simulators::apps::{Apps, Contents};
 use farshore_velero_sim::Volume;
 use futures::future::BoxFuture;
@@ -181,6 +182,13 @@ impl User {
         let spec = json!({ "config": "east-west", "namespaces": [namespace] });
         self.create("DisasterInstance", namespace, merged(&spec, &more))
             .await
+    }
+
+    /// Lets an instance's lossless failovers mount the lab's volumes before the stop.
+    pub async fn share_mounts(&self, instance: &str) -> Result<Value> {
+        let annotations = json!({ "testudo.softcdata.com/shared-mount-drivers": PROVISIONER });
+        let patch = json!({ "metadata": { "annotations": annotations } });
+        Ok(self.hub("DisasterInstance").patch(instance, patch).await?)
     }
 
     /// Deploys an application on east, creates its instance and waits until that is Protected.

@@ -1,6 +1,8 @@
 //! What matters about a single pod.
 
-use farshore_common::object::{Object, annotation, deletion_time, label, name, namespace, uid};
+use farshore_common::object::{
+    Object, annotation, deletion_time, has_finished, label, name, namespace, uid,
+};
 use farshore_common::projection::Pod;
 use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
@@ -19,6 +21,10 @@ pub struct TrafficlessPod {
     pub claims: Vec<String>,
     /// When its grace period ends, if it was deleted.
     pub deletion_time: Option<Timestamp>,
+    /// Whether it mounts all of its PVCs read-only.
+    pub only_reads: bool,
+    /// Whether it has succeeded or failed.
+    pub has_finished: bool,
     /// What its search for files that Kopia skips has found, once that has ended.
     pub scan_report: Option<String>,
 }
@@ -32,6 +38,8 @@ impl TrafficlessPod {
             restore: label(pod, labels::TRAFFICLESS_RUN).into(),
             claims: pod.claims().map(|(_, it)| it.claim_name.clone()).collect(),
             deletion_time: deletion_time(pod),
+            only_reads: pod.claims().all(|(_, it)| it.read_only == Some(true)),
+            has_finished: has_finished(pod),
             scan_report: scan::report(pod).map(Into::into),
         }
     }

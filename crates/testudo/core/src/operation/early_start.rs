@@ -4,8 +4,11 @@
 
 use std::time::Duration;
 
+use farshore_common::meta;
 use farshore_common::object::{find, has_finished, is_deleted, label, name, namespace, phase};
-use farshore_common::projection::Pod;
+use farshore_common::projection::{Claim, Pod};
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::meta::annotations::SHARED_MOUNT_DRIVERS;
 use farshore_testudo_api::operation::StepName;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
@@ -15,10 +18,22 @@ use super::source_pods::{self, OPERATION, Source};
 use super::step::{Outcome, Step, wait_on};
 use crate::application::TrafficlessPod;
 use crate::kinds::POD;
-use crate::sync::source_pod::claims_of;
+use crate::sync::source_pod::{self, claims_of};
 
-/// How long the stop waits for them. Some drivers mount a volume for only one pod at a time.
+/// How long the stop waits for them.
 const LIMIT: Duration = Duration::from_secs(30);
+
+/// The CSI drivers whose read-only mount for a second pod is a mount of its own, according to their source code. Others
+/// make the whole device or file system read-only under the first pod, as LINSTOR's and older ones of vSphere do.
+const SHARING_DRIVERS: [&str; 7] = [
+    "ebs.csi.aws.com",
+    "pd.csi.storage.gke.io",
+    "disk.csi.azure.com",
+    "cinder.csi.openstack.org",
+    "rbd.csi.ceph.com",
+    "cephfs.csi.ceph.com",
+    "nfs.csi.k8s.io",
+];
 
 impl Step<'_> {
     /// Ends when the stop may begin.
@@ -29,17 +44,17 @@ impl Step<'_> {
         let Some(source) = source.filter(|_| is_due) else {
             return Ok(());
         };
-        let operation = self.planner()?.operation;
+        let planner = self.planner()?;
         let pods = lossless.recorded.iter().map(|wanted| {
             let found = find(&source.contents.pods, namespace(wanted), name(wanted));
             (wanted, found.map(|pod| &**pod))
         });
-        let is_own = |pod: &&Pod| label(*pod, OPERATION) == operation && !is_deleted(*pod);
+        let is_own = |pod: &&Pod| label(*pod, OPERATION) == planner.operation && !is_deleted(*pod);
         let runs = |pod: &Pod| is_own(&pod) && phase(pod) == "Running";
         let missing = Vec::from_iter(pods.clone().filter(|(_, found)| !found.is_some_and(runs)));
         let can_start = |(wanted, found): &(&Value, Option<&Pod>)| match found {
             Some(pod) => is_own(pod) && pod.unscheduled().is_none() && !has_finished(*pod),
-            None => !has_exclusive_claim(wanted, source),
+            None => can_run_beside(wanted, source, planner.instance),
         };
         // The backup waits for the last of them, so one that cannot start makes the others pointless.
         if let Some((first, _)) = missing.first()
@@ -64,10 +79,52 @@ impl Step<'_> {
     }
 }
 
-/// For a second pod with such a PVC, the scheduler may preempt the first.
-fn has_exclusive_claim(pod: &Value, source: &Source) -> bool {
-    claims_of(pod)
-        .filter_map(|(_, claim)| find(&source.contents.claims, namespace(pod), claim))
-        .flat_map(|claim| &claim.spec.access_modes)
-        .any(|mode| mode == "ReadWriteOncePod")
+/// Whether a source pod is known to do the running application no harm.
+fn can_run_beside(pod: &Value, source: &Source, instance: &DisasterInstance) -> bool {
+    let can_share = |claim: &Claim| {
+        let volume = find(&source.volumes, "", &claim.spec.volume_name);
+        // For a second pod with this mode, the scheduler may preempt the first.
+        !(claim.spec.access_modes.iter()).any(|mode| mode == "ReadWriteOncePod")
+            && volume.is_some_and(|volume| mounts_separately(&volume["spec"], instance))
+    };
+    // Not every driver keeps a second node from mounting a volume.
+    (source_pod::preferred_node(pod).is_some() || source_pods::is_additional(pod))
+        && claims_of(pod).all(|(_, claim)| {
+            find(&source.contents.claims, namespace(pod), claim).is_some_and(can_share)
+        })
+}
+
+fn mounts_separately(volume: &Value, instance: &DisasterInstance) -> bool {
+    let Some(driver) = volume["csi"]["driver"].as_str() else {
+        return volume["local"].is_object() || volume["nfs"].is_object();
+    };
+    let added = meta::annotation(&instance.metadata, SHARED_MOUNT_DRIVERS).split(',');
+    // Rook puts its namespace before the name.
+    SHARING_DRIVERS.iter().any(|known| driver.ends_with(known))
+        || added.map(str::trim).any(|name| name == driver)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_volume_is_shared_with_the_application_only_if_its_driver_is_known_or_named() {
+        let mut instance = DisasterInstance::new("shop", Default::default());
+        let named = (SHARED_MOUNT_DRIVERS.into(), "a.example, b.example".into());
+        instance.metadata.annotations = Some([named].into());
+        let csi = |driver: &str| json!({"csi": {"driver": driver}});
+        for (volume, expected) in [
+            (json!({"local": {}}), true),
+            (json!({"iscsi": {}}), false),
+            (csi("rook-ceph.rbd.csi.ceph.com"), true),
+            (csi("b.example"), true),
+            (csi("linstor.csi.linbit.com"), false),
+            (csi("csi.vsphere.vmware.com"), false),
+        ] {
+            assert_eq!(mounts_separately(&volume, &instance), expected, "{volume}");
+        }
+    }
 }

@@ -19,8 +19,8 @@ use crate::application::TrafficlessPod;
 use crate::kinds::POD;
 use crate::sync::source_pod::claims_of;
 
-/// How long the application stays down for the result when the restore has ended.
-const LIMIT: Duration = Duration::from_secs(90);
+/// How long the application stays down for the result when the restore has ended. A volume may have to be attached again.
+const LIMIT: Duration = Duration::from_mins(3);
 /// The wait ends so long before the step's timeout, which would roll the failover back.
 const MARGIN: Duration = Duration::from_secs(20);
 
@@ -65,10 +65,15 @@ impl<'a> Step<'a> {
             return;
         }
         for scan in &scans {
-            // It takes the source pod's place, in a quota and on a volume.
-            let both = [scan.source_pod, &scan.scanner];
-            if both.iter().all(|pod| self.find_on_source(pod).is_none()) {
-                self.create(self.source.cluster, POD, scan.scanner.clone());
+            // A source pod that ran beside the application leaves room. Not waiting for it keeps the volume attached.
+            let has_room = (self.find_on_source(scan.source_pod)).is_none_or(|pod| pod.only_reads);
+            match self.find_on_source(&scan.scanner) {
+                None if has_room => self.create(self.source.cluster, POD, scan.scanner.clone()),
+                // It was evicted or killed.
+                Some(pod) if pod.has_finished && pod.scan_report.is_none() => {
+                    self.delete_pod(self.source.cluster, pod, false);
+                }
+                _ => {}
             }
         }
         let mut findings = Findings::default();

@@ -33,7 +33,7 @@ const SCANNER: &str = "scan-";
 #[derive(Clone, Debug, Default)]
 pub struct Source {
     pub contents: Contents,
-    /// The PersistentVolumes of the PVCs that no sync has copied.
+    /// The PersistentVolumes of the PVCs that no sync has copied; just before a lossless failover's stop, of all.
     pub volumes: Vec<Value>,
 }
 
@@ -77,10 +77,15 @@ pub(super) fn without_scan(pod: &Value) -> Value {
     pod
 }
 
-/// A source pod that can run beside the application.
+/// A source pod that runs beside the application, on its node.
 pub fn early(pod: &Value) -> Value {
     let mut pod = without_scan(pod);
     source_pod::shrink(&mut pod);
+    if let Some(node) = source_pod::preferred_node(&pod) {
+        let required = json!({"nodeSelectorTerms": [node]});
+        pod["spec"]["affinity"]["nodeAffinity"] =
+            json!({"requiredDuringSchedulingIgnoredDuringExecution": required});
+    }
     for volume in pod["spec"]["volumes"].as_array_mut().into_iter().flatten() {
         // Else the kubelet would change the files' group and SELinux label under the running application.
         if let Some(claim) = volume.get_mut("persistentVolumeClaim") {

@@ -279,6 +279,12 @@ fn placement(original: &Value) -> Value {
     spec
 }
 
+/// The node selector term for the node of the pod that a source pod replaces.
+pub(crate) fn preferred_node(pod: &Value) -> Option<&Value> {
+    let affinity = &pod["spec"]["affinity"]["nodeAffinity"];
+    affinity["preferredDuringSchedulingIgnoredDuringExecution"][0].get("preference")
+}
+
 fn security(original: &Value) -> Value {
     let contexts = [
         &original["securityContext"],

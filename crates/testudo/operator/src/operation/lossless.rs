@@ -84,7 +84,9 @@ async fn read_source(
     let mut volumes = Vec::new();
     for claim in &contents.claims {
         let bound = &claim.spec.volume_name;
-        if !bound.is_empty() && !planner.was_copied(namespace(claim), name(claim)) {
+        let is_needed = (stage == Stage::BeforeStop && out.wanted)
+            || !planner.was_copied(namespace(claim), name(claim));
+        if !bound.is_empty() && is_needed {
             volumes.extend(remote.json(kinds::PERSISTENT_VOLUME, "").get(bound).await?);
         }
     }

@@ -75,6 +75,7 @@ impl TestudoRun {
             spec["dataSyncPolicy"] = json!("data-every-minute");
         }
         retry(|| self.user.create_instance(SHOP, spec.clone())).await?;
+        retry(|| self.user.share_mounts(SHOP)).await?;
         self.until("a status of the instance", || !self.instance().is_null())
             .await?;
         self.wait_briefly(|| self.instance()["fsmState"] == "Protected")

@@ -23,6 +23,7 @@ async fn protected_db() -> Result<CheckedUser> {
     let user = lab().await?;
     user.protect(&App::new("shop").stateful_set("db", 1), json!({}))
         .await?;
+    user.share_mounts("shop").await?;
     Ok(user)
 }
 
@@ -664,6 +665,7 @@ async fn a_source_pod_runs_before_the_stop_and_cannot_change_the_volume() -> Res
         {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "db"}}},
     ]}});
     user.protect(&app, json!({})).await?;
+    user.share_mounts("shop").await?;
     let name = in_stop(&user).await?;
     let pods = user.objects("east", "Pod", "shop");
     for early in ["last-sync-data-db-0", "last-sync-data-db-1"] {
@@ -686,9 +688,12 @@ async fn a_source_pod_that_cannot_run_beside_the_application_starts_after_the_st
     exclusive.manifest("StatefulSet", "db")["spec"]["volumeClaimTemplates"][0]["spec"]["accessModes"] =
         json!(["ReadWriteOncePod"]);
     let full = db().with(object("ResourceQuota", json!({"hard": {"pods": "1"}})));
-    for app in [exclusive, full] {
+    for (app, is_driver_known) in [(exclusive, true), (full, true), (db(), false)] {
         let user = lab().await?;
         user.protect(&app, json!({})).await?;
+        if is_driver_known {
+            user.share_mounts("shop").await?;
+        }
         let name = in_stop(&user).await?;
         assert!(!has_source_pod(&user).await?);
         let status = user.ended(&name).await?;
@@ -724,6 +729,7 @@ async fn a_source_pod_that_does_not_start_early_delays_the_stop_and_not_the_last
 async fn a_folder_that_kopia_skips_is_named_even_if_it_is_made_during_the_stop() -> Result<()> {
     let user = lab().await?;
     user.protect(&super::small_shop(), json!({})).await?;
+    user.share_mounts("shop").await?;
     let name = in_stop(&user).await?;
     let tag = "Signature: 8a477f597d28d172789f06886806bc55";
     let volume = user.volume("east", "shop", "web")?;
@@ -753,4 +759,44 @@ async fn a_search_that_does_not_end_is_named_and_does_not_keep_the_application_d
     assert!(text(&status["message"]).contains(why), "{status}");
     assert_eq!(lost(&user, "east", "west"), [] as [&str; 0]);
     until_no_source_pod(&user).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_source_pod_never_mounts_a_volume_in_use_on_another_node() -> Result<()> {
+    let user = protected_db().await?;
+    let pods = user.objects("east", "Pod", "shop");
+    let node = pods.get("db-0").await?["spec"]["nodeName"].take();
+    let taint = json!({"spec": {"taints": [{"key": "retiring", "effect": "NoSchedule"}]}});
+    let nodes = user.objects("east", "Node", "");
+    nodes.patch(text(&node), taint).await?;
+    let name = user.begin("shop", "failover", lossless()).await?;
+    reaches(&user, &name, "ScaleDownSource").await?;
+    until("the stop", async || {
+        let early = pods.get("last-sync-data-db-0").await?;
+        let is_running = user.places("shop") == ["east"];
+        assert!(!is_running || early["spec"]["nodeName"].is_null());
+        Ok(!is_running)
+    })
+    .await?;
+    assert_eq!(verdict(&user.ended(&name).await?), "True");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_whose_pod_is_evicted_begins_again() -> Result<()> {
+    let user = protected_db().await?;
+    let name = in_last_backup(&user, json!({})).await?;
+    user.apps("east").refuse_image("busybox:1.36", true);
+    hold_backups(&user, false);
+    let pods = || user.objects("east", "Pod", "shop");
+    let scanner = "scan-last-sync-data-db-0";
+    let waits = |pod: &Value| pod["status"]["containerStatuses"].is_array();
+    user.until_object(pods(), scanner, &waits).await?;
+    let pod = pods().get(scanner).await?;
+    let evicted = json!({"phase": "Failed", "reason": "Evicted"});
+    pods().patch_status(&pod, evicted).await?;
+    pass(1).await;
+    user.apps("east").refuse_image("busybox:1.36", false);
+    assert_eq!(verdict(&user.ended(&name).await?), "True");
+    Ok(())
 }
