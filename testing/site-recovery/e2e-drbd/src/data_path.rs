@@ -255,7 +255,8 @@ impl Pair<'_> {
     async fn in_sync(&mut self) -> anyhow::Result<f64> {
         let began = Instant::now();
         loop {
-            let state = self.primary("adm wait-sync; adm dstate").await?;
+            // wait-sync fails if an event arrives while it starts. The disks' states decide.
+            let state = self.primary("adm wait-sync || true; adm dstate").await?;
             if state.contains("UpToDate/UpToDate") {
                 return Ok(began.elapsed().as_secs_f64());
             }
