@@ -90,10 +90,10 @@ test("a run is not offered to a user who may not do all of its steps", async ({ 
   // As in docs/install/console.md.
   await lab.run(`
     kubectl -n dr-plans create role plan-sites --verb=get --resource=secrets --resource-name=east --resource-name=west
-    kubectl -n dr-plans create role plan-jobs --verb=create --resource=jobs
+    kubectl -n dr-plans create role plan-dns --verb=create,patch --resource=dnsendpoints
     kubectl create clusterrole plan-tests --verb=delete --resource=testfailovers,disasterdrills
     kubectl -n dr-plans create rolebinding plan-sites --role=plan-sites --user=${ON_CALL}
-    kubectl -n dr-plans create rolebinding plan-jobs --role=plan-jobs --user=${ON_CALL}
+    kubectl -n dr-plans create rolebinding plan-dns --role=plan-dns --user=${ON_CALL}
     kubectl create clusterrolebinding plan-tests --clusterrole=plan-tests --user=${ON_CALL}`);
   await expect(page.getByRole("button", { name: "Fail over", exact: true })).toBeEnabled();
 });
