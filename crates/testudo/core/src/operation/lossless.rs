@@ -1,7 +1,7 @@
 //! The lossless failover: a last sync between the stop of the source and the start of the target.
 //!
 //! Before the stop, the [`source_pods`] are planned from the running application, tried by dry run, and recorded. The step
-//! `Sync` creates those that have not [started early](super::early_start), and only then sets its trigger, so the backup is
+//! `Sync` creates those that have not started early (see `early_start`), and only then sets its trigger, so the backup is
 //! taken after the application's last pod has gone.
 //!
 //! The standby stays locked. The syncs answer this one trigger all the same, for as long as the condition `Lossless` is
