@@ -129,7 +129,14 @@ impl Drbd {
 
     pub(super) async fn lift_quorum(&self, name: String) -> Result<(), KernelError> {
         tracing::info!(resource = name, "turning quorum off");
-        let words = ["drbdsetup", "resource-options", &name, "--quorum=off"];
+        // With quorum off, DRBD 9.3.3 still holds a diskless Primary's writes while the minimum redundancy is not met.
+        let words = [
+            "drbdsetup",
+            "resource-options",
+            &name,
+            "--quorum=off",
+            "--quorum-minimum-redundancy=off",
+        ];
         self.runner.run(&name, &words).await.map(drop)
     }
 

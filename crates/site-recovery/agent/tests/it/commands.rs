@@ -249,7 +249,7 @@ async fn strict_mode_is_quorum_that_can_be_lifted_or_given_up() {
             "drbdsetup outdate 10",
             "drbdsetup del-peer r0 1",
             "drbdsetup resume-io 10",
-            "drbdsetup resource-options r0 --quorum=off",
+            "drbdsetup resource-options r0 --quorum=off --quorum-minimum-redundancy=off",
             "drbdsetup disconnect r0 1",
             "drbdsetup secondary r0 --force=yes"
         ]
