@@ -214,6 +214,12 @@ async fn check_verdict(
                     || expected != Verdict::Refuse
                     || pair.has(&[MovePrimary, MoveStandby])
             }
+            // Both go to west. Once the first has assigned the group to it, the second has nothing to wait for.
+            State::Refused(ref why)
+                if pair.first == RoleChange && why.contains("AlreadyActive") =>
+            {
+                true
+            }
             State::Refused(_) => expected == Verdict::Refuse,
             State::Running | State::Finishing | State::Done => {
                 matches!(expected, Verdict::Allow | Verdict::Preempt)
