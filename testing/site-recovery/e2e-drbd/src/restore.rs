@@ -11,6 +11,9 @@ use crate::strict::set_strict;
 
 /// The bytes in which the clone differs from the disk that it replaces.
 const DIFFERENCE: u64 = 256 << 10;
+/// DRBD compares and sends a whole request of its sync, which is at most this large.
+const REQUEST_BYTES: u64 = 1 << 20;
+const _: () = assert!(REQUEST_BYTES < DISK_BYTES);
 
 /// Begins and ends in sync, with east Primary and without strict mode.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Result<()> {
@@ -21,7 +24,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
     both_hold(east, west, 1, &other).await?;
     let sent = sent_bytes(east).await?;
     ensure!(
-        (DIFFERENCE..DISK_BYTES / 2).contains(&sent),
+        (DIFFERENCE..=REQUEST_BYTES).contains(&sent),
         "{sent} bytes were sent for {DIFFERENCE} that differ"
     );
     kept("restore: the peer gets a replaced disk, and only the blocks that differ are sent");
