@@ -12,10 +12,13 @@ ip address add 10.0.2.15/24 dev eth1 && ip link set eth1 up
 until [ -e /dev/vport*p1 ]; do sleep 0.1; done
 exec 3<>"$(echo /dev/vport*p1)"
 echo ready >&3
-# A command on each line. When the host hangs up this ends, the kernel panics, and QEMU ends too.
-while read -r command <&3; do
-    (eval "set -e; $command") </dev/null >/tmp/output 2>&1 3>&-
+answer() {
+    (eval "set -e; $1") </dev/null >/tmp/output 2>&1 3>&-
     code=$?
     cat /tmp/output >&3
     printf '\n@exit %s\n' $code >&3
-done
+}
+# A command on each line. One that hangs does not block those that collect the evidence. The loop has no children, because
+# the end of one would interrupt `read`. When the host hangs up this ends, the kernel panics, and QEMU ends too.
+(while read -r command <&3; do (answer "$command" &); done)
+exit
