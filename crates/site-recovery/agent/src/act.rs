@@ -126,6 +126,11 @@ pub(crate) async fn act(
             Step::SuspendIo(resource) => kernel.suspend_io(resource).await?,
             Step::ResumeIo(resource) => kernel.resume_io(resource).await?,
             Step::NewGeneration(resource) => kernel.new_generation(resource).await?,
+            Step::Detach(resource) => {
+                kernel.detach(resource).await?;
+                // Otherwise a Primary's disk is left detached.
+                memory.set_applied(resource, None);
+            }
             Step::Outdate(resource) => kernel.outdate(resource).await?,
             Step::DeleteConnection(resource) => kernel.delete_connection(resource).await?,
             Step::Verify(resource, step) => verify(agent, resource, *step).await?,

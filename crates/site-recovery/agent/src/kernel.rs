@@ -96,6 +96,9 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Begins a new data generation on a side without a connection (`drbdsetup new-current-uuid`).
     fn new_generation(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>>;
 
+    /// Detaches the disk by force, also while the command that attaches it hangs.
+    fn detach(&self, resource: &str) -> Done<'_>;
+
     /// Marks the disk of a Secondary without a connection as Outdated.
     fn outdate(&self, resource: &str) -> Done<'_>;
 

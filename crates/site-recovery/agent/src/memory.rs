@@ -52,7 +52,7 @@ impl Default for Memory {
 #[derive(Default)]
 struct Inner {
     applied: BTreeMap<String, Applied>,
-    drained_since: BTreeMap<String, Timestamp>,
+    stalled_since: BTreeMap<String, Timestamp>,
     /// With the UID of the resource.
     watches: BTreeMap<Key, (Option<String>, Watch)>,
     last_writes: BTreeMap<Key, Timestamp>,
@@ -166,7 +166,7 @@ impl Memory {
 
     pub(crate) fn set_applied(&self, name: &str, applied: Option<Applied>) {
         let mut inner = self.lock();
-        inner.drained_since.remove(name);
+        inner.stalled_since.remove(name);
         match applied {
             Some(applied) => inner.applied.insert(name.into(), applied),
             None => inner.applied.remove(name),
@@ -205,15 +205,15 @@ impl Memory {
         }
     }
 
-    /// Notes which of these resyncs have nothing left to send; since when each such one has not.
-    pub(crate) fn drained_since(
+    /// Notes which of these resources may be stalled, and gives since when.
+    pub(crate) fn stalled_since(
         &self,
         states: &[ResourceState],
         now: Timestamp,
     ) -> BTreeMap<String, Timestamp> {
-        let since = &mut self.lock().drained_since;
+        let since = &mut self.lock().stalled_since;
         for state in states {
-            if stalled::is_drained(state) {
+            if stalled::is_suspect(state) {
                 since.entry(state.name.clone()).or_insert(now);
             } else {
                 since.remove(&state.name);

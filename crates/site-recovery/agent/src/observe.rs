@@ -66,7 +66,7 @@ pub(crate) async fn observe(
         secret: None,
         volumes: Vec::new(),
         node_verifies: states.iter().any(|s| s.verifying),
-        drained_since: memory.drained_since(&states, now),
+        stalled_since: memory.stalled_since(&states, now),
         kernel: states
             .into_iter()
             .filter(|s| kernel_names.contains(&s.name))

@@ -282,6 +282,10 @@ impl Kernel for Host {
         self.drbd.on_device(resource.into(), verb).boxed()
     }
 
+    fn detach(&self, resource: &str) -> Done<'_> {
+        self.drbd.force_detach(resource.into()).boxed()
+    }
+
     fn outdate(&self, resource: &str) -> Done<'_> {
         self.drbd.on_device(resource.into(), "outdate").boxed()
     }

@@ -140,6 +140,15 @@ impl Drbd {
         self.runner.run(&name, &words).await.map(drop)
     }
 
+    pub(super) async fn force_detach(&self, name: String) -> Result<(), KernelError> {
+        tracing::warn!(resource = name, "detaching the disk by force");
+        let minor = self.state(&name).await?.minor.to_string();
+        // The attach that this ends may still hold the resource's turn.
+        let subject = format!("detach {name}");
+        let words = ["drbdsetup", "detach", &minor, "--force"];
+        self.runner.run(&subject, &words).await.map(drop)
+    }
+
     /// Runs a command of drbdsetup that takes a minor number.
     pub(super) async fn on_device(&self, name: String, verb: &str) -> Result<(), KernelError> {
         // A new look would let writes pass between `resume-io` and the `suspend-io` after it.

@@ -124,6 +124,9 @@ async fn a_command_that_hangs_is_killed_with_its_children_and_holds_up_its_own_r
     assert_eq!(host.secondary("r0").await, hung);
     assert_eq!(node.verbs(), ["primary"]);
     host.create_metadata(&node.config(1), false).await.unwrap();
+    // This is what ends an attach that hangs.
+    host.detach("r0").await.unwrap();
+    assert_eq!(node.calls().last().unwrap(), "drbdsetup detach 10 --force");
 
     node.send("release", "").await;
     let goes_on = async { while host.secondary("r0").await.is_err() {} };

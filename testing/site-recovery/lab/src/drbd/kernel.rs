@@ -307,6 +307,17 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn detach(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
+        let key = self.key(resource);
+        Box::pin(async move {
+            self.change(|state| {
+                state.resource(&key)?;
+                state.detach(&key, 0);
+                Ok(())
+            })
+        })
+    }
+
     fn outdate(&self, resource: &str) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
         Box::pin(async move { self.change(|state| state.outdate(&key)) })

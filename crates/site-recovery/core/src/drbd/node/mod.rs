@@ -170,6 +170,8 @@ pub enum Step {
     ResumeIo(String),
     /// Begin a new data generation, so that the next connection begins with a resync.
     NewGeneration(String),
+    /// Detach the disk at once, until the next `Adjust`.
+    Detach(String),
     /// Mark the disk as Outdated.
     Outdate(String),
     /// Delete the connection until the next `Adjust`. The peer then treats this side as one that has restarted.
@@ -215,7 +217,9 @@ pub fn kernel_name(resource: &DRBDResource, volume: &DRBDVolumeSpec) -> String {
 /// Decides what the agent does with one resource that is bound to its node.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut plan = Plan::default();
-    if leaves_node(&seen.resource) {
+    if stalled::abort_attach(seen, now, &mut plan) {
+        // Every other command would wait behind the attach.
+    } else if leaves_node(&seen.resource) {
         tear_down(seen, &mut plan);
     } else if !has_finalizer(&seen.resource) {
         plan.steps.push(Step::AddFinalizer);

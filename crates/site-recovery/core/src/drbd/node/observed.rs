@@ -62,9 +62,9 @@ pub struct Observed {
     /// What this process has configured before, by the kernel's name.
     #[serde(default)]
     pub applied: BTreeMap<String, Applied>,
-    /// Since when each of the kernel's resources has been [`super::stalled::is_drained`] at every look.
+    /// Since when each of the kernel's resources has been [`super::stalled::is_suspect`] at every look.
     #[serde(default)]
-    pub drained_since: BTreeMap<String, Timestamp>,
+    pub stalled_since: BTreeMap<String, Timestamp>,
     /// Whether any disk of this node is being verified.
     #[serde(default)]
     pub node_verifies: bool,

@@ -527,16 +527,16 @@ proptest! {
 fn a_resync_that_stands_at_its_end_is_reconnected_after_a_while() {
     let mut seen = base();
     let disk = state(&mut seen);
-    assert!(!stalled::is_drained(disk));
+    assert!(!stalled::is_suspect(disk));
     (disk.replication_state, disk.peer_disk_state) =
         (ReplicationState::SyncSource, DiskState::Inconsistent);
-    assert!(stalled::is_drained(disk));
-    assert!(!stalled::is_drained(&ResourceState {
+    assert!(stalled::is_suspect(disk));
+    assert!(!stalled::is_suspect(&ResourceState {
         out_of_sync_bytes: 4096,
         ..disk.clone()
     }));
     let name = disk.name.clone();
-    seen.drained_since.insert(name, now());
+    seen.stalled_since.insert(name, now());
 
     let early = decide(&seen, now() + SignedDuration::from_secs(29));
     assert_eq!(early.steps, []);
@@ -548,6 +548,26 @@ fn a_resync_that_stands_at_its_end_is_reconnected_after_a_while() {
         matches!(late.steps[..], [Step::Disconnect(_), Step::Adjust(_)]),
         "{late:?}"
     );
+}
+
+#[test]
+fn a_disk_that_stays_negotiating_is_detached_before_anything_else() {
+    let mut seen = base();
+    let disk = state(&mut seen);
+    disk.disk_state = DiskState::Negotiating;
+    assert!(stalled::is_suspect(disk));
+    let name = disk.name.clone();
+    seen.stalled_since.insert(name.clone(), now());
+
+    let early = decide(&seen, now() + SignedDuration::from_secs(4));
+    assert_eq!((early.steps, early.warning), (vec![], None));
+    assert_eq!(early.requeue, Some(Duration::from_secs(1)));
+    for deleted in [None, Some(Time(now()))] {
+        seen.resource.metadata.deletion_timestamp = deleted;
+        let late = decide(&seen, now() + SignedDuration::from_secs(5));
+        assert_eq!(late.warning.unwrap().reason, "AttachStalled");
+        assert_eq!(late.steps, [Step::Detach(name.clone())]);
+    }
 }
 
 /// A standby with two disks. In each letter of `disks`, `c` is connected and `-` is not.
