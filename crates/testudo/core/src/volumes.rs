@@ -1,11 +1,23 @@
 //! The entries of `status.volumes`, which restores, syncs and operations all report on.
 
+use farshore_common::projection::Pod;
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::velero::HookStatus;
 use farshore_velero::errors;
 
 /// Start of the name of a pod that mounts PVCs for a last sync.
 pub(crate) const LAST_SYNC_POD: &str = "last-sync-";
+/// The container that searches volumes for what Kopia skips.
+pub(crate) const SCAN_CONTAINER: &str = "testudo-scan";
+
+/// What a pod's search has found, if it has ended: a line for each volume with a finding.
+pub(crate) fn scan_report(pod: &Pod) -> Option<&str> {
+    let status = pod
+        .container_statuses()
+        .find(|it| it.name == SCAN_CONTAINER)?;
+    let ended = status.state.terminated.as_ref()?;
+    (ended.exit_code == 0).then(|| ended.message.trim())
+}
 
 /// The entry of a PVC.
 pub(crate) fn entry<'a>(all: &'a [Volume], namespace: &str, pvc: &str) -> Option<&'a Volume> {

@@ -2,7 +2,6 @@
 //! source can tell. As a source pod's init container, its report reaches the restore in the backup, in the pod's status.
 
 use farshore_common::object::{items, label, name, namespace, text};
-use farshore_common::projection::Pod;
 use farshore_common::{Problem, words};
 use farshore_testudo_api::velero::RestoreSpec;
 use serde_json::{Value, json};
@@ -11,9 +10,8 @@ use super::plan::{Plan, mapped};
 use super::prune::compact;
 use crate::kinds::POD;
 use crate::sync::last;
-use crate::volumes::{LAST_SYNC_POD, claim_name};
+use crate::volumes::{LAST_SYNC_POD, SCAN_CONTAINER, claim_name};
 
-pub(crate) const NAME: &str = "testudo-scan";
 /// The time for all volumes of a pod. The application may be down meanwhile.
 const SECONDS: usize = 60;
 
@@ -24,12 +22,12 @@ pub(crate) fn container(main: &Value) -> Value {
     let seconds = SECONDS.div_ceil(mounts.len().max(1)).to_string();
     let script = compact(include_str!("scan.sh"));
     let mut scan = main.clone();
-    scan["name"] = NAME.into();
+    scan["name"] = SCAN_CONTAINER.into();
     scan["command"] = json!([
         "sh",
         "-c",
         script,
-        NAME,
+        SCAN_CONTAINER,
         "/volumes",
         seconds,
         "/dev/termination-log"
@@ -41,13 +39,6 @@ pub(crate) fn container(main: &Value) -> Value {
 /// Whether a pod of a backup is one that Testudo has started for a last sync.
 pub(super) fn is_of_last_sync(pod: &Value) -> bool {
     name(pod).starts_with(LAST_SYNC_POD) && !label(pod, last::LABEL).is_empty()
-}
-
-/// What a pod's search has found, if it has ended: a line for each volume with a finding.
-pub(crate) fn report(pod: &Pod) -> Option<&str> {
-    let status = pod.container_statuses().find(|it| it.name == NAME)?;
-    let ended = status.state.terminated.as_ref()?;
-    (ended.exit_code == 0).then(|| ended.message.trim())
 }
 
 /// The PVCs of which Kopia skips a part, and those that could not be searched.
@@ -87,7 +78,8 @@ pub(crate) fn cannot_tell(claims: &[String]) -> String {
 pub(super) fn ignored_files(template: &RestoreSpec, plan: &Plan) -> Option<String> {
     let mut findings = Findings::default();
     for pod in plan.contents.of(POD) {
-        let status = items(&pod["status"]["initContainerStatuses"]).find(|it| it["name"] == NAME);
+        let status =
+            items(&pod["status"]["initContainerStatuses"]).find(|it| it["name"] == SCAN_CONTAINER);
         let report = status.map_or("", |it| text(&it["state"]["terminated"]["message"]));
         for volume in plan.volumes_through(pod, mapped(template, namespace(pod))) {
             let mounted_as = volume.volume.as_deref().unwrap_or_default();

@@ -7,7 +7,7 @@ use farshore_common::projection::Pod;
 use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
 
-use crate::app_restore::scan;
+use crate::volumes::scan_report;
 
 /// A pod that Testudo may delete: usually one through which a restore writes.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +40,7 @@ impl TrafficlessPod {
             deletion_time: deletion_time(pod),
             only_reads: pod.claims().all(|(_, it)| it.read_only == Some(true)),
             has_finished: has_finished(pod),
-            scan_report: scan::report(pod).map(Into::into),
+            scan_report: scan_report(pod).map(Into::into),
         }
     }
 }

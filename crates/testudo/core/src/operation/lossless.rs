@@ -31,7 +31,6 @@ use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
 use super::{Action, deadline, step_at_work};
-use crate::app_restore::scan;
 use crate::application::TrafficlessPod;
 use crate::instance::SyncView;
 use crate::kinds::POD;
@@ -39,7 +38,7 @@ use crate::queue;
 use crate::sync::source_pod::obstacle;
 use crate::sync::{downtime, last};
 use crate::velero_install::grant;
-use crate::volumes::entry;
+use crate::volumes::{SCAN_CONTAINER, entry, scan_report};
 
 /// How long a probe may fail to pull its image.
 const PULL_LIMIT: Duration = Duration::from_secs(30);
@@ -632,7 +631,7 @@ impl<'a> Step<'a> {
         let pods = source.contents.pods.iter().map(|pod| &**pod);
         let own = pods.filter(|pod| label(pod, OPERATION) == planner.operation);
         let findings = own.filter_map(|pod| {
-            let report = scan::report(pod)?;
+            let report = scan_report(pod)?;
             (!report.is_empty()).then(|| format!("pod {} reports {report:?}", path(pod)))
         });
         Ok(findings.collect())
@@ -755,7 +754,9 @@ impl<'a> Step<'a> {
 
 /// Whether our own image is at fault, and not that of an injected init container.
 fn cannot_pull(pod: &Pod) -> bool {
-    let own = pod.container_statuses().filter(|it| it.name == scan::NAME);
+    let own = pod
+        .container_statuses()
+        .filter(|it| it.name == SCAN_CONTAINER);
     own.chain(pod.status.container_statuses.first())
         .any(|it| it.cannot_pull())
 }
