@@ -132,6 +132,13 @@ impl Ended {
         self.output.status.code()
     }
 
+    /// The lock file that drbdsetup found taken. Its folder depends on the version and the build of drbd-utils.
+    pub(super) fn held_lock(&self) -> Option<&str> {
+        let said = std::str::from_utf8(&self.output.stderr).ok()?;
+        let (_, rest) = said.split_once("lock on ")?;
+        rest.split_once(" currently held").map(|(file, _)| file)
+    }
+
     /// As [`Self::success`], for output that is not text.
     pub(super) fn bytes(mut self, subject: &str) -> Result<Vec<u8>, KernelError> {
         let printed = std::mem::take(&mut self.output.stdout);

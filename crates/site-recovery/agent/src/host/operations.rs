@@ -146,6 +146,14 @@ impl Drbd {
         // The attach that this ends may still hold the resource's turn.
         let subject = format!("detach {name}");
         let words = ["drbdsetup", "detach", &minor, "--force"];
+        let ended = self.runner.attempt(&subject, &words, &[]).await?;
+        let Some(lock) = ended.held_lock() else {
+            return ended.success(&name).map(drop);
+        };
+        // Its drbdsetup also holds the device's lock file. It cannot be killed, and does nothing but wait for the state to change.
+        let lock = self.options.root.join(lock.trim_start_matches('/'));
+        std::fs::remove_file(&lock)
+            .map_err(|e| KernelError::Other(format!("removing {}: {e}", lock.display())))?;
         self.runner.run(&subject, &words).await.map(drop)
     }
 

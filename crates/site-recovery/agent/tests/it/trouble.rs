@@ -124,7 +124,12 @@ async fn a_command_that_hangs_is_killed_with_its_children_and_holds_up_its_own_r
     assert_eq!(host.secondary("r0").await, hung);
     assert_eq!(node.verbs(), ["primary"]);
     host.create_metadata(&node.config(1), false).await.unwrap();
-    // This is what ends an attach that hangs.
+    // This is what ends an attach that hangs, whose drbdsetup holds the device's lock file.
+    node.write("var/lock/drbd-147-10", "");
+    node.write(
+        "on-detach",
+        "[ ! -e var/lock/drbd-147-10 ] || { echo 'lock on /var/lock/drbd-147-10 currently held by pid:9' >&2; exit 20; }",
+    );
     host.detach("r0").await.unwrap();
     assert_eq!(node.calls().last().unwrap(), "drbdsetup detach 10 --force");
 
