@@ -114,9 +114,19 @@ async fn standby_reboots(east: &Site<'_>, west: &Site<'_>) -> Result<()> {
         "write {last} was acknowledged, and west has {found:?}"
     );
     west.restart().await?;
-    reports(east, SUSPENDED, "a disk on west needs a resync").await?;
+    // The held write blocks the resync, unless DRBD loses the connection again and has nothing left to send on the next one.
+    east.until("reports a resync that waits, or its end", |status| {
+        conditions::get(&status.conditions, STRICT_MODE).is_some_and(|c| {
+            c.reason == "Enforced" || c.message.contains("a disk on west needs a resync")
+        })
+    })
+    .await?;
     let now = acknowledged(east, 0).await?;
-    ensure!(now == last, "write {now} was acknowledged, after {last}");
+    let states = east.run("drbdsetup status").await?;
+    ensure!(
+        now == last || states.matches("peer-disk:UpToDate").count() == 2,
+        "write {now} was acknowledged, after {last}, in this state:\n{states}"
+    );
     allow_resync(east, west).await
 }
 
