@@ -7,6 +7,8 @@ use farshore_velero::errors;
 
 /// Start of the name of a pod that mounts PVCs for a last sync.
 pub(crate) const LAST_SYNC_POD: &str = "last-sync-";
+/// Label of such a pod: the name of its instance.
+pub(crate) const LAST_SYNC_LABEL: &str = "testudo.softcdata.com/last-sync";
 /// The container that searches volumes for what Kopia skips.
 pub(crate) const SCAN_CONTAINER: &str = "testudo-scan";
 

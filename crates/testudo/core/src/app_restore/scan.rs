@@ -9,8 +9,7 @@ use serde_json::{Value, json};
 use super::plan::{Plan, mapped};
 use super::prune::compact;
 use crate::kinds::POD;
-use crate::sync::last;
-use crate::volumes::{LAST_SYNC_POD, SCAN_CONTAINER, claim_name};
+use crate::volumes::{LAST_SYNC_LABEL, LAST_SYNC_POD, SCAN_CONTAINER, claim_name};
 
 /// The time for all volumes of a pod. The application may be down meanwhile.
 const SECONDS: usize = 60;
@@ -38,7 +37,7 @@ pub(crate) fn container(main: &Value) -> Value {
 
 /// Whether a pod of a backup is one that Testudo has started for a last sync.
 pub(super) fn is_of_last_sync(pod: &Value) -> bool {
-    name(pod).starts_with(LAST_SYNC_POD) && !label(pod, last::LABEL).is_empty()
+    name(pod).starts_with(LAST_SYNC_POD) && !label(pod, LAST_SYNC_LABEL).is_empty()
 }
 
 /// The PVCs of which Kopia skips a part, and those that could not be searched.

@@ -18,10 +18,8 @@ use sha2::{Digest, Sha256};
 use crate::app_restore::Plan;
 use crate::kinds::POD;
 use crate::selectors::require;
-use crate::volumes::LAST_SYNC_POD;
+use crate::volumes::{LAST_SYNC_LABEL, LAST_SYNC_POD};
 
-/// Label of a source pod: the name of its instance.
-pub const LABEL: &str = "testudo.softcdata.com/last-sync";
 /// Start of the name of a source pod whose PVCs no pod of the application had mounted.
 pub(crate) const IDLE: &str = "last-sync-idle-";
 /// The same in a sync of live files.
@@ -37,7 +35,7 @@ pub fn run(instance: &str) -> String {
 
 /// Whether it is a source pod of this instance.
 pub(crate) fn is_source_pod(pod: &Pod, instance: &str) -> bool {
-    label(pod, LABEL) == names::label(instance)
+    label(pod, LAST_SYNC_LABEL) == names::label(instance)
 }
 
 /// Whether only a source pod has mounted this PVC. Runs without those are expected to find it without a pod.
@@ -76,7 +74,10 @@ pub(super) fn select_source_pods(backup: &mut BackupSpec, instance: &str) {
         .take_if(|own| *own != LabelSelector::default());
     if let Some(own) = own {
         let pods = LabelSelector {
-            match_labels: Some(BTreeMap::from([(LABEL.into(), names::label(instance))])),
+            match_labels: Some(BTreeMap::from([(
+                LAST_SYNC_LABEL.into(),
+                names::label(instance),
+            )])),
             match_expressions: None,
         };
         backup.or_label_selectors = vec![own, pods];
@@ -86,9 +87,12 @@ pub(super) fn select_source_pods(backup: &mut BackupSpec, instance: &str) {
 /// Makes a restore's modifier rules and hooks select each source pod as they would the pod that it replaces.
 /// Only label selectors are adapted, and not in a drill. A rule by name, `matches` or a wildcard resource misses these pods.
 pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
-    let has_none = (plan.contents.of(POD).iter()).all(|pod| label(pod, LABEL).is_empty());
+    let has_none = (plan.contents.of(POD).iter()).all(|pod| label(pod, LAST_SYNC_LABEL).is_empty());
     // Release 0.1.0 stored the adapted spec.
-    if restore.standby.is_none() || has_none || json!(*restore).to_string().contains(LABEL) {
+    if restore.standby.is_none()
+        || has_none
+        || json!(*restore).to_string().contains(LAST_SYNC_LABEL)
+    {
         return;
     }
     let rules = std::mem::take(&mut restore.resource_modifier_rules);
@@ -133,7 +137,7 @@ fn split(selector: &LabelSelector) -> [LabelSelector; 2] {
         expression.key = renamed(&expression.key);
     }
     [(sources, "Exists"), (selector.clone(), "DoesNotExist")].map(|(mut selector, operator)| {
-        require(&mut selector, LABEL, operator, &[]);
+        require(&mut selector, LAST_SYNC_LABEL, operator, &[]);
         selector
     })
 }
@@ -149,7 +153,7 @@ mod tests {
         let pods = |app: &str| {
             [
                 json!({"app": app}),
-                json!({renamed("app"): app, LABEL: "shop"}),
+                json!({renamed("app"): app, LAST_SYNC_LABEL: "shop"}),
             ]
             .map(|labels| json!({"metadata": {"labels": labels}}))
         };

@@ -32,7 +32,7 @@ use crate::application::{TrafficlessPod, excludes, mounts, names_claim};
 use crate::kinds::POD;
 use crate::readiness::Fault;
 use crate::selectors::require;
-use crate::volumes::entry;
+use crate::volumes::{LAST_SYNC_LABEL, entry};
 
 /// How long a backup waits for the pods of idle PVCs. It then goes on without them.
 const START_LIMIT: Duration = Duration::from_mins(1);
@@ -345,7 +345,7 @@ fn spare_source_pods(template: &mut BackupSpec) {
     for hook in hooks.into_iter().flatten().filter(|it| it.is_object()) {
         if let Ok(selector) = Option::<LabelSelector>::deserialize(&hook["labelSelector"]) {
             let mut selector = selector.unwrap_or_default();
-            require(&mut selector, last::LABEL, "DoesNotExist", &[]);
+            require(&mut selector, LAST_SYNC_LABEL, "DoesNotExist", &[]);
             hook["labelSelector"] = json!(selector);
         }
     }

@@ -19,6 +19,7 @@ use crate::app_restore::{scan, skeleton};
 use crate::application::{EXCLUDED_VOLUMES, excludes};
 use crate::kinds;
 use crate::modifiers::{NOBODY, lacks_user, without_data};
+use crate::volumes::LAST_SYNC_LABEL;
 
 pub(crate) const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
@@ -146,7 +147,7 @@ fn labels_of(original: &Value, instance: &str) -> Value {
     let mut all = json!({
         labels::TRAFFICLESS: "true",
         labels::TRAFFICLESS_RUN: last::run(instance),
-        last::LABEL: names::label(instance),
+        LAST_SYNC_LABEL: names::label(instance),
         "sidecar.istio.io/inject": "false",
     });
     let own = original["metadata"]["labels"].as_object();
