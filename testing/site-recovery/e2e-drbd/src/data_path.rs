@@ -33,6 +33,8 @@ const DEVICE: &str = "/dev/drbd1000";
 const SYNC_LIMIT: Duration = Duration::from_secs(300);
 /// Each file is measured so often, in turns.
 const ROUNDS: usize = 5;
+/// A sync's time varies by a quarter from one round to the next, which is more than the files differ.
+const SYNC_ROUNDS: usize = 11;
 /// QEMU holds each side's packets back for up to this long, which makes it the mean round trip.
 const DELAY_MICROS: u32 = 5000;
 
@@ -66,7 +68,7 @@ const VARIED: [Tuning; 5] = [
 ];
 
 /// The parts that can run by themselves.
-pub const PARTS: [&str; 4] = ["syncs", "writes", "tls", "settings"];
+pub const PARTS: [&str; 5] = ["syncs", "latency", "writes", "tls", "settings"];
 
 type Figure = (&'static str, f64);
 
@@ -88,9 +90,7 @@ pub async fn run(image: &Image, only: &[String]) -> anyhow::Result<()> {
         );
         parts.retain(|part| *part != "tls");
     }
-    println!(
-        "{series:?}: median (least to most) of {ROUNDS} rounds, and its ratio to the last line's."
-    );
+    println!("{series:?}: median (least to most) of the rounds, and its ratio to the last line's.");
     for part in &parts {
         compare(&mut pair, series, part).await?;
     }
@@ -108,20 +108,17 @@ async fn compare(pair: &mut Pair<'_>, series: Series, part: &str) -> anyhow::Res
     } else {
         &COMPARED
     };
+    let rounds = if part == "syncs" { SYNC_ROUNDS } else { ROUNDS };
     let mut results = BTreeMap::<&str, Vec<Vec<f64>>>::new();
-    for round in 0..ROUNDS {
+    for round in 0..rounds {
         // None is always the first: emulation gets faster as QEMU translates more.
         for turn in 0..tunings.len() {
             let index = (turn + round) % tunings.len();
             let file = |disk| file(series, disk, part == "tls", &tunings[index]);
             let figures = match part {
                 "writes" | "tls" => pair.write(&file("/dev/vdb")?).await?.into(),
-                "settings" => pair.sync(&file("/dev/vda")?).await?,
-                _ => {
-                    let mut figures = pair.sync(&file("/dev/vda")?).await?;
-                    figures.push(pair.write_during_sync(&file("/dev/vda")?).await?);
-                    figures
-                }
+                "latency" => vec![pair.write_during_sync(&file("/dev/vda")?).await?],
+                _ => pair.sync(&file("/dev/vda")?).await?,
             };
             eprintln!("{}: {figures:.2?}", tunings[index].0);
             for (measure, value) in figures {
@@ -135,9 +132,9 @@ async fn compare(pair: &mut Pair<'_>, series: Series, part: &str) -> anyhow::Res
     }
     for (measure, mut rows) in results {
         rows.iter_mut().for_each(|all| all.sort_by(f64::total_cmp));
-        let reference = rows[tunings.len() - 1][ROUNDS / 2];
+        let reference = rows[tunings.len() - 1][rounds / 2];
         for ((tuning, _), all) in tunings.iter().zip(&rows) {
-            let (median, least, most) = (all[ROUNDS / 2], all[0], all[ROUNDS - 1]);
+            let (median, least, most) = (all[rounds / 2], all[0], all[rounds - 1]);
             let ratio = median / reference;
             println!(
                 "{part:<10}{measure:<40}{tuning:<24}{median:.2} ({least:.2} to {most:.2})  {ratio:.2}"
