@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 pub struct Point {
     /// Its name, unique within the workload.
     pub name: String,
-    /// When it was begun.
+    /// When its data began to be taken. A point of production has every write from before this time.
     pub time: Time,
-    /// It holds no write from after this time. By default, `time`.
+    /// It holds no write from after this time, which the tools show as its time. By default, `time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
     /// Why it was taken.
@@ -52,7 +52,8 @@ impl Point {
         }
     }
 
-    /// The time after which it holds no write.
+    /// The time after which it holds no write. This is the time to show: users choose a point to get behind some damage.
+    /// What a restore discards counts from `time`.
     pub fn end(&self) -> Timestamp {
         self.completed_at.as_ref().unwrap_or(&self.time).0
     }
