@@ -153,7 +153,9 @@
   perSite: true
   resources: [resourcequotas, limitranges]
 - resources: [rolebindings.rbac.authorization.k8s.io]
-  generated: ["system:deployers", "system:image-builders", "system:image-pullers"]
+  generated: ["system:deployers", "system:image-builders", "system:image-pullers", site-recovery-agent, site-recovery-workload-manager]
+- resources: [roles.rbac.authorization.k8s.io]
+  generated: [site-recovery-agent, site-recovery-workload-manager]
 
 - class: object
   resources:
