@@ -6,12 +6,13 @@ use farshore_chart::record::Record;
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{label, namespace_of};
 use farshore_lab::recording::Recording;
-use farshore_lab::topology::SITES;
+use farshore_lab::topology::{CLUSTERS, SITES};
 use farshore_lab::upgrade::{recorded, restart_operators_on, states};
 use farshore_ramen_lab::Transport;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use crate::dns::external_dns;
 use crate::hub::{self, Release};
 use crate::{CombinedLab, Engines, Options, plans};
 
@@ -83,6 +84,10 @@ async fn resume(state: &Recording) -> Result<CombinedLab> {
     let options = LabOptions::resuming(state)?;
     let lab = CombinedLab::start(options, Engines::ALL, own, CancellationToken::new()).await?;
     lab.lab.processes.add([plans::program(&lab.dns)]);
+    external_dns::resume(state, &lab.dns);
+    for cluster in CLUSTERS {
+        external_dns::start(&lab.lab, cluster, &lab.dns).await?;
+    }
     let values = json!({ "config": lab.ramen_user()?.ramen.config, "directAccess": true });
     for site in SITES {
         lab.lab.apply_all(site, plans::ACCESS).await?;

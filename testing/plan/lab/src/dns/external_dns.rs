@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{items, name_of, namespace_of, text};
+use farshore_lab::recording::Recording;
 use farshore_lab::simulators::{Requeue, Sim, crds, drive};
 use serde_json::{Value, json};
 
@@ -26,6 +27,13 @@ pub async fn start(lab: &Lab, cluster: &str, zone: &Zone) -> Result<()> {
         sync(sim, zone.clone())
     });
     Ok(())
+}
+
+/// A recording lacks the zone, so this publishes the recorded DNSEndpoints again.
+pub fn resume(state: &Recording, zone: &Zone) {
+    for (.., object) in state.objects_of(&[KIND]) {
+        publish_all(zone, object);
+    }
 }
 
 /// It has only the fields that plans use, so the API server refuses a misspelled one.
@@ -56,12 +64,16 @@ async fn sync(sim: Arc<Sim>, zone: Zone) -> Requeue {
             let objects = sim.objects(KIND, namespace_of(&object));
             objects.merge_status(name_of(&object), status).await?;
         }
-        let resource = format!("crd/{}/{}", namespace_of(&object), name_of(&object));
-        for endpoint in items(&object["spec"]["endpoints"]) {
-            publish(&mut zone.state(), endpoint, &resource);
-        }
+        publish_all(&zone, &object);
     }
     Ok(Some(INTERVAL - DELAY))
+}
+
+fn publish_all(zone: &Zone, object: &Value) {
+    let resource = format!("crd/{}/{}", namespace_of(object), name_of(object));
+    for endpoint in items(&object["spec"]["endpoints"]) {
+        publish(&mut zone.state(), endpoint, &resource);
+    }
 }
 
 fn owner_key(name: &str, type_: &str) -> (String, String) {

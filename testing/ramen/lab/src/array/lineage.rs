@@ -4,9 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::Result;
+use farshore_lab::objects::items;
+use farshore_lab::recording::parse;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Array;
+use super::recorded::site;
 use super::volume::Volume;
 use crate::Records;
 
@@ -35,7 +40,8 @@ struct Lineage {
     replicas: Vec<(&'static str, Instant, Records)>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Contents {
     origin: String,
     records: Records,
@@ -53,6 +59,49 @@ pub(crate) struct Connection {
 }
 
 impl Copying {
+    /// For a recording. A transfer that runs will begin again.
+    pub fn dump(&self) -> Value {
+        let lineages = self.lineages.iter().map(|(origin, lineage)| {
+            let replicas = lineage.replicas.iter();
+            let entry = json!({
+                "home": lineage.home, "nextRecord": lineage.next_record, "acknowledged": lineage.acknowledged,
+                "replicas": Vec::from_iter(replicas.map(|(site, _, records)| (site, records))),
+            });
+            (origin, entry)
+        });
+        json!({
+            "lineages": Vec::from_iter(lineages),
+            "snapshots": Vec::from_iter(&self.snapshots),
+            "movers": Vec::from_iter(&self.movers),
+        })
+    }
+
+    pub fn load(entry: &Value) -> Result<Self> {
+        let mut copying = Self::default();
+        for (origin, entry) in parse::<Vec<(String, Value)>>(&entry["lineages"])? {
+            let mut replicas = Vec::new();
+            for replica in items(&entry["replicas"]) {
+                replicas.push((site(&replica[0]), Instant::now(), parse(&replica[1])?));
+            }
+            let lineage = Lineage {
+                home: parse(&entry["home"])?,
+                next_record: parse(&entry["nextRecord"])?,
+                acknowledged: parse(&entry["acknowledged"])?,
+                replicas,
+            };
+            copying.lineages.insert(origin, lineage);
+        }
+        for snapshot in items(&entry["snapshots"]) {
+            let key = (site(&snapshot[0][0]), parse(&snapshot[0][1])?);
+            copying.snapshots.insert(key, parse(&snapshot[1])?);
+        }
+        for mover in items(&entry["movers"]) {
+            let key = (site(&mover[0][0]), parse(&mover[0][1])?);
+            copying.movers.insert(key, parse(&mover[1])?);
+        }
+        Ok(copying)
+    }
+
     fn snapshot(&self, site: &'static str, uid: &str) -> Option<&Contents> {
         let contents = self.snapshots.get(&(site, uid.to_owned()));
         contents.filter(|it| !it.is_deleted)

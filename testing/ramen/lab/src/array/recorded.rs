@@ -7,12 +7,13 @@ use farshore_lab::objects::{items, text};
 use farshore_lab::recording::parse;
 use serde_json::{Value, json};
 
+use super::lineage::Copying;
 use super::volume::{BOTH, Replica, Volume};
 use super::{Array, Start, Writer};
 use crate::SITES;
 
 impl Array {
-    /// The entries `volumes/<handle>`, `pods/<uid>` and `starts/<number>`. A resync that waits will wait again.
+    /// The entries `volumes/<handle>`, `pods/<uid>`, `starts/<number>` and `copying`. A resync that waits will wait again.
     pub(crate) fn dump(&self) -> BTreeMap<String, Value> {
         let (state, mut dump) = (self.state(), BTreeMap::new());
         for (handle, volume) in &state.volumes {
@@ -21,6 +22,7 @@ impl Array {
                 "copies": Vec::from_iter(copies.map(|(site, copy)| (site, copy.role, &copy.records))),
                 "lun": volume.lun, "nextRecord": volume.next_record, "home": volume.home, "visited": volume.visited,
                 "acknowledged": volume.acknowledged, "replicated": volume.replicated,
+                "origin": volume.origin, "torn": volume.is_torn, "testNamespace": volume.test_namespace,
             });
             dump.insert(format!("volumes/{handle}"), entry);
         }
@@ -34,10 +36,11 @@ impl Array {
             let entry = json!({
                 "site": start.site, "namespace": start.namespace, "app": start.app, "claim": start.claim,
                 "handle": start.handle, "found": start.found, "acknowledged": start.acknowledged,
-                "replicated": start.replicated,
+                "replicated": start.replicated, "origin": start.origin,
             });
             dump.insert(format!("starts/{number:04}"), entry);
         }
+        dump.insert("copying".into(), state.copying.dump());
         dump
     }
 
@@ -67,11 +70,12 @@ impl Array {
                     app: string("app"),
                     claim: string("claim"),
                     handle: string("handle"),
-                    origin: string("handle"),
+                    origin: text(entry.get("origin").unwrap_or(&entry["handle"])).into(),
                     found: parse(&entry["found"])?,
                     acknowledged: parse(&entry["acknowledged"])?,
                     replicated: parse(&entry["replicated"])?,
                 }),
+                None if *key == "copying" => state.copying = Copying::load(entry)?,
                 _ => bail!("the recording has an unknown entry array/{key}"),
             }
         }
@@ -79,7 +83,7 @@ impl Array {
     }
 }
 
-fn site(name: &Value) -> &'static str {
+pub(super) fn site(name: &Value) -> &'static str {
     let mut all = SITES.into_iter().chain([BOTH]);
     all.find(|site| name == site).unwrap_or_default()
 }
@@ -102,6 +106,9 @@ fn volume(entry: &Value) -> Result<Volume> {
         visited: items(&entry["visited"]).map(site).collect(),
         acknowledged: parse(&entry["acknowledged"])?,
         replicated: parse(&entry["replicated"])?,
+        origin: parse(&entry["origin"])?,
+        is_torn: entry["torn"] == true,
+        test_namespace: parse(&entry["testNamespace"])?,
         ..Volume::default()
     })
 }

@@ -125,6 +125,7 @@ impl Oracle {
         let resumed = lab.record_if_resumed()?;
         // Each kind comes after those that it is checked against.
         let kinds = [
+            "Namespace",
             PV,
             PVC,
             "Pod",

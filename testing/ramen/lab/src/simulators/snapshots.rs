@@ -79,6 +79,11 @@ impl Simulator for Controller {
 impl Controller {
     async fn snapshot(&mut self, snapshot: &Value) -> Again {
         if has_ended(snapshot) {
+            // A resumed lab has snapshots that this controller did not cut.
+            if let Some(size) = snapshot["status"].get("restoreSize") {
+                let cut = self.cuts.entry(uid_of(snapshot).into());
+                cut.or_insert_with(|| (Instant::now(), size.clone()));
+            }
             return Ok(None);
         }
         if snapshot["spec"]["source"]["volumeSnapshotContentName"].is_string() {

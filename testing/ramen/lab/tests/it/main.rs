@@ -5,4 +5,5 @@
 mod ramen;
 mod upgrade {
     mod ramen;
+    mod volsync;
 }

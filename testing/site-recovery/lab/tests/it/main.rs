@@ -14,8 +14,10 @@ mod scenarios;
 mod simulators;
 mod slow;
 mod upgrade {
+    mod deleted_vm;
     #[cfg(target_os = "linux")]
     mod node;
     mod points;
     mod site_recovery;
+    mod witness;
 }

@@ -25,18 +25,18 @@ use tokio_util::sync::CancellationToken;
 use super::site_recovery::{generations, upgrade_chart};
 
 const STORY: &str = "site-recovery-points";
-const GROUP: &str = "hub/api/protectiongroups.siterecovery.trilio.io/dr-metro/shop";
+pub(super) const GROUP: &str = "hub/api/protectiongroups.siterecovery.trilio.io/dr-metro/shop";
 const POLL: (Duration, Duration) = (Duration::from_millis(200), TIMEOUT);
 /// Blocks that the guest leaves alone.
 const FILE: Range<u64> = 2000..2100;
-const GOOD: u8 = 1;
-const DAMAGED: u8 = 2;
+pub(super) const GOOD: u8 = 1;
+pub(super) const DAMAGED: u8 = 2;
 
-fn vm() -> Vm {
+pub(super) fn vm() -> Vm {
     Vm::new("shop", "db01", 2, 32)
 }
 
-fn points_of(group: &Value) -> Vec<&str> {
+pub(super) fn points_of(group: &Value) -> Vec<&str> {
     let all = items(&group["status"]["recoveryPoints"]);
     all.map(|point| text(&point["name"])).collect()
 }
@@ -157,11 +157,13 @@ async fn upgraded(before: &Recording) -> Result<SiteRecoveryLab> {
     let (was, is) = (points_of(before.get(GROUP)), points_of(after.get(GROUP)));
     let are_kept = !was.is_empty() && was.iter().all(|point| is.contains(point));
     ensure!(are_kept, "the points were {was:?}, and are {is:?}");
-    ensure_survived(
-        "west/api/volumesnapshots.snapshot.storage.k8s.io",
-        before,
-        &after,
-    )?;
+    // Those in other namespaces are a restore's imports, which go when it ends.
+    let snapshots = "west/api/volumesnapshots.snapshot.storage.k8s.io/shop";
+    ensure!(
+        !before.below(snapshots).is_empty(),
+        "no snapshot is recorded"
+    );
+    ensure_survived(snapshots, before, &after)?;
     Ok(lab)
 }
 
@@ -181,7 +183,7 @@ fn ensure_undisturbed(lab: &SiteRecoveryLab, before: &Recording) -> Result<()> {
     Ok(())
 }
 
-async fn until_true(user: &User<'_>, name: &str) -> Result<()> {
+pub(super) async fn until_true(user: &User<'_>, name: &str) -> Result<()> {
     let holds = |request: &Value| condition(request, name)["status"] == "True";
     let requests = user.hub("ProtectionRequest");
     requests.until("db01", POLL, &holds).await.map(drop)
@@ -205,7 +207,7 @@ async fn ensure_restored(user: &User<'_>, name: &str, byte: u8) -> Result<()> {
 }
 
 /// Fills [`FILE`] on both disks, through DRBD on east.
-async fn write_file(lab: &SiteRecoveryLab, byte: u8) -> Result<()> {
+pub(super) async fn write_file(lab: &SiteRecoveryLab, byte: u8) -> Result<()> {
     let resources = lab.objects("east", "DRBDResource", "shop").list("").await?;
     let spec = &resources[0]["spec"];
     for volume in items(&spec["volumes"]) {
@@ -222,7 +224,7 @@ async fn write_file(lab: &SiteRecoveryLab, byte: u8) -> Result<()> {
     Ok(())
 }
 
-async fn ensure_file(user: &User<'_>, byte: u8) -> Result<()> {
+pub(super) async fn ensure_file(user: &User<'_>, byte: u8) -> Result<()> {
     let expected = Some(Bytes::from(vec![byte; BLOCK_BYTES]));
     for site in SITES {
         for (claim, _) in vm().disks {

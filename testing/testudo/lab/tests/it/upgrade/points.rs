@@ -1,4 +1,5 @@
-//! Testudo: an application that was damaged after its recovery point, before, during and after its restore.
+//! Testudo: an application that was damaged after its recovery point, before, during and after its restore. And one
+//! whose points are thinned out.
 
 use std::path::Path;
 
@@ -17,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::testudo::{is_velero_idle, resume};
 
 const STORY: &str = "testudo-points";
+const THINNED: &str = "testudo-thinned/1-thinned.json";
 const INSTANCE: &str = "hub/api/disasterinstances.testudo.softcdata.com/disaster-system/shop";
 const RESTORE: &str = "hub/api/disasteroperations.testudo.softcdata.com/disaster-system/back";
 const CLAIMS: [&str; 2] = ["web", "data-db-0"];
@@ -87,6 +89,64 @@ async fn upgrade(before: &Recording, good: &Value) -> Result<()> {
         let undo = items(was).find(|point| point["reason"] == "BeforeRestore");
         begin_restore(&user, "undo", &undo.context("no undo point")?["name"]).await?;
         ensure_restored(&user, "undo", "east", DAMAGED).await?;
+    }
+    Ok(())
+}
+
+/// The newest ten points always stay, so thinning begins with the twelfth.
+async fn record_thinned(release: &Path) -> Result<()> {
+    let user = User::start(
+        LabOptions::virtual_time(1),
+        Options::default(),
+        CancellationToken::new(),
+    );
+    let user = user.await?;
+    user.register().await?;
+    let settings = json!({ "recoveryPoints": { "retention": "30d" }, "recoveryPointThinning": { "all": "0s", "hourly": "1d" } });
+    user.protect(&App::shop(), settings).await?;
+    take_point(&user, DAMAGED).await?;
+    for claim in CLAIMS {
+        user.volume("east", "shop", claim)?
+            .write(FILE, GOOD, user.clock.now());
+    }
+    let keep = json!({ "keepPoint": { "retention": "90d" } });
+    user.operate("shop", "synconce", keep).await?;
+    for _ in 0..11 {
+        take_point(&user, DAMAGED).await?;
+    }
+    let mut recorder = Recorder::new(&user.lab, release.join("testudo-thinned"));
+    recorder.at_rest("thinned").await
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn thinning_goes_on_and_spares_a_kept_point() -> Result<()> {
+    if let Some(release) = recorded::new_release() {
+        Box::pin(record_thinned(&release)).await?;
+    }
+    for release in recorded::releases_with("testudo-thinned") {
+        let text = recorded::read(&release.join(THINNED));
+        let before = Recording::default().with_changes(&text)?;
+        let user = resume(&before).await?;
+        restart_operators(&user.lab, &before).await?;
+        sleep(OBSERVATION).await;
+        let was = &before.get(INSTANCE)["status"];
+        let mut on_demand = was["onDemandPoints"].as_object().into_iter().flatten();
+        let kept = json!(on_demand.next().context("no point was kept")?.0);
+        let names = |status: &Value| {
+            Vec::from_iter(items(&status["recoveryPoints"]).map(|point| point["name"].clone()))
+        };
+        let is = user.status("DisasterInstance", "shop").await?;
+        ensure!(names(was) == names(&is), "the points are now {is}");
+
+        let sync = json!({ "instanceName": "shop", "operationType": "synconce" });
+        user.create("DisasterOperation", "next", sync).await?;
+        user.ended("next").await?;
+        let is_thinned =
+            |status: &Value| names(status) != names(was) && names(status).len() == names(was).len();
+        user.until("DisasterInstance", "shop", is_thinned).await?;
+        begin_restore(&user, "back", &kept).await?;
+        ensure_restored(&user, "back", "west", GOOD).await?;
     }
     Ok(())
 }
