@@ -1,6 +1,6 @@
 # Every image of Farshore, a target each. `cargo xtask push REGISTRY` builds and pushes them all. For one:
 #
-#   podman build --target tsr-manager -t registry.example/farshore/tsr-manager:0.3.0 .
+#   podman build --target tsr-manager -t registry.example/farshore/tsr-manager:0.4.0 .
 #
 # The builder's C library must not be newer than that of the base.
 ARG BUILDER=docker.io/library/rust:1.95-bookworm

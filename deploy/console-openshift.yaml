@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-console
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-console
   namespace: site-recovery-system
 stringData:
@@ -30,7 +30,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-console
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: trilio-site-recovery
   namespace: site-recovery-system
 spec:
@@ -53,7 +53,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-console
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-console
 redirectURIs:
 - https://trilio-site-recovery.apps.example/auth/callback

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-force
 spec:
   failurePolicy: Fail
@@ -37,7 +37,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-force
 spec:
   policyName: site-recovery-force
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-rule
 spec:
   failurePolicy: Fail
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-rule
 spec:
   policyName: site-recovery-rule

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: protectionzone-controller
   namespace: site-recovery-system
 ---
@@ -24,7 +24,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-protectionzone-controller
 rules:
 - apiGroups:
@@ -241,7 +241,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-crd-reader
 rules:
 - apiGroups:
@@ -262,7 +262,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-viewer
 rules:
 - apiGroups:
@@ -314,7 +314,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-operator
 rules:
 - apiGroups:
@@ -388,7 +388,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-admin
 rules:
 - apiGroups:
@@ -480,7 +480,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-zone-admin
 rules:
 - apiGroups:
@@ -607,7 +607,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-protectionzone-controller
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -626,7 +626,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-crd-reader
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -645,7 +645,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: protectionzone-controller
   namespace: site-recovery-system
 spec:
@@ -663,7 +663,7 @@ spec:
         app.kubernetes.io/instance: site-recovery
         app.kubernetes.io/name: site-recovery-protectionzone-controller
         app.kubernetes.io/part-of: site-recovery
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
     spec:
       containers:
       - env:
@@ -685,11 +685,11 @@ spec:
           value: |
             image:
               registry: "registry.example/farshore"
-              tag: "0.3.0"
+              tag: "0.4.0"
               pullPolicy: IfNotPresent
         - name: METRICS_ADDRESS
           value: 0.0.0.0:8080
-        image: registry.example/farshore/protectionzone:0.3.0
+        image: registry.example/farshore/protectionzone:0.4.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 10
@@ -746,7 +746,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-force
 spec:
   failurePolicy: Fail
@@ -776,7 +776,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-force
 spec:
   policyName: site-recovery-force
@@ -791,7 +791,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-rule
 spec:
   failurePolicy: Fail
@@ -826,7 +826,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-rule
 spec:
   policyName: site-recovery-rule

@@ -5,15 +5,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The stories and lists that a release lacks, because it had no such part. Anything else that is missing is an error.
-const LACKING: [(&str, &[&str]); 3] = [
-    (
-        "0.1.0",
-        &["plans", "metrics-plans", "reasons-plans", "outputs-dr"],
-    ),
+const LACKING: [(&str, &[&str]); 6] = [
+    ("0.1.0", &["plans", "metrics-plans", "outputs-dr"]),
     ("0.1.0", POINTS),
     ("0.1.0-0d3af974", POINTS),
+    ("0.1.0", SINCE_0_3),
+    ("0.1.0-0d3af974", SINCE_0_3),
+    ("0.2.0", SINCE_0_3),
 ];
 const POINTS: &[&str] = &["site-recovery-points", "testudo-points"];
+const SINCE_0_3: &[&str] = &[
+    "site-recovery-witness",
+    "site-recovery-deleted-vm",
+    "testudo-thinned",
+    "ramen-volsync",
+    "reasons",
+];
 
 fn root() -> PathBuf {
     let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
@@ -75,18 +82,20 @@ pub fn list(release: &Path, name: &str) -> BTreeSet<String> {
     text.lines().map(Into::into).collect()
 }
 
-/// Asserts that today's list has every line that any release had.
+/// Asserts that today's list has every line that any release had, but for those in `removed.txt`.
 #[track_caller]
 pub fn assert_kept(name: &str, today: &BTreeSet<String>) {
     if let Some(new) = new_release() {
         let text = String::from_iter(today.iter().map(|line| format!("{line}\n")));
         write(&new.join(format!("interfaces/{name}.txt")), &text);
     }
+    let removed = read(&root().join("removed.txt"));
     for release in releases_with(name) {
-        let gone = Vec::from_iter(list(&release, name).difference(today).cloned());
+        let mut gone = Vec::from_iter(list(&release, name).difference(today).cloned());
+        gone.retain(|line| !removed.lines().any(|it| it == format!("{name} {line}")));
         assert!(
             gone.is_empty(),
-            "{name} of release {} that are gone or changed:\n{}",
+            "{name} of release {} that are gone or changed, and not in testing/releases/removed.txt:\n{}",
             release.file_name().unwrap().display(),
             gone.join("\n")
         );

@@ -95,11 +95,11 @@ metadata:
       ]
     capabilities: Basic Install
     categories: Storage
-    containerImage: registry.example/farshore/protectionzone:0.3.0
+    containerImage: registry.example/farshore/protectionzone:0.4.0
     description: Disaster recovery for KubeVirt virtual machines
     operatorframework.io/suggested-namespace: site-recovery-system
-    operators.openshift.io/must-gather-image: registry.example/farshore/must-gather:0.3.0
-  name: farshore-site-recovery.v0.3.0
+    operators.openshift.io/must-gather-image: registry.example/farshore/must-gather:0.4.0
+  name: farshore-site-recovery.v0.4.0
 spec:
   customresourcedefinitions:
     owned:
@@ -398,7 +398,7 @@ spec:
           app.kubernetes.io/instance: site-recovery
           app.kubernetes.io/name: site-recovery-protectionzone-controller
           app.kubernetes.io/part-of: site-recovery
-          app.kubernetes.io/version: "0.3.0"
+          app.kubernetes.io/version: "0.4.0"
         name: protectionzone-controller
         spec:
           replicas: 1
@@ -415,7 +415,7 @@ spec:
                 app.kubernetes.io/instance: site-recovery
                 app.kubernetes.io/name: site-recovery-protectionzone-controller
                 app.kubernetes.io/part-of: site-recovery
-                app.kubernetes.io/version: "0.3.0"
+                app.kubernetes.io/version: "0.4.0"
             spec:
               containers:
               - env:
@@ -437,11 +437,11 @@ spec:
                   value: |
                     image:
                       registry: "registry.example/farshore"
-                      tag: "0.3.0"
+                      tag: "0.4.0"
                       pullPolicy: IfNotPresent
                 - name: METRICS_ADDRESS
                   value: 0.0.0.0:8080
-                image: registry.example/farshore/protectionzone:0.3.0
+                image: registry.example/farshore/protectionzone:0.4.0
                 imagePullPolicy: IfNotPresent
                 livenessProbe:
                   failureThreshold: 10
@@ -494,7 +494,7 @@ spec:
           app.kubernetes.io/instance: site-recovery
           app.kubernetes.io/name: site-recovery-console
           app.kubernetes.io/part-of: site-recovery
-          app.kubernetes.io/version: "0.3.0"
+          app.kubernetes.io/version: "0.4.0"
         name: site-recovery-backend
         spec:
           replicas: 1
@@ -511,7 +511,7 @@ spec:
                 app.kubernetes.io/instance: site-recovery
                 app.kubernetes.io/name: site-recovery-console
                 app.kubernetes.io/part-of: site-recovery
-                app.kubernetes.io/version: "0.3.0"
+                app.kubernetes.io/version: "0.4.0"
             spec:
               automountServiceAccountToken: false
               containers:
@@ -529,7 +529,7 @@ spec:
                 - secretRef:
                     name: site-recovery-console
                     optional: true
-                image: registry.example/farshore/console:0.3.0
+                image: registry.example/farshore/console:0.4.0
                 imagePullPolicy: IfNotPresent
                 livenessProbe:
                   failureThreshold: 10
@@ -601,18 +601,18 @@ spec:
   provider:
     name: Farshore
   relatedImages:
-  - image: registry.example/farshore/protectionzone:0.3.0
+  - image: registry.example/farshore/protectionzone:0.4.0
     name: protectionzone
-  - image: registry.example/farshore/tsr-manager:0.3.0
+  - image: registry.example/farshore/tsr-manager:0.4.0
     name: tsr-manager
-  - image: registry.example/farshore/workload-manager:0.3.0
+  - image: registry.example/farshore/workload-manager:0.4.0
     name: workload-manager
-  - image: registry.example/farshore/drbd-node-agent:0.3.0
+  - image: registry.example/farshore/drbd-node-agent:0.4.0
     name: drbd-node-agent
-  - image: registry.example/farshore/anchor:0.3.0
+  - image: registry.example/farshore/anchor:0.4.0
     name: anchor
-  - image: registry.example/farshore/must-gather:0.3.0
+  - image: registry.example/farshore/must-gather:0.4.0
     name: must-gather
-  - image: registry.example/farshore/console:0.3.0
+  - image: registry.example/farshore/console:0.4.0
     name: console
-  version: "0.3.0"
+  version: "0.4.0"

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/instance: site-recovery
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
   name: site-recovery-crd-reader
 rules:
 - apiGroups:

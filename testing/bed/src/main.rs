@@ -66,7 +66,7 @@ enum Command {
         #[arg(long, group = "story")]
         worst_night: bool,
         /// Run Site Recovery's story of an upgrade from this release in place of the main one
-        #[arg(long, group = "story", value_name = "RELEASE", num_args = 0..=1, require_equals = true, default_missing_value = "0.2.0")]
+        #[arg(long, group = "story", value_name = "RELEASE", num_args = 0..=1, require_equals = true, default_missing_value = "0.3.0")]
         upgrade: Option<previous::Release>,
         /// Run the story of a recovery point in place of the main one
         #[arg(long, group = "story")]

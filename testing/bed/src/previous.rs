@@ -16,6 +16,8 @@ pub enum Release {
     #[value(name = "0.1.0")]
     First,
     #[value(name = "0.2.0")]
+    Second,
+    #[value(name = "0.3.0")]
     Latest,
 }
 
@@ -30,7 +32,8 @@ impl Release {
     pub fn version(self) -> &'static str {
         match self {
             Self::First => "0.1.0",
-            Self::Latest => "0.2.0",
+            Self::Second => "0.2.0",
+            Self::Latest => "0.3.0",
         }
     }
 
@@ -38,14 +41,15 @@ impl Release {
     pub fn install_page(self) -> &'static str {
         match self {
             Self::First => "docs/install.md",
-            Self::Latest => "docs/install/site-recovery.md",
+            Self::Second | Self::Latest => "docs/install/site-recovery.md",
         }
     }
 
     fn commit(self) -> &'static str {
         match self {
             Self::First => "9d6f2be",
-            Self::Latest => "0d9bdee0",
+            Self::Second => "0d9bdee0",
+            Self::Latest => "0d82885d",
         }
     }
 

@@ -163,7 +163,7 @@ pub(super) const PARTS: &[Part] = &[
         "the loss of the hub with a site",
         |shell| bed(shell, "site-recovery --worst-night"),
     ),
-    Part::new("bed/upgrade", "an upgrade from 0.2.0", |shell| {
+    Part::new("bed/upgrade", "an upgrade from 0.3.0", |shell| {
         bed(shell, "site-recovery --upgrade")
     }),
     Part::new("bed/upgrade-0.1", "an upgrade from 0.1.0", |shell| {

@@ -6,5 +6,5 @@ mod engine;
 mod installed;
 mod upgrade {
     mod interfaces;
-    mod public_items;
+    mod reasons;
 }
