@@ -1,8 +1,8 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
 //! A patch whose name begins with `testudo-`, `ramen-` or `ransomware-` runs in that simulation, and with `night-` in the
 //! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
-//! `NAME.test` beside it must fail the scenario of Site Recovery that this file names, and one with `NAME.scope` that scope
-//! of the witness's model.
+//! `NAME.test` beside it must fail the scenario of Site Recovery that this file names, or the test of `PACKAGE TEST`. One with
+//! `NAME.scope` must fail that scope of the witness's model.
 //!
 //! All patches are built together, once. In each, `mutated!()` is true only while that patch is being tried.
 
@@ -143,6 +143,8 @@ fn model_violation(place: &Path, name: &str, scope: &str) -> anyhow::Result<Opti
 
 /// The programs that have all faults in them.
 struct Programs {
+    /// Where they were built.
+    place: PathBuf,
     simulation: PathBuf,
     scenarios: PathBuf,
 }
@@ -169,9 +171,24 @@ impl Programs {
                 .then(|| program.into())
         });
         Ok(Self {
+            place: place.into(),
             simulation: place.join("target/debug/farshore-sim"),
             scenarios: scenarios.context("cargo has built no scenarios")?,
         })
+    }
+
+    /// The command that runs the test of a `NAME.test`.
+    fn test(&self, named: &str) -> Command {
+        let Some((package, test)) = named.split_once(' ') else {
+            let mut scenario = Command::new(&self.scenarios);
+            scenario.args(["--exact", named]);
+            return scenario;
+        };
+        let mut command = cargo(&format!("test --locked -p {package} -- --exact {test}"));
+        command
+            .current_dir(self.place.join("tree"))
+            .env("CARGO_TARGET_DIR", self.place.join("target"));
+        command
     }
 
     /// What fails with this fault, and passes without it.
@@ -185,8 +202,7 @@ impl Programs {
         let schedule = patch.with_extension("json");
         let (by, mut control) =
             if let Ok(test) = std::fs::read_to_string(patch.with_extension("test")) {
-                let mut scenario = Command::new(&self.scenarios);
-                scenario.args(["--exact", test.trim()]);
+                let mut scenario = self.test(test.trim());
                 (
                     failure(scenario.env(VARIABLE, &name))?.map(|_| test.trim().to_owned()),
                     scenario,

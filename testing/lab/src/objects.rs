@@ -25,7 +25,7 @@ const KINDS: [(&str, &str, bool, &str); 46] = [
     ("kubevirt.io", "v1", true, "VirtualMachine VirtualMachineInstance VirtualMachineInstanceMigration"),
     ("instancetype.kubevirt.io", "v1beta1", true, "VirtualMachineInstancetype VirtualMachinePreference"),
     ("instancetype.kubevirt.io", "v1beta1", false, "VirtualMachineClusterInstancetype VirtualMachineClusterPreference"),
-    ("admissionregistration.k8s.io", "v1", false, "MutatingWebhookConfiguration ValidatingWebhookConfiguration ValidatingAdmissionPolicyBinding"),
+    ("admissionregistration.k8s.io", "v1", false, "MutatingWebhookConfiguration ValidatingWebhookConfiguration ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding"),
     ("batch", "v1", true, "Job CronJob"),
     ("autoscaling", "v2", true, "HorizontalPodAutoscaler"),
     ("networking.k8s.io", "v1", true, "Ingress NetworkPolicy"),

@@ -3,6 +3,7 @@
 mod crd_docs;
 mod manifests;
 mod openapi;
+mod reach;
 mod repo;
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,10 @@ fn main() -> anyhow::Result<()> {
         }
         Some("manifests") => {
             manifests::write()?;
-            println!("Wrote {}.", manifests::FOLDERS.join(", "));
+            println!(
+                "Wrote {} and the charts' reach.yaml.",
+                manifests::FOLDERS.join(", ")
+            );
         }
         _ => bail!("usage: cargo xtask docs|manifests"),
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context, bail};
-use farshore_chart::{CONSOLE, Chart, PROTECTIONZONE_CONTROLLER, Release};
+use farshore_chart::{CONSOLE, PROTECTIONZONE_CONTROLLER, Release};
 use serde_json::{Value, json};
 
+use crate::reach;
 use crate::repo::root;
 
 /// The folders that hold generated files and nothing else, in the order of their names.
@@ -41,9 +42,10 @@ const NAMESPACE: &str = "site-recovery-system";
 const PACKAGE: &str = "farshore-site-recovery";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Replaces the contents of [`FOLDERS`].
+/// Replaces the contents of [`FOLDERS`], and the policies of [`reach`].
 pub fn write() -> anyhow::Result<()> {
-    let files = render()?;
+    let mut files = render()?;
+    files.extend(reach::render()?);
     for folder in FOLDERS
         .map(|f| root().join(f))
         .iter()
@@ -185,7 +187,7 @@ fn without_helm(chart: &str, mut values: Value) -> anyhow::Result<Vec<Value>> {
         namespace: NAMESPACE.into(),
     };
     values["image"] = json!({"registry": REGISTRY});
-    let mut objects = Chart::embedded(chart)?.render(&release, &values)?;
+    let mut objects = reach::chart(chart)?.render(&release, &values)?;
     for object in &mut objects {
         for place in [
             "/metadata/labels",
