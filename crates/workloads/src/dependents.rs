@@ -68,7 +68,9 @@ fn points(workload: &Workload) -> Option<String> {
             "The sites keep its {points}, but take no new ones. Run: kubectl dr points pg/{}/{}",
             group.namespace, group.name
         )),
-        Workload::DisasterInstance(_) if count > 0 => Some(format!("This deletes its {points}.")),
+        Workload::DisasterInstance(_) if count > 0 => Some(format!(
+            "The backups of its {points} stay until they expire. A new instance of this name lists them again."
+        )),
         _ => None,
     }
 }

@@ -13,7 +13,7 @@ pub const PODS_MAY_BE_FROZEN: &str = "PodsMayBeFrozen";
 /// Annotation that the operator keeps on an AppBackup: the message of [`PODS_MAY_BE_FROZEN`].
 pub const FROZEN_PODS: &str = "testudo.softcdata.com/pods-may-be-frozen";
 
-/// Takes Velero Backups on a cluster, on request or on a schedule. Deleting the AppBackup deletes its backups.
+/// Takes Velero Backups on a cluster, on request or on a schedule. They outlive the AppBackup until they expire.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",

@@ -139,6 +139,10 @@ pub struct DisasterInstanceStatus {
     /// Set while no sync may write to the secondary cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_lock: Option<StandbyLock>,
+    /// After a failover: whether every write on the former primary is also on the primary or in a point. If not, a reprotect
+    /// takes an undo point.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub former_primary_is_saved: bool,
     /// When the last lock ended. Only syncs that started later describe the standby.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_unlock_time: Option<Time>,
@@ -256,6 +260,12 @@ impl DisasterInstance {
         found.filter(|it| it.reason == reason::STANDBY_INCOMPLETE)
     }
 
+    /// Whether `Recoverable` is Unknown only because a sync is rewriting the standby's volumes, as every sync does.
+    pub fn is_standby_updating(&self) -> bool {
+        let found = conditions::get(self.conditions(), condition::RECOVERABLE);
+        found.is_some_and(|it| it.reason == reason::STANDBY_UPDATING)
+    }
+
     /// A failover without its source loses the writes after this time.
     pub fn recovery_point(&self) -> Option<Timestamp> {
         Some(self.status.as_ref()?.rpo.as_ref()?.recovery_point.0)
@@ -344,6 +354,8 @@ pub mod reason {
     /// The standby lacks or would refuse something. A planned failover does not stop the source.
     pub const STANDBY_INCOMPLETE: &str = "StandbyIncomplete";
     pub const NOT_SYNCED: &str = "NotSynced";
+    /// The checks have passed, and a sync is rewriting the standby's volumes.
+    pub const STANDBY_UPDATING: &str = "StandbyUpdating";
     /// After a failover, until a reprotect.
     pub const NO_STANDBY: &str = "NoStandby";
     /// A failover neither stops nor starts some pods.

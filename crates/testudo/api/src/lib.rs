@@ -21,6 +21,7 @@ pub mod hold_settings;
 pub mod hub_copy;
 pub mod instance;
 pub mod instance_settings;
+mod kept_point;
 pub mod legacy;
 pub mod meta;
 pub mod names;

@@ -47,6 +47,8 @@ pub mod labels {
     pub const DRILL: &str = "testudo.softcdata.com/drill";
     /// Name of the DisasterInstance.
     pub const INSTANCE: &str = "testudo.softcdata.com/instance";
+    /// "true" on the ConfigMap with the recovery points of a deleted instance.
+    pub const ORPHANED_POINTS: &str = "testudo.softcdata.com/orphaned-points";
     /// On a drill's AppRestore: `resource` or `data`.
     pub const RESTORE_TYPE: &str = "testudo.softcdata.com/restore-type";
 }
@@ -73,6 +75,8 @@ pub mod annotations {
     pub const SHARED_MOUNT_DRIVERS: &str = "testudo.softcdata.com/shared-mount-drivers";
     /// "true" on an object that is being deleted: its finalizer waits for nothing.
     pub const FORCE_DELETE: &str = "testudo.softcdata.com/force-delete";
+    /// "true" on a DisasterInstance or an AppBackup: deleting it also deletes its backups.
+    pub const DELETE_BACKUPS: &str = "testudo.softcdata.com/delete-backups";
     /// On a Cluster: a StorageRepository for which it shall get a BackupStorageLocation. Removed when done.
     pub const ENSURE_STORAGE: &str = "testudo.softcdata.com/ensure-storage";
     /// Beside it: the cluster whose backups that location shows; this one when absent.

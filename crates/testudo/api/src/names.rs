@@ -111,6 +111,16 @@ pub fn replica_record(resource_sync: &str) -> String {
     label(&format!("replicas-{resource_sync}"))
 }
 
+/// ConfigMap with the recovery points of a deleted instance.
+pub fn orphaned_points(instance: &str) -> String {
+    label(&format!("points-{instance}"))
+}
+
+/// AppBackup of one sync's part of an undo point. `attempt` sets it apart from those of other operations and retries.
+pub fn undo_backup(sync: &str, attempt: &str) -> String {
+    label(&format!("undo-{sync}-{}", md5(attempt)))
+}
+
 /// DisasterOperation that runs a drill.
 pub fn drill_operation(drill: &str, at: Timestamp) -> String {
     label(&format!("drill-{drill}-{}", at.as_second()))

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::instance::{StandbyLock, VeleroHooks};
+use super::kept_point::UndoPoint;
 pub use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
@@ -68,6 +69,11 @@ pub struct DisasterOperationSpec {
     /// Last resort: lets a failover start the application on volumes that hold no complete backup.
     #[serde(default)]
     pub allow_incomplete_standby: bool,
+    /// For a reprotect: the name of the cluster that it overwrites. It then takes no undo point, and the writes that only this
+    /// cluster has are lost.
+    #[schemars(length(min = 1, max = 253))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discard_writes_on: Option<String>,
     /// Skips waiting for ready pods. Overrides the instance's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_pod_ready_check: Option<bool>,
@@ -100,6 +106,7 @@ impl DisasterOperationSpec {
             skip_final_sync: false,
             skip_scale_down_source: false,
             allow_incomplete_standby: false,
+            discard_writes_on: None,
             skip_pod_ready_check: None,
             wait_until_ready: false,
             timeout_minutes: None,
@@ -167,6 +174,7 @@ string_enum! {
         SwitchRoles = "SwitchRoles", ScaleDownTarget = "ScaleDownTarget", ScaleUpSource = "ScaleUpSource",
         ResumeSchedules = "ResumeSchedules", Sync = "Sync", ObserveRoles = "ObserveRoles",
         RestoreResource = "RestoreResource", RestoreData = "RestoreData", ScaleUp = "ScaleUp", Cleanup = "Cleanup",
+        UndoPoint = "UndoPoint",
     }
 }
 
@@ -280,6 +288,12 @@ pub struct DisasterOperationStatus {
     /// The application starts with the data written before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point: Option<Time>,
+    /// Whether a reprotect found the application running on the cluster that it overwrites.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub target_was_running: bool,
+    /// The point that a reprotect has taken of that cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo_point: Option<UndoPoint>,
     /// For each cluster that the step cannot read, the time since which it has been unreachable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable_since: BTreeMap<String, Time>,
@@ -410,6 +424,8 @@ pub mod reason {
     pub const OPERATION_FAILED: &str = "OperationFailed";
     /// The standby's volumes hold no complete backup.
     pub const STANDBY_INCOMPLETE: &str = "StandbyIncomplete";
+    /// A reprotect could not save what it would overwrite.
+    pub const UNDO_POINT_FAILED: &str = "UndoPointFailed";
 
     pub const STOPPED: &str = "Stopped";
     pub const STILL_RUNNING: &str = "StillRunning";

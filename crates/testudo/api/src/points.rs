@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+pub use super::kept_point::{KeptPoint, UndoPoint};
 pub use super::operation_type::RESTORE;
 use crate::app_restore::Part;
 use crate::drill::reason::BACKUP_UNAVAILABLE;
@@ -114,28 +115,6 @@ pub struct PointsStatus {
     /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_points_since: Option<Time>,
-}
-
-/// A recovery point and its backups.
-#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct KeptPoint {
-    #[serde(flatten)]
-    pub summary: Point,
-    /// The Cluster that was backed up.
-    pub source_cluster: String,
-    /// The StorageRepository that holds both backups.
-    pub storage_repository: String,
-    /// The Velero Backup of the volumes. Absent if there were none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub data_backup: Option<String>,
-    /// The Velero Backup of the other objects.
-    pub resource_backup: String,
-    /// When that backup was requested.
-    pub resource_time: Time,
-    /// The instance's status.scopeHash at the time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scope_hash: Option<String>,
 }
 
 impl KeptPoint {

@@ -11,7 +11,9 @@ use farshore_testudo_api::app_backup::{AppBackupPhase, FROZEN_PODS};
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
-use farshore_testudo_core::app_backup::{self, Backup, Observed, Step, manifests, volumes};
+use farshore_testudo_core::app_backup::{
+    self, Backup, Observed, Step, deletion, manifests, volumes,
+};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::cluster_ref;
 use jiff::{SignedDuration, Timestamp};
@@ -21,7 +23,7 @@ use serde_json::{Value, json};
 use crate::app_restore::stored;
 use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, copies, in_use};
 
-/// How long a deleted AppBackup waits for its backups to go. A lost cluster must not hold it for ever.
+/// How long a deleted AppBackup waits to clean up. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: SignedDuration = SignedDuration::from_mins(10);
 /// Time between looks meanwhile.
 const DELETION_POLL: Duration = Duration::from_secs(5);
@@ -189,7 +191,7 @@ async fn pods(remote: &ClusterClient, app: &AppBackup) -> Result<Vec<Pod>> {
     Ok(all)
 }
 
-async fn act(remote: &ClusterClient, step: &Step) -> Result<()> {
+pub(crate) async fn act(remote: &ClusterClient, step: &Step) -> Result<()> {
     let objects = |kind| remote.velero::<Value>(kind);
     match step {
         Step::Create(backup) => objects(kinds::BACKUP).create(backup).await.map(drop),
@@ -249,7 +251,7 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
     if !left.is_empty() && cx.now() < deadline {
         status.status = Some(AppBackupPhase::Deleting);
         status.message = Some(format!(
-            "Deleting the backups on {clusters} (timeout {} min). To keep them, annotate this AppBackup with {FORCE_DELETE}=true.",
+            "Cleaning up on {clusters} (timeout {} min). To skip that, annotate this AppBackup with {FORCE_DELETE}=true.",
             DELETION_LIMIT.as_mins()
         ));
         cx.write_status(&mut app, &status).await?;
@@ -257,7 +259,7 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
     }
     if !left.is_empty() {
         let message = format!(
-            "Backups remain on cluster {clusters} until their ttl expires: ten years for recovery points. Delete them with velero, and any Schedule of this AppBackup. List them on that cluster. Run: {}",
+            "Cannot clean up on cluster {clusters}. Delete any Schedule of this AppBackup there, and the backups that you do not need. List them on that cluster. Run: {}",
             manifests::list_command(&[app.name_any()])
         );
         cx.warn(&app, "CleanupIncomplete", message).await;
@@ -266,12 +268,13 @@ async fn finalize(cx: &Context, mut app: AppBackup, deadline: Timestamp) -> Resu
     Ok(Requeue::Change)
 }
 
-/// Removes what an AppBackup has on a cluster. Returns whether all is gone.
+/// Removes what goes with an AppBackup on a cluster. Returns whether that is gone.
 async fn clear(remote: &ClusterClient, app: &AppBackup, is_overdue: bool) -> Result<bool> {
-    let backups = remote
+    let mut backups = remote
         .velero::<Backup>(kinds::BACKUP)
-        .list(&manifests::selector(app, &remote.name))
+        .list(&deletion::selector(app, &remote.name))
         .await?;
+    backups.retain(|backup| deletion::is_removed(app, backup));
     // A Schedule that owns its Backups would take the objects with it and leave their data.
     let owns = app.spec.use_owner_references_in_backup == Some(true) && !backups.is_empty();
     if may_have_schedule(app) && !owns {

@@ -30,11 +30,11 @@ use tokio::time::Instant;
 use crate::application::{self, Depth};
 use crate::context::{labelled, owned_by};
 use crate::recoverable::{self, Refresh};
-use crate::{Context, Requeue, Result, in_use, points};
+use crate::{Context, Requeue, Result, in_use, orphans, points};
 
 pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) -> Result<Requeue> {
     let before = InstancePoints::from(&read);
-    let (mut instance, stored) = (read.object, read.extension.status);
+    let (mut instance, stored) = (read.object.clone(), read.extension.status.clone());
     // Its roles and its syncs are not back yet.
     if instance.annotations().contains_key(RECOVERING)
         && instance.metadata.deletion_timestamp.is_none()
@@ -45,27 +45,32 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
         .await?;
     let operations = operations(cx, &instance).await?;
     if instance.metadata.deletion_timestamp.is_some() {
-        // The syncs go with their owner; the application and its standby stay.
+        // The syncs go with their owner; the application, its standby and its backups stay.
         let busy = queue::delays_deletion(&instance, &operations);
         let forced = in_use::is_forced(&instance.metadata);
         if !busy || forced {
             if meta::has_finalizer(&instance.metadata, finalizers::INSTANCE) {
                 cx.stores().listed.remove(&instance.name_any());
-                let note = discarded(&before, true);
-                cx.publish(&instance, note.as_slice()).await;
+                let syncs = syncs(cx, &instance).await?;
+                Box::pin(orphans::leave(cx, &read, &syncs)).await?;
             }
             cx.remove_finalizer(&mut instance, finalizers::INSTANCE)
                 .await?;
             return Ok(Requeue::Change);
         }
     }
-    let seen = Box::pin(observe(
+    let mut orphans = None;
+    if instance.roles().is_none() {
+        orphans = orphans::read(cx, &instance.name_any()).await?;
+    }
+    let mut seen = Box::pin(observe(
         cx,
         instance,
         operations,
         stored.restoring_point.clone(),
     ))
     .await?;
+    seen.former_roles = orphans.as_ref().map(|it| it.roles.clone());
     let requests = Box::pin(points::requests(cx, &before)).await?;
     let (name, mut listing) = (seen.instance.name_any(), None);
     if queue::next(&seen.operations).is_none() {
@@ -76,8 +81,11 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
         };
     }
     let mut decision = decide(&seen, cx.now());
-    decision.notes.extend(discarded(&before, false));
+    decision.notes.extend(discarded(&before));
     let mut later = stored.clone();
+    if let Some(orphans) = &orphans {
+        orphans.hand_over(&mut later, cx.now());
+    }
     later.copies_unmounted_volumes_by_default |= seen.instance.status.is_none();
     notices::set(
         &seen,
@@ -108,6 +116,9 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     later.progress = decision.progress;
     cx.write_extended_status(&mut instance, &status, &stored, &later)
         .await?;
+    if orphans.is_some() && status.primary_cluster.is_some() {
+        orphans::forget(cx, &name).await?;
+    }
     if listing.is_some() {
         cx.stores().listed.insert(name, Instant::now());
     } else if requests.restoring.is_some() {
@@ -200,6 +211,7 @@ async fn observe(
         rivals,
         standby,
         restoring_point,
+        former_roles: None,
     })
 }
 

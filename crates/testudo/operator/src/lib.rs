@@ -19,6 +19,7 @@ mod in_use;
 mod instance;
 mod location;
 mod operation;
+mod orphans;
 mod points;
 mod policy;
 mod probe;
@@ -94,6 +95,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
                 biased;
                 () = frame::run(&cx, controllers(&cx)) => {}
                 () = Box::pin(hub_copy::run(&cx)) => {}
+                () = Box::pin(orphans::run(&cx)) => {}
             }
             Ok(())
         }));

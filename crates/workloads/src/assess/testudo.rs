@@ -103,6 +103,8 @@ fn check_standby(out: &mut Assessment, instance: &DisasterInstance, asked: Reque
     let recoverable = conditions::get(all, RECOVERABLE);
     let severity = match recoverable.map(|it| (&*it.status, &*it.reason)) {
         Some(("True", _)) => None,
+        // A planned failover syncs again anyway.
+        Some((_, reason::STANDBY_UPDATING)) => asked.force.then_some(Warning),
         _ if !asked.force && instance.incomplete_standby().is_some() => {
             out.add(Refused, "A planned failover is refused while the standby is incomplete. A forced one continues with a warning.");
             Some(Refused)
@@ -137,9 +139,12 @@ fn data_at_risk(instance: &DisasterInstance, asked: Request) -> Option<String> {
             "Writes between the final backup and the shutdown of the pods stay on {source}. Stop the application's writers first, or fail over losslessly."
         ),
         (Undo, _) => format!("All writes on {source} since the failover are lost."),
-        (Reprotect | Reset, _) => {
-            "The data on the cluster that becomes the standby is overwritten.".into()
+        (Reprotect, _) => {
+            format!(
+                "The data on {target} is overwritten. Writes that {source} lacks are first saved as a recovery point."
+            )
         }
+        (Reset, _) => "The data on the cluster that becomes the standby is overwritten.".into(),
         (Cancel, _) => format!("All writes on {target} are discarded."),
         _ => return None,
     })
@@ -175,6 +180,9 @@ fn sentence(step: StepName, source: &str, target: &str, asked: Request) -> Strin
         StepName::Sync => format!("Sync from {source} to {target}."),
         StepName::ScaleDownSource => format!("Stop the workloads on {source}{unless}."),
         StepName::ScaleDownTarget => format!("Stop the workloads on {target}{unless}."),
+        StepName::UndoPoint => {
+            format!("Save {target} as a recovery point, if it may have writes that {source} lacks.")
+        }
         StepName::ScaleUpSource => format!("Start the workloads on {source}."),
         StepName::ScaleUpTarget => format!("Start the workloads on {target}."),
         StepName::CheckReplicas => "Wait until their pods are ready.".into(),

@@ -104,6 +104,9 @@ fn workload(
             let message = "The standby has no recovery point at this moment. A failover needs the store to complete a restore first.";
             out.cause(without_store.then_some(Blocked), &own, message);
         }
+        if without_store && instance.is_standby_updating() {
+            out.quote(Some(Blocked), &own, all, condition::RECOVERABLE);
+        }
         if lost.has_a_node_of(standby) {
             out.effect(
                 Unknown,

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use farshore_lab::lab::Lab;
 use farshore_lab::objects::{items, name_of, text};
 use farshore_lab::simulators::apps::{Apps, Contents};
+use farshore_velero_sim::ignore::is_ignored;
 use farshore_velero_sim::{S3, Tree};
 use serde_json::Value;
 
@@ -221,11 +222,18 @@ impl Oracle {
             let found = apps
                 .claims(&namespace)
                 .get(&claim)
-                .map(|volume| Contents::of(&volume.tree()));
+                .map(|volume| without_skipped(&volume.tree()));
             if found.as_ref() != Some(&wanted) {
                 let found = found.map_or("no volume".into(), |found| found.to_string());
                 self.violated(format!("{said}, but {namespace}/{claim} on {target} has {found}; {backup} holds {wanted}"));
             }
         }
     }
+}
+
+/// A former primary keeps the files that Kopia skips.
+fn without_skipped(tree: &Tree) -> Contents {
+    let mut copied = tree.clone();
+    copied.retain(|path, _| !is_ignored(tree, path));
+    Contents::of(&copied)
 }

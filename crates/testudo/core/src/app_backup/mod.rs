@@ -1,6 +1,7 @@
 //! An AppBackup. A request becomes an entry of the history before anything is created, and every entry ends: whoever
 //! asked waits for that alone.
 
+pub mod deletion;
 mod history;
 mod hooks;
 pub mod manifests;

@@ -1,5 +1,6 @@
 //! The container that removes stale files. Velero overwrites files and never deletes one, so a standby would collect every
-//! log segment that the source ever had. It rewrites each file of the backup: one with a ctime from before the pod is stale.
+//! log segment that the source ever had. It rewrites each file of the backup: one with a ctime from before the pod is stale,
+//! unless Kopia skips it.
 
 use farshore_common::object::{find, phase};
 use farshore_common::projection::{Claim, ContainerState, Pod};
@@ -70,7 +71,7 @@ pub struct Report {
     pub bytes: i64,
     /// Older files that were removed.
     pub removed: i64,
-    /// Older files that are still there.
+    /// Stale files that are still there.
     pub left: i64,
     /// Bytes in the links, which Velero may or may not have counted.
     pub link_bytes: i64,
@@ -195,6 +196,28 @@ mod tests {
         prunes_with(&["busybox", "sh"]);
         unlinks_with(&["busybox", "sh"]);
         scans_with(&["busybox", "sh"]);
+        spares_with(&["busybox", "sh"]);
+    }
+
+    #[needs(linux)]
+    #[test]
+    fn what_kopia_skips_is_never_removed() {
+        spares_with(&["sh"]);
+    }
+
+    fn spares_with(shell: &[&str]) {
+        let scene = r"mkdir -p v/data; cd v/data; mkdir -p cache/deep unsigned sub/logs sub/top top x/y
+            printf 'Signature: 8a477f597d28d172789f06886806bc55' >cache/CACHEDIR.TAG; echo other >unsigned/CACHEDIR.TAG
+            touch cache/deep/a unsigned/a sub/logs/a logs sub/a.tmp sub/synced.tmp top/a sub/top/a x/z x/y/z x/a sub/own own
+            cd ../..; tick; touch pod; tick; cd v/data
+            printf '# own\nlogs/\n*.tmp\n!synced.tmp\n/top\nx/**/z' >.kopiaignore; echo own >sub/.kopiaignore";
+        let node = Node::with(shell, scene);
+        let report = Report::parse(&node.prune("data=1"), "data").unwrap();
+        assert_eq!(
+            node.run("cd v/data; find . -type f ! -name .kopiaignore | sort | xargs"),
+            "./cache/CACHEDIR.TAG ./cache/deep/a ./sub/a.tmp ./sub/logs/a ./sub/own ./top/a ./x/y/z ./x/z"
+        );
+        assert_eq!((report.removed, report.left), (7, 0));
     }
 
     #[needs(linux)]

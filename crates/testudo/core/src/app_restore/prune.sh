@@ -27,6 +27,39 @@ only_old='times=$(stat -c %Z "$@") || exit 1
     shift
   done'
 
+# Passes on the paths that Kopia does not skip. The others are in no backup, so this volume may have their only copy.
+# It uses only the shell's builtins: a cache can have millions of files.
+unskipped='is_named() {
+    named=1 folder=. below=${1#./}
+    while :; do
+      [ ! -f "$folder/.kopiaignore" ] || while read -r rule || [ -n "$rule" ]; do
+        verdict=0 name=$below
+        case $rule in "" | "#"*) continue ;; "!"*) verdict=1 rule=${rule#?} ;; esac
+        case $rule in */) [ -d "$1" ] || continue; rule=${rule%/} ;; esac
+        case $rule in */*) rule=${rule#/} ;; *) name=${below##*/} ;; esac
+        case $name in $rule | ${rule#"**/"} | ${rule%%"/**/"*}/${rule#*"/**/"}) named=$verdict ;; esac
+      done <"$folder/.kopiaignore"
+      case $below in */*) folder=$folder/${below%%/*} below=${below#*/} ;; *) return $named ;; esac
+    done
+  }
+  is_cache() {
+    [ -f "$1/CACHEDIR.TAG" ] || return 1
+    [ -r "$1/CACHEDIR.TAG" ] || return 0
+    read -r line <"$1/CACHEDIR.TAG"
+    [ "${line#Signature: 8a477f597d28d172789f06886806bc55}" != "$line" ]
+  }
+  for path; do
+    entry=$path
+    until is_named "$entry" || is_cache "${entry%/*}"; do
+      entry=${entry%/*}
+      [ "$entry" != . ] || { printf "%s\0" "$path"; break; }
+    done
+  done'
+
+stale() {
+  files "$@" -exec sh -c "$only_old" sh {} + | xargs -0r sh -c "$unskipped" sh
+}
+
 to_fresh='for path; do
     [ "$(stat -Lc %Z "$path" 2>/dev/null || echo 0)" -le "$cutoff" ] || echo
   done'
@@ -39,8 +72,9 @@ with_folders='for path; do
     done
   done'
 
+# A folder stays if it holds skipped files.
 remove='for path; do
-    case $path in */) rmdir "$path" ;; *) rm -f "$path" ;; esac
+    case $path in */) rmdir "$path" 2>/dev/null ;; *) rm -f "$path" ;; esac
   done'
 
 for volume in $TESTUDO_VOLUMES; do (
@@ -59,20 +93,22 @@ for volume in $TESTUDO_VOLUMES; do (
   fi
   set -- $(count)
   left=$3
+  removed=0
   followed=0
   if [ "$7" -gt 0 ]; then
-    followed=$(files -type l -exec sh -c "$only_old" sh {} + | xargs -0r sh -c "$to_fresh" sh | wc -l)
+    followed=$(stale -type l | xargs -0r sh -c "$to_fresh" sh | wc -l)
   fi
   # Unless all that the backup holds was written just now, the old files may be the only copy.
   if [ "$3" -gt 0 ] && [ $(($2 + $4)) -ge "${volume#*=}" ]; then
     # sort lets nothing be removed before all times are read, and puts a folder after its files.
-    files -exec sh -c "$only_old" sh {} + | xargs -0r sh -c "$with_folders" sh |
-      LC_ALL=C sort -zru | xargs -0r sh -c "$remove" sh
+    stale | xargs -0r sh -c "$with_folders" sh | LC_ALL=C sort -zru | xargs -0r sh -c "$remove" sh
     left=$(count | cut -d ' ' -f 3)
+    removed=$(($3 - left))
+    [ "$left" -eq 0 ] || left=$(($(stale | tr -cd '\000' | wc -c)))
     # A node that crashes before it has unmounted the volume would bring them back.
     sync -f . 2>/dev/null || sync
   fi
   # Kopia copies such a file, and skips what it names without a word.
   ignores=$(files -name .kopiaignore -size +0 ! -exec grep -qs '^# testudo: accepted' {} ';' -print | wc -l)
-  echo "${volume%=*} $1 $2 $(($3 - left)) $left $4 $5 $6 $((followed)) $((ignores))"
+  echo "${volume%=*} $1 $2 $removed $left $4 $5 $6 $((followed)) $((ignores))"
 ) || exit 1; done >"$3"

@@ -60,7 +60,7 @@ pub(super) fn evaluate(
             Truth::True,
             reason::BOTH_ACTIVE_OBSERVED,
             format!(
-                "The application runs on both clusters: {stray} should be stopped on {secondary}. Scale down there, or create a reprotect operation. Reprotect overwrites the data on {secondary}."
+                "The application runs on both clusters: {stray} should be stopped on {secondary}. Scale down there, or create a reprotect operation. That saves the data on {secondary} as a point, then overwrites it."
             ),
         ),
         (false, true) => (

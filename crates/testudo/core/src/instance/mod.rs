@@ -11,6 +11,7 @@
 mod drift;
 pub mod lost_points;
 pub mod notices;
+pub mod orphans;
 pub mod overlap;
 pub mod points;
 pub mod recoverable;
@@ -27,9 +28,13 @@ use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::{
-    DisasterInstance, DisasterInstanceStatus, FsmState, condition,
+    DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock, condition, reason,
 };
-use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_api::operation::condition::LOSSLESS;
+use farshore_testudo_api::operation::{
+    DisasterOperation, OperationType, RoleStatus, StepName, StepState,
+};
+use farshore_testudo_api::points::is_restore;
 use farshore_testudo_api::policy::{DisasterPolicy, PolicyType};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -60,6 +65,8 @@ pub struct Observed {
     pub standby: Option<Report>,
     /// Its `status.restoringPoint`.
     pub restoring_point: Option<String>,
+    /// The roles of a deleted instance whose points it takes over. Read only until it has its own.
+    pub former_roles: Option<RoleStatus>,
 }
 
 /// A change to one of the instance's syncs or clusters.
@@ -97,6 +104,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         overlap::evaluate(&seen.instance, rivals, &mut status, now);
     }
     follow_operation(seen, &mut status, now);
+    follow_former_primary(seen, &mut status);
     follow_scope(&seen.instance, &mut status, now);
     if let Some((config, secondary)) = seen.config.as_ref().zip(status.secondary_cluster.as_ref()) {
         status.scope_change_time = status
@@ -107,8 +115,8 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 
     let mut actions = Vec::new();
     if let Some(config) = &seen.config
-        && state::misconfigured(seen).is_none()
         && state::overlapping(&status).is_none()
+        && (state::misconfigured(seen).is_none() || resume_in_outage(seen, config, &mut status))
     {
         status
             .primary_cluster
@@ -139,7 +147,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let protected = state == FsmState::Protected;
     let mut report = readiness::Report::new(&mut status.conditions, metadata, now);
     report.set(condition::PROTECTED, protected, why, &message);
-    let checked = recoverable::evaluate(&seen.instance, seen.standby.as_ref(), &mut status, now);
+    let checked = recoverable::evaluate(seen, &mut status, now);
     repeat_syncs(seen, &mut status, now);
     conditions::observed(&mut status.conditions, metadata.generation);
     let mut notes = Vec::from_iter(checked);
@@ -172,6 +180,51 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         status,
         actions,
         notes,
+    }
+}
+
+/// Whether syncs are created although a site is lost: a recreated instance needs them, and roles, to restore a point.
+fn resume_in_outage(
+    seen: &Observed,
+    config: &DisasterConfig,
+    status: &mut DisasterInstanceStatus,
+) -> bool {
+    let why = state::misconfigured(seen).and_then(|it| it.reason);
+    if why.as_deref() != Some(reason::CONFIG_NOT_READY) {
+        return false;
+    }
+    let pair = [&config.spec.source_cluster, &config.spec.target_cluster];
+    if let Some(roles) = &seen.former_roles
+        && pair.contains(&&roles.primary_cluster)
+        && pair.contains(&&roles.secondary_cluster)
+    {
+        status.primary_cluster = Some(roles.primary_cluster.clone());
+        status.secondary_cluster = Some(roles.secondary_cluster.clone());
+        status.standby_lock = roles.standby_lock;
+    }
+    status.primary_cluster.is_some() && seen.syncs.both().any(|sync| !sync.exists)
+}
+
+/// The former primary is saved from the operation that has shown it, until the application is seen on that cluster again.
+fn follow_former_primary(seen: &Observed, status: &mut DisasterInstanceStatus) {
+    if let Some(holder) = queue::holder(&seen.instance, &seen.operations)
+        && let Some(done) = &holder.status
+    {
+        let has_switched =
+            holder.spec.operation_type == OperationType::Failover && !seen.instance.lacks_standby();
+        let has_undo_point = is_restore(holder)
+            && (done.steps.iter())
+                .any(|it| it.name == StepName::Sync && it.state == StepState::Completed);
+        if has_switched {
+            status.former_primary_is_saved =
+                has_undo_point || conditions::is_true(&done.conditions, LOSSLESS);
+        } else if done.target_was_running || holder.spec.operation_type == OperationType::Reset {
+            status.former_primary_is_saved = false;
+        }
+    }
+    let runs_there = matches!(&seen.applications, Some([_, Seen::Present(it)]) if it.runs() || !it.unmanaged_writes.is_empty());
+    if runs_there || status.standby_lock != Some(StandbyLock::FormerPrimary) {
+        status.former_primary_is_saved = false;
     }
 }
 

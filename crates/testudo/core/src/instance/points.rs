@@ -37,7 +37,7 @@ const NEWEST: usize = 10;
 /// A condition that is present from the removal of `spec.recoveryPoints` until the points are discarded.
 const POINTS_TURNED_OFF: &str = "RecoveryPointsOff";
 /// How long that takes, so that a mistake in Git can be reverted.
-const GRACE: SignedDuration = SignedDuration::from_hours(24);
+pub(super) const GRACE: SignedDuration = SignedDuration::from_hours(24);
 
 /// The requests that name a point of the instance.
 #[derive(Clone, Debug, Default)]
@@ -70,12 +70,14 @@ pub fn with_points(
             .map(|it| it.summary.name.clone()),
     );
     let is_lost = |point: &KeptPoint| lost.contains(&point.summary.name);
-    // A sync that is deleted takes its backups along.
-    if seen.syncs.both().any(|sync| !sync.exists) {
-        all.clear();
-    }
+    add_undo_point(seen, &mut all, &mut later.recovery_point_claims);
     verify(&mut all, &requests.drills);
     let mut kept = BTreeSet::from_iter(requests.operations.iter().cloned());
+    let unexpired = (all.iter()).filter(|it| it.keep_until.as_ref().is_some_and(|at| now < at.0));
+    kept.extend(unexpired.map(|it| it.summary.name.clone()));
+    // These do not show production, so they neither count as the newest point nor displace one.
+    let discarded = all.extract_if(.., |it| it.summary.reason == PointReason::BeforeDiscard);
+    let discarded = Vec::from_iter(discarded);
     // The lock outlasts a restore that has failed, was deleted or was lost with its hub.
     if requests.restoring.is_some() || status.standby_lock != Some(StandbyLock::Failover) {
         later.restoring_point.clone_from(&requests.restoring);
@@ -156,6 +158,8 @@ pub fn with_points(
         readiness::Report::new(&mut status.conditions, &before.metadata, now)
             .warn(POINTS_TURNED_OFF, message);
     }
+    all.extend(discarded);
+    all.sort_by_key(|it| it.summary.time.0);
     all.retain(|it| kept.contains(&it.summary.name));
     let is_listed = |name: &String| all.iter().any(|it| it.summary.name == *name);
     later.on_demand_points.retain(|name, _| is_listed(name));
@@ -174,6 +178,29 @@ pub fn with_points(
     (later.lost_recovery_points, later.recovery_points) = all.into_iter().partition(is_lost);
     later.recovery_points_since = since;
     status
+}
+
+/// Takes over the point of the reprotect that is running.
+fn add_undo_point(seen: &Observed, all: &mut Vec<KeptPoint>, claims: &mut Vec<PointClaims>) {
+    let holder = queue::holder(&seen.instance, &seen.operations);
+    let Some(undo) = holder.and_then(|it| it.status.as_ref()?.undo_point.as_ref()) else {
+        return;
+    };
+    let name = &undo.point.summary.name;
+    if all.iter().any(|it| it.summary.name == *name) {
+        return;
+    }
+    all.push(undo.point.clone());
+    let mut own = PointClaims::default();
+    own.points.push(name.clone());
+    own.copied.clone_from(&undo.copied);
+    own.skipped.clone_from(&undo.skipped);
+    claims.push(own);
+}
+
+/// The name of a point from this time.
+pub(crate) fn point_name(time: Timestamp) -> String {
+    time.strftime("%Y%m%d-%H%M%S").to_string()
 }
 
 fn data_schedule(seen: &Observed) -> Option<Schedule> {
@@ -196,26 +223,17 @@ fn short_retention(seen: &Observed, retention: &str) -> Option<String> {
 }
 
 /// The event for an instance that stops keeping points. Velero expires none of the backups that Testudo cannot delete.
-pub fn discarded(before: &InstancePoints, is_deleted: bool) -> Option<Note> {
-    before.status.recovery_points_since.as_ref()?;
-    let (when, left) = match (is_deleted, &before.spec.recovery_points) {
-        (true, _) => (
-            "",
-            "Backups of an unreachable cluster or an earlier hub stay for ten years, unless you delete them with velero",
-        ),
-        (false, None) => (
-            " in 24h, unless you set spec.recoveryPoints again",
-            "Their backups then stay for ten years, unless later syncs delete them",
-        ),
-        (false, Some(_)) => return None,
-    };
+pub fn discarded(before: &InstancePoints) -> Option<Note> {
+    if before.status.recovery_points_since.is_none() || before.spec.recovery_points.is_some() {
+        return None;
+    }
     let instance = meta::name(&before.metadata);
     let command = list_command(&[
         names::data_backup(&names::data_sync(instance)),
         names::resource_backup(&names::resource_sync(instance)),
     ]);
     let message = format!(
-        "The recovery points are discarded{when}. {left}. Check both clusters. Run: {command}"
+        "The recovery points are discarded in 24h, unless you set spec.recoveryPoints again. Their backups then stay for ten years, unless later syncs delete them. Check both clusters. Run: {command}"
     );
     Some(Note::warning("PointsDiscarded", message))
 }
@@ -251,7 +269,7 @@ fn claim_path(volume: &Volume) -> String {
     format!("{}/{}", volume.namespace, volume.pvc)
 }
 
-fn record_claims(all: &mut Vec<PointClaims>, point: &str, volumes: &[Volume]) {
+pub(super) fn record_claims(all: &mut Vec<PointClaims>, point: &str, volumes: &[Volume]) {
     if volumes.is_empty() {
         return;
     }
@@ -320,7 +338,7 @@ fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
     let why = undo.map_or(PointReason::Scheduled, |_| PointReason::BeforeRestore);
     // Both backups have every write from before the earlier one.
     let time = leading.backup_time.0.min(resources.backup_time.0);
-    let mut summary = Point::new(&time.strftime("%Y%m%d-%H%M%S").to_string(), time, why, "");
+    let mut summary = Point::new(&point_name(time), time, why, "");
     // A backup reads files for as long as it runs. Only the end of its sync is by the hub's clock.
     summary.completed_at = (leading.completion_time.clone()).max(resources.completion_time.clone());
     Some(KeptPoint {
@@ -331,6 +349,7 @@ fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
         resource_backup: resources.backup_name.clone()?,
         resource_time: resources.backup_time.clone(),
         scope_hash: status.released.scope_hash.clone(),
+        keep_until: None,
     })
 }
 

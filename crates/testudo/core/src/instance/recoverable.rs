@@ -9,9 +9,8 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::sync::Cause;
 use jiff::Timestamp;
 
-use super::Syncs;
+use super::{Observed, Syncs};
 use crate::readiness;
-use crate::recoverable::Report;
 
 /// Whether to check the standby. `periodic`: the instance's interval has passed.
 pub fn is_due(
@@ -30,6 +29,7 @@ pub fn is_due(
     let is_outdated =
         conditions::get(&status.conditions, condition::RECOVERABLE).is_none_or(|known| {
             known.reason == reason::NO_STANDBY
+                || (known.reason == reason::STANDBY_UPDATING && !is_rewriting(syncs))
                 || known.observed_generation != instance.metadata.generation
         });
     let has_synced = status.last_data_sync_time != syncs.data.status.last_sync_time
@@ -69,16 +69,43 @@ pub fn is_urgent(operations: &[DisasterOperation]) -> bool {
     open.any(|op| matches!(op.spec.operation_type, Failover | Undo | Cancel))
 }
 
+/// Whether a data sync has handed its backup to Velero, which overwrites the standby's files in place.
+fn is_rewriting(syncs: &Syncs) -> bool {
+    (syncs.data.status.run.as_ref()).is_some_and(|run| run.restore_name.is_some())
+}
+
+/// What the condition reports instead of True while the standby's volumes hold no complete backup.
+fn incomplete_volumes(syncs: &Syncs, standby: &str) -> Option<(Truth, &'static str, String)> {
+    let sync = &syncs.data;
+    if sync.is_torn_on(standby) {
+        let message = format!(
+            "The standby is incomplete: {sync} left the volumes on cluster {standby} partly written. A failover repeats that restore first, which needs the object store."
+        );
+        return Some((Truth::False, reason::NOT_SYNCED, message));
+    }
+    if is_rewriting(syncs) {
+        let message = format!(
+            "{sync} is rewriting the volumes on cluster {standby}. A failover waits for that, which needs the object store."
+        );
+        return Some((Truth::Unknown, reason::STANDBY_UPDATING, message));
+    }
+    None
+}
+
 /// Sets the condition. Returns an event if it names a new problem, or no longer any.
 pub(super) fn evaluate(
-    instance: &DisasterInstance,
-    report: Option<&Report>,
+    seen: &Observed,
     status: &mut DisasterInstanceStatus,
     now: Timestamp,
 ) -> Option<Note> {
+    let instance = &seen.instance;
     let before = conditions::get(instance.conditions(), condition::RECOVERABLE);
     let standby = status.secondary_cluster.as_deref().unwrap_or_default();
-    let (truth, why, message) = match (status.standby_lock, report) {
+    let would_start = format!("The application would start on cluster {standby}.");
+    let incomplete = incomplete_volumes(&seen.syncs, standby);
+    let has_verdict = before.is_some_and(|known| is_verdict(&known.reason));
+    let was_true = before.is_some_and(|known| known.status == "True");
+    let (truth, why, message) = match (status.standby_lock, &seen.standby) {
         (Some(StandbyLock::FormerPrimary | StandbyLock::Undo), _) => (
             Truth::False,
             reason::NO_STANDBY,
@@ -87,20 +114,22 @@ pub(super) fn evaluate(
                 meta::name(&instance.metadata)
             ),
         ),
-        (Some(StandbyLock::Failover), _) | (None, None) => return None,
-        (None, Some(report))
-            if report.is_inconclusive()
-                && before.is_some_and(|known| is_verdict(&known.reason)) =>
-        {
-            return None;
+        (None, Some(report)) if !(report.is_inconclusive() && has_verdict) => {
+            match (report.verdict(), incomplete) {
+                ((_, reason::CHECKS_PASSED), Some(incomplete)) => incomplete,
+                ((truth, why), _) => {
+                    let fine = (why == reason::CHECKS_PASSED).then_some(would_start);
+                    let lines = Vec::from_iter(fine.into_iter().chain(report.lines(|_| true)));
+                    (truth, why, lines.join("\n"))
+                }
+            }
         }
-        (None, Some(report)) => {
-            let (truth, why) = report.verdict();
-            let fine = (why == reason::CHECKS_PASSED)
-                .then(|| format!("The application would start on cluster {standby}."));
-            let lines = Vec::from_iter(fine.into_iter().chain(report.lines(|_| true)));
-            (truth, why, lines.join("\n"))
+        // The last check stands, but the volumes change between two checks.
+        _ if was_true => incomplete?,
+        _ if instance.is_standby_updating() => {
+            incomplete.unwrap_or((Truth::True, reason::CHECKS_PASSED, would_start))
         }
+        _ => return None,
     };
     let mut all = readiness::Report::new(&mut status.conditions, &instance.metadata, now);
     all.set(condition::RECOVERABLE, truth, why, &message);
@@ -109,7 +138,7 @@ pub(super) fn evaluate(
         reason::STANDBY_INCOMPLETE if before.is_none_or(|known| known.message != message) => {
             Some(Note::warning(why, message))
         }
-        reason::CHECKS_PASSED if was_incomplete => {
+        reason::CHECKS_PASSED | reason::STANDBY_UPDATING if was_incomplete => {
             Some(Note::normal(condition::RECOVERABLE, message))
         }
         _ => None,

@@ -73,6 +73,8 @@ pub struct Syncs {
     pub resources: SyncView,
     /// The DataSync's `spec.trafficlessConfig`.
     pub trafficless: Option<TrafficlessConfig>,
+    /// The ResourceSync's `spec.excludeResources`.
+    pub excluded: Vec<String>,
 }
 
 impl Syncs {
@@ -99,6 +101,7 @@ impl Syncs {
         let trafficless = data
             .as_ref()
             .and_then(|s| s.spec.trafficless_config.clone());
+        let excluded = resources.as_ref().map(|s| s.spec.exclude_resources.clone());
         let data = data.map(|s| {
             (
                 s.spec.paused,
@@ -119,6 +122,7 @@ impl Syncs {
             data: view(Part::Data, data),
             resources: view(Part::Resources, resources),
             trafficless,
+            excluded: excluded.unwrap_or_default(),
         }
     }
 

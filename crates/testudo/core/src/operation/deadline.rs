@@ -39,6 +39,7 @@ pub(super) fn awaited(
         (_, FinalSync | Sync | ScaleDownSource | RestoreResource | RestoreData) => {
             seen.syncs.progress()
         }
+        (_, UndoPoint) => Progress::sum(&seen.undo.progress),
         _ => None,
     }
 }

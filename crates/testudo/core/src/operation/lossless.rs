@@ -7,7 +7,7 @@
 //! The standby stays locked. The syncs answer this one trigger all the same, for as long as the condition `Lossless` is
 //! Unknown ([`crate::queue::last_sync_trigger`]). So the step first settles that condition, and then sees the syncs idle.
 //!
-//! A restore uses the same pods and trigger to back up its stopped source.
+//! A restore uses the same pods and trigger to back up its stopped source, and a reprotect the same pods.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use farshore_common::text::shell;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
 use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, VolumeState};
 use farshore_testudo_api::operation::condition::{LOSSLESS, SOURCE_FENCED};
-use farshore_testudo_api::operation::{DisasterOperationStatus, StepName, reason};
+use farshore_testudo_api::operation::{DisasterOperationStatus, OperationType, StepName, reason};
 use farshore_testudo_api::sync::Run;
 use jiff::SignedDuration;
 use serde_json::Value;
@@ -120,10 +120,11 @@ impl<'a> Step<'a> {
             syncs: &self.seen.syncs,
             operation: meta::uid(&self.seen.operation.metadata),
             is_restored: self.seen.lossless.wanted,
+            mounts_unused: self.is(OperationType::Reprotect),
         })
     }
 
-    fn source_contents(&self) -> Outcome<&'a Source> {
+    pub(super) fn source_contents(&self) -> Outcome<&'a Source> {
         let seen = self.seen.lossless.source.as_ref();
         readable(self.source.cluster, seen.unwrap_or(&Seen::Absent))
     }
@@ -518,7 +519,7 @@ impl<'a> Step<'a> {
         sentences.extend(excluded);
         if let Some(ignored) = ignored {
             sentences.push(format!(
-                "Copy skipped files from cluster {} before a reprotect, which deletes them there. {ignored}",
+                "Skipped files are only on cluster {}. {ignored}",
                 self.source.cluster
             ));
         }
@@ -668,7 +669,7 @@ impl<'a> Step<'a> {
         )
     }
 
-    fn start_source_pods(&mut self) -> Outcome<()> {
+    pub(super) fn start_source_pods(&mut self) -> Outcome<()> {
         let (planner, source) = (self.planner()?, self.source_contents()?);
         let mut plan = planner.plan(source, false, &self.seen.lossless.recorded);
         if self.age >= IDLE_LIMIT.min(self.timeout / 4) {
@@ -719,7 +720,10 @@ impl<'a> Step<'a> {
     }
 
     /// Deletes these of the instance's source pods, of whichever operation. Returns those that still exist.
-    fn delete_source_pods(&mut self, which: impl Fn(&TrafficlessPod) -> bool) -> Vec<ObjectRef> {
+    pub(super) fn delete_source_pods(
+        &mut self,
+        which: impl Fn(&TrafficlessPod) -> bool,
+    ) -> Vec<ObjectRef> {
         let (Some(source), Some(instance)) = (self.source.seen.present(), &self.seen.instance)
         else {
             return Vec::new();

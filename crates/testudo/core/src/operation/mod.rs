@@ -43,12 +43,14 @@ mod syncing;
 #[cfg(test)]
 mod tests;
 mod trafficless_pods;
+pub mod undo_point;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::inventory::Resource;
 use farshore_common::{Note, Seen};
+use farshore_testudo_api::app_backup::AppBackup;
 use farshore_testudo_api::app_restore::{AppRestore, Part};
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::extension::OperationStatusExtension;
@@ -85,6 +87,7 @@ pub fn plan(operation: OperationType) -> &'static [StepName] {
             PreCheck,
             PauseSchedules,
             ScaleDownTarget,
+            UndoPoint,
             ResumeSchedules,
             FinalSync,
         ],
@@ -118,7 +121,7 @@ pub fn looks_at(operation: OperationType, step: StepName) -> (bool, bool) {
         Sync if operation == OperationType::Failover => (true, true),
         PreCheck | ScaleDownSource | ScaleDownTarget | ObserveRoles => (true, true),
         FinalSync | ScaleUpSource => (true, false),
-        ScaleUpTarget | CheckReplicas | ScaleUp => (false, true),
+        ScaleUpTarget | CheckReplicas | ScaleUp | UndoPoint => (false, true),
         PauseSchedules | ResumeSchedules | SwitchRoles | Sync | RestoreResource | RestoreData
         | Cleanup => (false, false),
     }
@@ -166,6 +169,7 @@ pub struct Observed {
     pub hooks: restore_hooks::Observed,
     pub drill: drill_steps::Observed,
     pub lossless: lossless::Observed,
+    pub undo: undo_point::Observed,
     pub settings: Settings,
 }
 
@@ -207,6 +211,8 @@ pub enum Action {
         name: String,
         uid: String,
     },
+    /// Creates an AppBackup of an undo point, owned by the operation.
+    CreateBackup(Box<AppBackup>),
     /// Creates a drill's AppRestore, owned by the operation.
     CreateRestore(Box<AppRestore>),
     /// Deletes a drill's AppRestore.

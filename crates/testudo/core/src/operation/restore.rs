@@ -232,7 +232,7 @@ impl<'a> Step<'a> {
             .and_then(|step| step.message.clone());
         let Some(kept) = kept else {
             return Ok(format!(
-                "{switched} It has no standby: cluster {} may have data that is in no point. To overwrite that, create a reprotect operation. To return to it, create an undo operation.",
+                "{switched} It has no standby: cluster {} may have data that is in no point. To save and overwrite that, create a reprotect operation. To return to it, create an undo operation.",
                 self.source.cluster
             ));
         };

@@ -119,6 +119,9 @@ impl Step<'_> {
         }
         if self.fencing_since(self.target).is_none() {
             self.check_source_has_application()?;
+            if self.is(OperationType::Reprotect) {
+                self.prepare_undo_point()?;
+            }
         }
         if self.is(OperationType::Undo) {
             self.set_lock(Some(StandbyLock::Undo))?;

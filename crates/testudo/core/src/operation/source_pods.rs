@@ -54,6 +54,8 @@ pub struct Planner<'a> {
     pub operation: &'a str,
     /// Whether the backup is restored on the standby. That of an undo point is not.
     pub is_restored: bool,
+    /// Whether PVCs that no workload names are mounted too. The pods of an operator's stopped database leave no template.
+    pub mounts_unused: bool,
 }
 
 /// The PVCs whose data a source pod offers to Velero, as `namespace/name`.
@@ -176,7 +178,11 @@ impl<'a> Planner<'a> {
         }
         // Other syncs copy these, so the last one must too.
         for claim in &claims {
-            if self.was_copied_idle(namespace(claim), name(claim)) {
+            let is_excluded =
+                self.state(namespace(claim), name(claim)) == Some(VolumeState::Excluded);
+            if self.was_copied_idle(namespace(claim), name(claim))
+                || (self.mounts_unused && !is_excluded)
+            {
                 let original = source_pod::for_unused(claim, pods, &source.contents.workloads);
                 plan.pods.extend(self.replace(&original, false, &mut open));
             }

@@ -124,6 +124,7 @@ impl<'a> Step<'a> {
             StepName::CheckReplicas => self.check_started(),
             StepName::SwitchRoles => self.switch_roles(),
             StepName::ScaleDownTarget => self.scale_down_target(),
+            StepName::UndoPoint => self.take_undo_point(),
             StepName::ScaleUpSource => self.return_to_source(),
             StepName::ResumeSchedules => self.resume_schedules(),
             StepName::Sync if self.is(OperationType::Failover) => self.last_sync(),

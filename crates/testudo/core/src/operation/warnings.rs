@@ -60,7 +60,7 @@ impl Step<'_> {
         let left = left_behind(&syncs.data.status.volumes);
         if !left.is_empty() {
             let message = format!(
-                "The last sync did not copy {}. Save that data from cluster {} before a reprotect.",
+                "The last sync did not copy {}. That data is only on cluster {}.",
                 dated(&left),
                 self.source.cluster
             );

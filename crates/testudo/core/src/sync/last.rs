@@ -62,7 +62,7 @@ pub(crate) fn renamed(key: &str) -> String {
 }
 
 /// Adds the source pods to a backup, and drops its hooks: the containers that they run in are gone.
-pub(super) fn adapt_backup(backup: &mut BackupSpec, instance: &str) {
+pub(crate) fn adapt_backup(backup: &mut BackupSpec, instance: &str) {
     backup.hooks = None;
     select_source_pods(backup, instance);
 }

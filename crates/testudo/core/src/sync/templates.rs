@@ -43,7 +43,7 @@ fn outside_skeleton(more: &[String]) -> Vec<String> {
 }
 
 /// An AppBackup has another default than its instance, and would take the instance's for a choice.
-pub(super) fn backup_timeout(instance: &DisasterInstance) -> Option<String> {
+pub(crate) fn backup_timeout(instance: &DisasterInstance) -> Option<String> {
     let minutes = instance.spec.operation_timeout_minutes;
     if !Settings::default().step_timeout(minutes).is_chosen() {
         return None;
@@ -65,7 +65,7 @@ fn timeout(instance: &DisasterInstance) -> Option<String> {
 }
 
 /// The template of a sync's AppBackup.
-pub(super) fn backup(
+pub(crate) fn backup(
     part: Part,
     instance: &DisasterInstance,
     repository: &str,

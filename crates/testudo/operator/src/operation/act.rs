@@ -1,6 +1,7 @@
 //! Carries out an operation's writes.
 
 use farshore_common::{CauseKind, object};
+use farshore_testudo_api::app_backup::AppBackup;
 use farshore_testudo_api::app_restore::AppRestore;
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_core::kinds;
@@ -102,6 +103,10 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
         Action::DeleteNamespace { cluster, name, uid } => {
             let namespaces = cx.cluster(&cluster).await.json(kinds::NAMESPACE, "");
             namespaces.delete_uid(&name, &uid).await
+        }
+        Action::CreateBackup(mut backup) => {
+            backup.owner_references_mut().extend(owner());
+            cx.hub::<AppBackup>().create(&backup).await.map(drop)
         }
         Action::CreateRestore(mut restore) => {
             restore.owner_references_mut().extend(owner());

@@ -1,4 +1,4 @@
-//! What the last sync of a lossless failover or a restore reads, records and leaves to be cleaned up.
+//! What the source pods of a lossless failover, a restore or a reprotect need to be read, recorded and cleaned up.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::operation::lossless::{self, Refusal, Stage};
 use farshore_testudo_core::operation::source_pods::{OPERATION, Planner, Source, early};
-use farshore_testudo_core::operation::{Observed, takes_undo_point, wants_undo_point};
+use farshore_testudo_core::operation::{Observed, takes_undo_point, undo_point, wants_undo_point};
 use farshore_testudo_core::queue;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
@@ -35,11 +35,19 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
     let (Some(status), Some(instance)) = (&operation.status, &seen.instance) else {
         return Ok(out);
     };
-    let (Some(stage), Some(cluster)) = (Stage::of(status), &status.source_cluster) else {
+    let is_reprotect = operation.spec.operation_type == OperationType::Reprotect;
+    let (stage, cluster, application) = if is_reprotect {
+        let cluster = undo_point::cluster_to_read(operation);
+        (Some(Stage::Stopped), cluster, &seen.target)
+    } else {
+        let cluster = status.source_cluster.as_deref();
+        (Stage::of(status), cluster, &seen.source)
+    };
+    let (Some(stage), Some(cluster)) = (stage, cluster) else {
         return Ok(out);
     };
     let is_lossless = out.wanted && operation.spec.operation_type == OperationType::Failover;
-    let backs_up = wants_undo_point(operation) && stage != Stage::Check;
+    let backs_up = is_reprotect || (wants_undo_point(operation) && stage != Stage::Check);
     if !is_lossless && !backs_up {
         return Ok(out);
     }
@@ -50,13 +58,14 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
     }
     // A restore checks its pods again after the backup.
     if stage == Stage::Stopped
+        && !is_reprotect
         && (is_lossless || seen.syncs.data.status.run.is_some())
         && seen.syncs.data.trigger.manual == queue::last_sync_trigger(operation)
     {
         return Ok(out);
     }
     // One timeout is enough.
-    if let Seen::Unknown(why) = &seen.source {
+    if let Seen::Unknown(why) = application {
         out.source = Some(Seen::Unknown(why.clone()));
         return Ok(out);
     }
@@ -65,6 +74,7 @@ pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::O
         syncs: &seen.syncs,
         operation: operation.metadata.uid.as_deref().unwrap_or_default(),
         is_restored: out.wanted,
+        mounts_unused: is_reprotect,
     };
     let read = read_source(cx, cluster, planner, stage, &mut out).await;
     out.source = Some(read.map_or_else(Seen::Unknown, Seen::Present));
@@ -160,10 +170,12 @@ pub(super) async fn record(
 
 /// Holds an operation that may create source pods until [`clean_up`] has deleted them.
 pub(super) async fn hold(cx: &Context, operation: &mut DisasterOperation) -> Result<()> {
-    if operation.spec.operation_type == OperationType::Failover
-        && operation.spec.instance_name.is_some()
-        && operation.metadata.deletion_timestamp.is_none()
-        && (takes_undo_point(operation) || is_wanted(cx, operation).await?)
+    if operation.spec.instance_name.is_none() || operation.metadata.deletion_timestamp.is_some() {
+        return Ok(());
+    }
+    let is_failover = operation.spec.operation_type == OperationType::Failover;
+    if undo_point::has_begun(operation)
+        || (is_failover && (takes_undo_point(operation) || is_wanted(cx, operation).await?))
     {
         cx.add_finalizer(operation, finalizers::COMMON).await?;
     }
@@ -180,7 +192,12 @@ pub(super) async fn clean_up(cx: &Context, operation: &mut DisasterOperation) ->
     let Some(over) = over.filter(|_| is_held) else {
         return Ok(false);
     };
-    if let Some(cluster) = &status.source_cluster
+    let mut cluster = &status.source_cluster;
+    if undo_point::has_begun(operation) {
+        super::undo_point::delete_app_backups(cx, operation).await?;
+        cluster = &status.target_cluster;
+    }
+    if let Some(cluster) = cluster
         && let Err(error) = delete_pods(cx, cluster, &operation.uid().unwrap_or_default()).await
     {
         if cx.now() < over.0 + CLEANUP_LIMIT {

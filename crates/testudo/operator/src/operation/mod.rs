@@ -4,6 +4,7 @@ mod act;
 mod lossless;
 mod observe;
 mod restore_hooks;
+mod undo_point;
 
 use std::time::Duration;
 

@@ -15,7 +15,7 @@ use farshore_testudo_core::operation::{
 use futures::future::{join, ready};
 use kube::ResourceExt;
 
-use super::{lossless, restore_hooks};
+use super::{lossless, restore_hooks, undo_point};
 use crate::application::{self, Depth};
 use crate::restored_objects::read_record;
 use crate::{Context, Result, group, instance, points, recoverable, served, sync};
@@ -83,6 +83,7 @@ pub(super) async fn instance(
         hooks: Default::default(),
         drill: drill(cx, operation, instance.as_ref()).await?,
         lossless: Default::default(),
+        undo: Box::pin(undo_point::observe(cx, operation)).await?,
         settings: cx.settings(),
         instance,
     };

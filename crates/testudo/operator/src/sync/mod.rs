@@ -96,9 +96,11 @@ where
     )
     .await?;
     cx.publish(&object, &decision.notes).await;
+    let has_ended = observed.sync.status.run.is_some() && decision.status.run.is_none();
+    // Without the instance's list, the backups of its points would count as surplus.
+    let knows_points = (observed.instance.as_ref()).is_some_and(|it| it.status.is_some());
     // During a failover the source may be dead, and nothing must wait for it.
-    if observed.sync.status.run.is_some() && decision.status.run.is_none() && !observed.is_locked()
-    {
+    if has_ended && knows_points && !observed.is_locked() {
         // What stays goes after the next run.
         if let Err(error) = Box::pin(retention::prune(
             &cx.unwatched(),
@@ -145,7 +147,7 @@ async fn restores(cx: &Context, sync: &AnySync) -> Result<Vec<AppRestore>> {
     cx.hub().list(&selector.join(",")).await
 }
 
-/// Ends the restore of a deleted sync, before the garbage collector takes its backups. Returns whether none runs.
+/// Ends the restore of a deleted sync, before the garbage collector takes its AppRestores. Returns whether none runs.
 async fn stop(cx: &Context, sync: &AnySync) -> Result<bool> {
     let mut running = restores(cx, sync).await?;
     running.retain(|restore| !restore.phase().has_ended());

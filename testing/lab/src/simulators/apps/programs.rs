@@ -1,7 +1,7 @@
 //! What the containers that touch files do to them.
 
 use farshore_velero_sim::files::{DONE_DIRECTORY, links};
-use farshore_velero_sim::ignore::CACHE_SIGNATURE;
+use farshore_velero_sim::ignore::{CACHE_SIGNATURE, is_ignored};
 use farshore_velero_sim::{File, Volume};
 use jiff::Timestamp;
 
@@ -62,7 +62,7 @@ pub(super) fn unlink(volume: &Volume) {
 }
 
 /// Stands in for the script of `testudo-prune` on one volume, and returns its line of the termination message. What was
-/// not written since the pod started is removed, provided that the rest is as large as the backup.
+/// not written since the pod started is removed, except what Kopia skips, provided that the rest is as large as the backup.
 pub(super) fn prune(
     name: &str,
     volume: &Volume,
@@ -82,10 +82,11 @@ pub(super) fn prune(
             .iter()
             .filter(|(path, _)| links(tree, path) > 1)
             .count();
-        let old: Vec<String> = old.into_iter().map(|(path, _)| path.clone()).collect();
+        let mut old: Vec<String> = old.into_iter().map(|(path, _)| path.clone()).collect();
         if bytes < backup_bytes {
             return format!("{name} {files} {bytes} 0 {} 0 0 {linked} 0\n", old.len());
         }
+        old.retain(|path| !is_ignored(tree, path));
         for path in &old {
             tree.remove(path);
         }

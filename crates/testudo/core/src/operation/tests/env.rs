@@ -288,6 +288,7 @@ impl OperationEnv {
             settings: Default::default(),
             rivals: None,
             restoring_point: None,
+            former_roles: None,
             standby: None,
         };
         let decision = instance::decide(&seen, self.now);
@@ -377,6 +378,10 @@ impl OperationEnv {
         };
         let is_before_stop = conditions::get(&status.conditions, "SourceFenced").is_none();
         let own = name(&self.operations[operation].metadata).to_owned();
+        let backed_up = match self.operations[operation].spec.operation_type {
+            OperationType::Reprotect => look(target, &status.target_cluster),
+            _ => look(source, &status.source_cluster),
+        };
         let mut seen = Observed {
             extension: self.extensions.get(&own).cloned().unwrap_or_default(),
             operation: self.operations[operation].clone(),
@@ -393,6 +398,7 @@ impl OperationEnv {
             unheld_owners: Vec::new(),
             deleted: BTreeSet::new(),
             hooks: Default::default(),
+            undo: Default::default(),
             drill: drill_steps::Observed {
                 namespaces: (self.namespaces.clone().into_iter())
                     .map(|(cluster, all)| (cluster, Seen::Present(all)))
@@ -404,7 +410,7 @@ impl OperationEnv {
                 wanted: self
                     .lossless
                     .contains(name(&self.operations[operation].metadata)),
-                source: Some(look(source, &status.source_cluster).map_into(|_| Default::default())),
+                source: Some(backed_up.map_into(|_| Default::default())),
                 ..Default::default()
             },
             settings: Default::default(),

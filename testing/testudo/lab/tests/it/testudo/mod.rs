@@ -16,6 +16,7 @@ mod following;
 mod hub_loss;
 mod inputs;
 mod kubernetes;
+mod last_copy;
 mod lossless;
 mod metrics;
 mod operations;

@@ -447,26 +447,14 @@ async fn the_former_primary_makes_room_for_the_points_claims_under_a_full_quota(
 }
 
 #[tokio::test(start_paused = true)]
-async fn discarding_the_points_is_announced_and_a_deletion_removes_their_backups() -> Result<()> {
-    for turns_off in [true, false] {
-        let user = lab().await?;
-        protect(&user, &small_shop(), on()).await?;
-        if turns_off {
-            user.change(INSTANCE, "shop", json!({"recoveryPoints": null}))
-                .await?;
-        } else {
-            user.delete(INSTANCE, "shop").await?;
-            until("the backups to be deleted", async || {
-                let left = user.objects("east", "Backup", "velero").list("").await?;
-                Ok(left.is_empty())
-            })
-            .await?;
-        }
-        until("the event", async || {
-            let events = user.hub("Event").list("").await?;
-            Ok(events.iter().any(|it| it["reason"] == "PointsDiscarded"))
-        })
+async fn discarding_the_points_is_announced() -> Result<()> {
+    let user = lab().await?;
+    protect(&user, &small_shop(), on()).await?;
+    user.change(INSTANCE, "shop", json!({"recoveryPoints": null}))
         .await?;
-    }
-    Ok(())
+    until("the event", async || {
+        let events = user.hub("Event").list("").await?;
+        Ok(events.iter().any(|it| it["reason"] == "PointsDiscarded"))
+    })
+    .await
 }

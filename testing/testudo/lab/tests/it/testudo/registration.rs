@@ -168,7 +168,7 @@ async fn a_rotated_key_reaches_velero_and_what_is_in_use_is_deleted_last() -> Re
     })
     .await?;
 
-    user.delete("DisasterInstance", "shop").await?;
+    last_copy::delete_with_backups(&user).await?;
     for (kind, name) in all {
         user.until_object(user.hub(kind), name, &Value::is_null)
             .await?;

@@ -200,7 +200,7 @@ async fn a_sync_imports_its_backup_and_leaves_it_to_velero_afterwards() {
 
     // Retention deletes the backups on east, and Velero then deletes their copies.
     mend(&user, "west");
-    user.delete("DisasterInstance", "shop").await.unwrap();
+    super::last_copy::delete_with_backups(&user).await.unwrap();
     user.until_object(backups, name, &Value::is_null)
         .await
         .unwrap();
