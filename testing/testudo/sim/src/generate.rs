@@ -10,11 +10,13 @@ use farshore_simulation::simulation::profile_of;
 use farshore_testudo_api::operation::OperationType::{
     self, Failover, Reprotect, SyncData, SyncOnce, Undo,
 };
+use farshore_testudo_api::operation::StepName::UndoPoint;
 use farshore_testudo_core::operation::plan;
 
 use super::SYNC_STATES;
 use super::schedule::Action::{
-    self, Damage, Drill, Force, Intrude, Lossless, Operate, Protect, Recover, Restore, StartStandby,
+    self, Damage, Drill, Force, Intrude, Lossless, Operate, Protect, Prune, Recover, Restore,
+    StartStandby,
 };
 use super::schedule::Place::{Hub, Primary, Secondary, Store};
 use super::schedule::{Checkpoint, Fault, FaultKind, Schedule, Step, VeleroFault};
@@ -67,11 +69,24 @@ pub fn schedule(seed: u64) -> Schedule {
                 .extend((0..rng.between(0, 2)).map(|_| fault(rng, &states)));
         }
     }
+    threaten_last_copy(&mut steps, &mut Rng::new(seed, "last copy"));
     Schedule {
         checkpoint,
         seed,
         enumerated: false,
         steps,
+    }
+}
+
+/// Adds faults to undo points, and prunes some instances while a site is lost.
+fn threaten_last_copy(steps: &mut Vec<Step>, rng: &mut Rng) {
+    for step in steps.iter_mut() {
+        if step.action == Operate(Reprotect) && rng.chance(30) {
+            step.faults.push(fault(rng, &[UndoPoint.to_string()]));
+        }
+    }
+    if rng.chance(10) {
+        steps.push(Prune(*rng.one_of(&[Primary, Secondary])).into());
     }
 }
 
@@ -182,7 +197,7 @@ fn episode(rng: &mut Rng) -> Vec<Step> {
 /// The states that an action goes through; none if it is left alone.
 fn states(action: Action) -> Vec<String> {
     let (steps, sync): (_, &[&str]) = match action {
-        StartStandby | Intrude | Recover | Damage => return Vec::new(),
+        StartStandby | Intrude | Recover | Damage | Prune(_) => return Vec::new(),
         Protect => (&[][..], &SYNC_STATES),
         // It takes no backup.
         Drill => (plan(OperationType::Drill), &SYNC_STATES[3..]),
@@ -196,7 +211,9 @@ fn states(action: Action) -> Vec<String> {
         }
         Lossless => return [states(Operate(Failover)), vec!["Sync".into()]].concat(),
     };
-    let steps = steps.iter().map(ToString::to_string);
+    // Its faults come from another stream, so that known seeds keep their meaning.
+    let steps = steps.iter().filter(|step| **step != UndoPoint);
+    let steps = steps.map(ToString::to_string);
     steps.chain(sync.iter().map(ToString::to_string)).collect()
 }
 

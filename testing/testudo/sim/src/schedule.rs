@@ -71,6 +71,8 @@ pub enum Action {
         /// Whether the source may be lost.
         force: bool,
     },
+    /// Deletes the instance while this site is lost, and creates it again before the site returns.
+    Prune(Place),
     /// Follows the runbook until the application is protected.
     Recover,
 }

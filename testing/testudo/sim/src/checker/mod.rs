@@ -2,6 +2,7 @@
 //! checks the bytes; a later check of the operator would hide from it a step that came too early.
 
 mod check_first;
+mod last_copy;
 mod ownership;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +39,7 @@ pub struct Checker {
     foreign: BTreeSet<(String, String, String)>,
     /// The Restores of drills.
     drills: BTreeSet<String>,
+    copies: last_copy::Copies,
     pub(super) triggers: Triggers,
 }
 
@@ -95,8 +97,13 @@ impl Checker {
             .unwrap_or_default();
         self.ownership(cluster, &before, object, deleted)?;
         if deleted {
+            // A run that its deletion has ended is in no history.
+            if matches!(kind, "DataSync" | "ResourceSync") {
+                self.recorded.extend(self.restores.keys().cloned());
+            }
             return Ok(());
         }
+        self.last_copy(cluster, &before, object)?;
         if let Some(state) = state(object).filter(|now| state(&before).as_ref() != Some(now)) {
             self.triggers.reach(state);
         }

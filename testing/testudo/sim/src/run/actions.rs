@@ -32,6 +32,7 @@ impl TestudoRun {
             Action::Intrude => self.intrude().await.map(|()| self.instance()),
             Action::Damage => Box::pin(self.damage(seed)).await,
             Action::Restore { force } => self.restore(force).await,
+            Action::Prune(lost) => Box::pin(self.prune(lost, seed)).await,
             Action::Drill => self.drill().await,
             Action::StartStandby => self.start_standby().await,
             Action::Recover => self.recover(seed).await.map(|()| self.instance()),

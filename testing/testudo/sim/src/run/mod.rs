@@ -2,6 +2,7 @@
 
 mod actions;
 mod faults;
+mod prune;
 mod recovery;
 mod restore;
 mod standby;

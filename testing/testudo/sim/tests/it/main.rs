@@ -205,6 +205,51 @@ fn a_write_to_what_is_anothers_or_by_a_drill_outside_its_namespace_is_seen() {
 }
 
 #[test]
+fn the_deletion_of_a_last_backup_or_a_point_and_a_reprotect_without_a_backup_are_seen() {
+    let hub = |kind, spec, status| ("hub", object(kind, NAMESPACE, "shop", spec, status));
+    let east = |kind, namespace, spec, status| ("east", object(kind, namespace, "a", spec, status));
+    let reprotect = |lock: Value| {
+        let status = json!({"targetCluster": "east", "roleStatus": {"standbyLock": lock}});
+        hub(
+            "DisasterOperation",
+            json!({"operationType": "reprotect"}),
+            status,
+        )
+    };
+    let mut history = vec![
+        hub(
+            "DataSync",
+            json!({}),
+            json!({"lastSuccess": {"backupName": "last"}}),
+        ),
+        hub(
+            "DisasterInstance",
+            json!({}),
+            json!({"recoveryPoints": [{"dataBackup": "point"}]}),
+        ),
+        reprotect(json!("FormerPrimary")),
+        east("Pod", "shop", json!({}), json!({})),
+        reprotect(Value::Null),
+    ];
+    assert_eq!(broken(&history, &[3]), None);
+    assert_eq!(broken(&history, &[]), Some("last-copy"));
+    history.truncate(2);
+    for (backup, expected) in [
+        ("old", None),
+        ("last", Some("last-copy")),
+        ("point", Some("last-copy")),
+    ] {
+        let request = east(
+            "DeleteBackupRequest",
+            "velero",
+            json!({"backupName": backup}),
+            json!({}),
+        );
+        assert_eq!(broken(&[&history[..], &[request]].concat(), &[]), expected);
+    }
+}
+
+#[test]
 fn a_schedule_reads_back_as_printed_and_shrinks_to_the_causing_fault_and_its_step() {
     for schedule in (0..100).map(generate::schedule) {
         let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();
