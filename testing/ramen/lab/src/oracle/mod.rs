@@ -24,7 +24,7 @@ pub use ownership::marks;
 use serde_json::{Value, json};
 
 use super::simulators::{Seen, key};
-use super::{Array, DRPC, PV, PVC, VGR, VRG};
+use super::{Array, DRPC, PV, PVC, SNAPSHOT, SNAPSHOT_CONTENT, VGR, VRG, VRG_TEST};
 
 const WORK: &str = "ManifestWork";
 
@@ -132,6 +132,9 @@ impl Oracle {
             "VolumeAttachment",
             VGR,
             VRG,
+            VRG_TEST,
+            SNAPSHOT,
+            SNAPSHOT_CONTENT,
             DRPC,
             "PlacementDecision",
         ];

@@ -101,6 +101,8 @@ async fn upgrade(user: &User<'_>, before: &Recording, primary: &str) -> Result<(
     ensure_survived(&instances, before, &after)?;
     let starts = SITES.map(|site| created(user.lab, site, "virtualmachineinstances"));
     ensure!(starts == [0, 0], "VM starts: {starts:?}");
+    let gaps = user.lab.guests.ledger().gaps("shop/db01");
+    ensure!(gaps.is_empty(), "the upgrade suspended the VM: {gaps:?}");
     if before.get(GROUP)["status"]["witness"]["state"] != "Released" {
         let is_same = generations(before) == generations(&after);
         ensure!(is_same, "a disk was resynced");
