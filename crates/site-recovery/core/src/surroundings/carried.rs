@@ -7,6 +7,9 @@
 //! | a copy | its original | the original follows, unless it was changed too |
 //! | none, since its copy was deleted there | an unchanged original | the original is deleted |
 //! | none, or your own | your own | it is left alone, and a difference is named |
+//!
+//! The standby site's users need have no permission on the primary site. So only the primary decides what belongs to a VM, and
+//! what they write can at most have a copy deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,6 +33,9 @@ const GENERATED_HOST: &str = "openshift.io/host.generated";
 /// Routes that take an address, a DNS record or a shared load balancer as soon as they exist.
 const CLAIMING: [&str; 3] = ["Gateway", "DNSEndpoint", "TargetGroupBinding"];
 
+/// The only type of Secret that a route brings. Its author need not be allowed to read the Secrets that it names.
+const TLS: &str = "kubernetes.io/tls";
+
 /// Whether an object around a VM can be copied.
 pub fn is_carried(item: &Item) -> bool {
     let is_kind = match item.class {
@@ -45,8 +51,18 @@ pub fn is_service(kind: &Resource) -> bool {
     kind.api_version == SERVICE.api_version && kind.kind == SERVICE.kind
 }
 
-/// What to keep equal for a VM: the objects that either site has, of the kinds that both let be read.
-pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<(Id, Resource)> {
+/// An object around a VM.
+pub struct Carried {
+    /// Its name.
+    pub id: Id,
+    /// Its kind.
+    pub kind: Resource,
+    /// Whether it belongs to the VM on the primary site, and not only on the standby site.
+    pub is_wanted: bool,
+}
+
+/// What to keep equal for a VM: the objects that the primary or the standby site has, of the kinds that both let be read.
+pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<Carried> {
     let is_read = |kind: &Resource| {
         let has = |site: &&Inventory| {
             (site.site.discovery.readable.iter()).any(|it| it.name() == kind.name())
@@ -54,7 +70,9 @@ pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<(Id, Resource)> {
         sites.iter().all(has)
     };
     let mut all = BTreeMap::new();
-    for item in sites.iter().flat_map(|site| super::members(site, vm)) {
+    // The primary's come first, and keep their place.
+    let [wanted, others] = sites.map(|site| super::members(site, vm).into_iter());
+    for (item, is_wanted) in (wanted.map(|it| (it, true))).chain(others.map(|it| (it, false))) {
         if !is_carried(item) || !is_read(&item.resource) {
             continue;
         }
@@ -63,7 +81,8 @@ pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<(Id, Resource)> {
         let secrets = item.links.iter().filter(is_own_secret);
         // The request keeps those that the VM itself refers to.
         for id in secrets.filter(|it| item.class == Class::Route && !vm.links.contains(it)) {
-            all.insert((false, id.clone(), String::new()), super::resource(SECRET));
+            all.entry((false, id.clone(), String::new()))
+                .or_insert_with(|| (super::resource(SECRET), is_wanted));
         }
         // Secrets and policies come first, so that nothing leads to the VM without them.
         let order = (
@@ -72,10 +91,14 @@ pub fn objects(sites: [&Inventory; 2], vm: &Item) -> Vec<(Id, Resource)> {
             item.resource.group().into(),
         );
         all.entry(order)
-            .or_insert_with(|| Resource::clone(&item.resource));
+            .or_insert_with(|| (Resource::clone(&item.resource), is_wanted));
     }
     all.into_iter()
-        .map(|((_, id, _), kind)| (id, kind))
+        .map(|((_, id, _), (kind, is_wanted))| Carried {
+            id,
+            kind,
+            is_wanted,
+        })
         .collect()
 }
 
@@ -156,11 +179,14 @@ fn is_copy(object: &Value) -> bool {
         && !is_deployed(object)
 }
 
+/// The UID that a copy records of its original.
+fn original_uid(copy: &Value) -> Option<&str> {
+    annotation(copy, annotations::COPIED_FROM).split('/').nth(1)
+}
+
 /// Of a copy: identifies its original, and the settings that this had.
 pub fn origin(object: &Value) -> Option<String> {
-    let original = annotation(object, annotations::COPIED_FROM)
-        .split('/')
-        .nth(1)?;
+    let original = original_uid(object)?;
     let stamp = annotation(object, annotations::COPIED_CONTENT);
     is_copy(object).then(|| format!("{original}/{stamp}"))
 }
@@ -183,6 +209,13 @@ impl Pair<'_> {
         // A token is valid on its own cluster only.
         if primary.is_some_and(|it| it["type"] == "kubernetes.io/service-account-token") {
             return Next::Done(None);
+        }
+        if let Some(secret) = primary.filter(|it| self.kind.is_secret() && it["type"] != TLS) {
+            return Next::Done(match self.standby {
+                None => Some(State::Missing),
+                Some(it) if is_copy(it) && it["data"] != secret["data"] => Some(State::Changed),
+                Some(_) => None,
+            });
         }
         if let Some(patch) = primary.and_then(release) {
             return Next::PatchPrimary(patch);
@@ -214,6 +247,26 @@ impl Pair<'_> {
             (Some(primary), Some(copy)) if is_copy(copy) => self.follow(primary, copy, is_in_use),
             (Some(copy), Some(original)) if is_copy(copy) => self.write_back(copy, original),
             (Some(primary), Some(standby)) => self.compare(primary, standby),
+        }
+    }
+
+    /// As [`Self::next`], for an object that belongs to the VM only on the standby site.
+    ///
+    /// A Service, route or policy that no longer applies on the primary site has to change on the standby site too. Any user
+    /// can mark an object as a copy, so the proof that it was carried is its original's UID.
+    pub fn next_unwanted(&self, is_in_use: impl Fn() -> bool) -> Next {
+        let Some(primary) = self.primary.filter(|it| !is_deleted(*it)) else {
+            return self.next(is_in_use);
+        };
+        match self.standby {
+            Some(standby) if !self.kind.is_secret() => {
+                if is_copy(primary) || original_uid(standby) == Some(uid(primary)) {
+                    self.next(is_in_use)
+                } else {
+                    self.compare(primary, standby)
+                }
+            }
+            _ => Next::Done(None),
         }
     }
 
@@ -373,4 +426,77 @@ fn guarded(mut patch: Value, object: &Value) -> Value {
         json!(resource_version(object)),
     );
     patch
+}
+
+#[cfg(test)]
+mod tests {
+    use farshore_common::kind::{INGRESS, Kind};
+
+    use super::*;
+    use crate::surroundings::{resource, rules};
+
+    /// The next write for an object that is wanted, and for one that is not.
+    fn next(kind: Kind, primary: Option<&Value>, standby: Option<&Value>) -> [Next; 2] {
+        let (kind, rules) = (resource(kind), rules());
+        let pair = Pair {
+            kind: &kind,
+            rule: rules.get(&kind.name()),
+            zone: "metro",
+            clusters: ["east", "west"],
+            primary,
+            standby,
+            is_accepted: false,
+            is_unguarded: false,
+            origin: None,
+        };
+        [pair.next(|| false), pair.next_unwanted(|| false)]
+    }
+
+    fn marked_as_copy_of(uid: &str) -> Value {
+        let annotations = json!({annotations::COPIED_FROM: format!("east/{uid}/1")});
+        json!({"metadata": {"labels": {labels::ZONE: "metro"}, "annotations": annotations}})
+    }
+
+    #[test]
+    fn a_secret_leaves_the_primary_only_if_it_is_wanted_there_and_has_the_type_tls() {
+        let secret =
+            |type_: &str| json!({"metadata": {"uid": "7"}, "type": type_, "data": {"key": "eA=="}});
+        let (tls, opaque, copy) = (secret(TLS), secret("Opaque"), marked_as_copy_of("7"));
+        let nothing = || Next::Done(None);
+        assert!(matches!(
+            next(SECRET, Some(&tls), None),
+            [Next::Create(_), Next::Done(None)]
+        ));
+        assert!(matches!(
+            next(SECRET, Some(&tls), Some(&copy)),
+            [Next::PatchStandby(_), Next::Done(None)]
+        ));
+        assert_eq!(
+            next(SECRET, Some(&opaque), None),
+            [Next::Done(Some(State::Missing)), nothing()]
+        );
+        assert_eq!(
+            next(SECRET, Some(&opaque), Some(&copy)),
+            [Next::Done(Some(State::Changed)), nothing()]
+        );
+        assert_eq!(
+            next(SECRET, None, Some(&copy)),
+            [Next::Delete, Next::Delete]
+        );
+    }
+
+    #[test]
+    fn a_route_that_is_not_wanted_is_followed_only_by_a_real_copy() {
+        let route = json!({"metadata": {"uid": "7"}, "spec": {"ingressClassName": "private"}});
+        let unwanted = |standby: Option<&Value>| next(INGRESS, Some(&route), standby)[1].clone();
+        assert_eq!(unwanted(None), Next::Done(None));
+        assert_eq!(
+            unwanted(Some(&marked_as_copy_of("guess"))),
+            Next::Done(Some(State::Changed))
+        );
+        assert!(matches!(
+            unwanted(Some(&marked_as_copy_of("7"))),
+            Next::PatchStandby(_)
+        ));
+    }
 }

@@ -15,7 +15,7 @@ use farshore_runtime::frame::{ClusterClient, INVENTORY_PERIOD};
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::meta::{components, labels};
 use farshore_site_recovery_core::surroundings;
-use farshore_site_recovery_core::surroundings::carried::{self, Next, Pair};
+use farshore_site_recovery_core::surroundings::carried::{self, Carried, Next, Pair};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -58,13 +58,13 @@ type Followed = Result<Option<Vec<Difference>>, Cause>;
 #[derive(Default)]
 pub(super) struct Shared {
     released: Once<Key, Result<(), Cause>>,
-    /// A Service on each site that has it.
-    services: Once<Key, Result<Vec<Selecting>, Cause>>,
+    /// A Service on the primary site and on the standby site.
+    services: Once<Key, Result<[Option<Selecting>; 2], Cause>>,
     /// The changed policies, by the primary site and the namespace.
     policies: Once<(String, String), Result<Arc<Inventory>, Cause>>,
     hurried: Once<Key, Followed>,
-    /// Also by whether the VM is unguarded.
-    followed: Once<(Key, bool), Followed>,
+    /// Also by whether the object is wanted, and the VM unguarded.
+    followed: Once<(Key, bool, bool), Followed>,
 }
 
 fn difference(state: State, id: &Id, kind: &Resource) -> Difference {
@@ -148,7 +148,7 @@ impl Carrier<'_> {
         own.retain(|it| carried::is_carried(it));
         for item in own {
             let (id, kind) = (&item.id, &*item.resource);
-            let written = Box::pin(self.write(id, kind, false, &|| true));
+            let written = Box::pin(self.write(id, kind, true, false, &|| true));
             let written = self.shared.hurried.get(self.key(id, kind), written).await;
             outcome = outcome.and(written.map(drop));
         }
@@ -177,17 +177,21 @@ impl Carrier<'_> {
     /// Makes the copy follow, once in a round.
     pub async fn follow(
         &self,
-        id: &Id,
-        kind: &Resource,
+        object: &Carried,
         is_unguarded: bool,
         is_in_use: &(dyn Fn() -> bool + Sync),
     ) -> Followed {
-        // Another backend of the VM's route would arrive without what is behind it.
-        if carried::is_service(kind) && !self.is_selected(id, kind).await? {
-            return Ok(None);
+        let (id, kind, mut is_wanted) = (&object.id, &object.kind, object.is_wanted);
+        if carried::is_service(kind) {
+            match self.selects_vm(id, kind).await? {
+                [Some(true), _] | [None, None] => {}
+                [_, Some(true)] => is_wanted = false,
+                // Another backend of the VM's route would arrive without what is behind it.
+                _ => return Ok(None),
+            }
         }
-        let written = Box::pin(self.write(id, kind, is_unguarded, is_in_use));
-        let key = (self.key(id, kind), is_unguarded);
+        let written = Box::pin(self.write(id, kind, is_wanted, is_unguarded, is_in_use));
+        let key = (self.key(id, kind), is_wanted, is_unguarded);
         self.shared.followed.get(key, written).await
     }
 
@@ -195,6 +199,7 @@ impl Carrier<'_> {
         &self,
         id: &Id,
         kind: &Resource,
+        is_wanted: bool,
         is_unguarded: bool,
         is_in_use: &(dyn Fn() -> bool + Sync),
     ) -> Followed {
@@ -220,7 +225,12 @@ impl Carrier<'_> {
                 is_unguarded,
                 origin: copy.as_ref().map(|it| it.origin.as_str()),
             };
-            let written = match pair.next(is_in_use) {
+            let next = if is_wanted {
+                pair.next(is_in_use)
+            } else {
+                pair.next_unwanted(is_in_use)
+            };
+            let written = match next {
                 Next::Done(state) => {
                     return Ok(Some(Vec::from_iter(
                         state.map(|it| difference(it, id, kind)),
@@ -257,17 +267,15 @@ impl Carrier<'_> {
         Ok(Some(vec![difference(State::Changed, id, kind)]))
     }
 
-    /// Whether a Service selects the VM on one site, or is gone from both, as this round first saw it.
-    async fn is_selected(&self, id: &Id, kind: &Resource) -> Result<bool, Cause> {
+    /// Whether a Service selects the VM on the primary and on the standby site, as this round first saw it. None where it is absent.
+    async fn selects_vm(&self, id: &Id, kind: &Resource) -> Result<[Option<bool>; 2], Cause> {
         let both = async {
             let found =
                 futures::try_join!(read(self.source, id, kind), read(self.target, id, kind));
-            found.map(|(primary, standby)| {
-                Vec::from_iter(primary.into_iter().chain(standby).map(Selecting::from))
-            })
+            found.map(|(primary, standby)| [primary, standby].map(|it| it.map(Selecting::from)))
         };
-        let present = self.shared.services.get(self.key(id, kind), both).await?;
-        Ok(present.is_empty() || present.iter().any(|it| it.selects(&self.pod_labels)))
+        let both = self.shared.services.get(self.key(id, kind), both).await?;
+        Ok(both.map(|it| it.map(|service| service.selects(&self.pod_labels))))
     }
 
     /// Whether the standby site has other pods than anchors in this namespace. Only the answer yes is remembered.

@@ -232,13 +232,16 @@ impl Visit<'_> {
             if hub.now() >= progress.reread {
                 progress.reread = hub.now() + INVENTORY_PERIOD;
             }
-            for (id, kind) in carried::objects([&primary, &standby], &vm) {
+            for object in carried::objects([&primary, &standby], &vm) {
+                let (id, kind) = (object.id.clone(), object.kind.clone());
                 objects.insert(origins::key(&id, &kind));
                 // Any change in the namespace brings all its VMs here, and must not have all their routes read.
                 let version = self.changes.version(&id, &kind).or_else(|| {
                     let is_equal = differences.iter().all(|it| it.entry.id() != id);
                     is_equal.then(|| progress.reread.as_second().unsigned_abs())
                 });
+                // An object can become wanted without a change of its own.
+                let settles_at = if object.is_wanted { version } else { None };
                 let is_in_use = || self.is_in_use(target, &standby, &id);
                 let class = rules.get(&kind.name()).class;
                 // The policies come first, so only those that could not be copied are left.
@@ -247,7 +250,7 @@ impl Visit<'_> {
                 let remains =
                     match version.is_some() && progress.settled.get(&id) == version.as_ref() {
                         true => Ok(Some(Vec::new())),
-                        false => carrier.follow(&id, &kind, is_unguarded, &is_in_use).await,
+                        false => carrier.follow(&object, is_unguarded, &is_in_use).await,
                     };
                 let remains = match remains {
                     Ok(Some(remains)) => remains,
@@ -268,7 +271,7 @@ impl Visit<'_> {
                             .any(|it| it.state == inventory::State::Missing)
                 });
                 differences.retain(|it| it.entry.id() != id);
-                settled.extend(version.filter(|_| remains.is_empty()).map(|it| (id, it)));
+                settled.extend(settles_at.filter(|_| remains.is_empty()).map(|it| (id, it)));
                 of_copies.extend(remains);
             }
             progress.has_followed = true;

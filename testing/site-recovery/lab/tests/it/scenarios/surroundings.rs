@@ -27,6 +27,10 @@ fn policy(cidr: &str) -> Value {
     json!({"spec": {"podSelector": {"matchLabels": {"vm": "db01"}}, "ingress": [{"from": [{"ipBlock": {"cidr": cidr}}]}]}})
 }
 
+fn certificate() -> Value {
+    json!({"type": "kubernetes.io/tls", "data": {"tls.crt": "eA==", "tls.key": "eA=="}})
+}
+
 /// A LoadBalancer, an Ingress with its certificate, and a policy.
 async fn surround(lab: &SiteRecoveryLab) {
     let backend = json!({"service": {"name": "db", "port": {"number": 80}}});
@@ -34,7 +38,7 @@ async fn surround(lab: &SiteRecoveryLab) {
         "type": "LoadBalancer", "selector": {"vm": "db01"}, "ports": [{"port": 80, "nodePort": 30080}]}});
     for (kind, object) in [
         ("Service", service),
-        ("Secret", json!({"data": {"tls.key": "eA=="}})),
+        ("Secret", certificate()),
         (
             "Ingress",
             json!({"spec": {"defaultBackend": backend, "tls": [{"secretName": "db"}]}}),
@@ -115,6 +119,32 @@ async fn lab_with_copies() -> SiteRecoveryLab {
     dependencies::copy(&lab, "db01").await;
     until(&lab, "west", "Ingress", Value::is_object).await;
     lab
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_route_of_the_primary_brings_a_secret_and_only_a_tls_secret() {
+    let lab = lab_with_copies().await;
+    let secrets = |site| lab.objects(site, "Secret", "shop");
+    let password = json!({"data": {"key": "eA=="}});
+    for (name, mut secret) in [("other", certificate()), ("password", password)] {
+        secret["metadata"]["name"] = json!(name);
+        secrets("east").create(secret).await.unwrap();
+    }
+    for (site, secret) in [("west", "other"), ("east", "password")] {
+        let backend = json!({"service": {"name": "db", "port": {"number": 80}}});
+        let route = json!({"metadata": {"name": site}, "spec": {"defaultBackend": backend, "tls": [{"secretName": secret}]}});
+        let routes = lab.objects(site, "Ingress", "shop");
+        routes.create(route).await.unwrap();
+    }
+    for named in ["shop/west", "shop/password"] {
+        request_says(&lab, "db01", ("ObjectsNotCarried", "True"), named).await;
+    }
+    for name in ["other", "password"] {
+        assert_eq!(
+            or_null(secrets("west").get(name).await).unwrap(),
+            Value::Null
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
