@@ -258,9 +258,9 @@ rules:
     resources: ["buckets", "gitrepositories", "helmrepositories", "ocirepositories"]
     verbs: ["get", "list"]
 
-  # From here on: what the workload chart grants its own processes. Kubernetes lets nobody grant what they do not hold,
-  # unless they may `escalate` and `bind`; but who may do that can make themselves anything, now and later. A test keeps
-  # this in step with the chart.
+  # From here on: what the workload chart, and the Roles in the VMs' namespaces, grant the site's processes. Kubernetes lets
+  # nobody grant what they do not hold, unless they may `escalate` and `bind`; but who may do that can make themselves
+  # anything, now and later. A test keeps this in step with both.
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["drbdresources/status", "protectiongroups/status"]
     verbs: ["patch"]

@@ -38,9 +38,10 @@ rules:
   - apiGroups: ["cdi.kubevirt.io"]
     resources: ["datavolumes"]
     verbs: ["get", "patch"]
-  # A point also has the labels of the VM's namespace, and the objects that the VM depends on.
+  # A point also has the labels of the VM's namespace, and the objects that the VM depends on. The hub permits
+  # reading Secrets, only in the namespaces of protected VMs.
   - apiGroups: [""]
-    resources: ["namespaces", "secrets", "configmaps"]
+    resources: ["namespaces", "configmaps"]
     verbs: ["get"]
   - apiGroups: [""]
     resources: ["services"]
@@ -76,7 +77,7 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["secrets"]
-    verbs: ["create", "patch"]
+    verbs: ["get", "create", "patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,3 +1,4 @@
+# The hub lets the agents read the shared secrets, by name, with a Role in each namespace that has a protected VM.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -30,10 +31,6 @@ rules:
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["get", "list", "watch"]
-  # The shared secret of a pair, named by its DRBDResource.
-  - apiGroups: [""]
-    resources: ["secrets"]
-    verbs: ["get"]
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["create", "patch"]

@@ -1,3 +1,4 @@
+# Creating pods and changing VMs amount to reading Secrets. The hub grants both with a Role in each namespace that has a protected VM.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -17,14 +18,14 @@ rules:
     verbs: ["update"]
   - apiGroups: ["kubevirt.io"]
     resources: ["virtualmachines"]
-    verbs: ["get", "list", "watch", "patch"]
+    verbs: ["get", "list", "watch"]
   - apiGroups: ["kubevirt.io"]
     resources: ["virtualmachineinstances"]
     verbs: ["get", "list", "watch"]
   # Backing and metadata volumes, and the pods that keep them attached.
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["get", "list", "watch", "create", "delete"]
+    verbs: ["get", "list", "watch", "delete"]
   # Patched to enlarge the claims of a disk that was grown on the other side.
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]

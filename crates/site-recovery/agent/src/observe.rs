@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use farshore_common::CauseKind;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::drbd_resource::Endpoint;
@@ -104,7 +105,11 @@ pub(crate) async fn observe(
         Some(named) => named.name.clone(),
         None => names::shared_secret(&name),
     };
-    let secret = agent.recent.of(secrets).get(&secret_name).await?;
+    let secret = match agent.recent.of(secrets).get(&secret_name).await {
+        // The hub restores a deleted Role, as it does a deleted Secret. A configured resource changes its role without either.
+        Err(error) if error.0.kind == CauseKind::Forbidden => None,
+        found => found?,
+    };
     seen.secret = secret.and_then(|s| {
         let bytes = s.data?.remove(SECRET_KEY)?.0;
         Some(String::from_utf8(bytes).ok()?.into())

@@ -33,6 +33,7 @@ pub mod replication;
 pub mod restore_request;
 pub mod rule;
 pub mod run_state;
+pub mod site_access;
 pub mod surroundings;
 pub mod test_failover;
 pub mod vm;

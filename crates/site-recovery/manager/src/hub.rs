@@ -31,6 +31,7 @@ use tokio::time::Instant;
 
 use crate::findings::Findings;
 use crate::heartbeats::Heartbeats;
+use crate::site_access;
 
 /// Pause between reads of the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
@@ -64,6 +65,7 @@ pub struct Hub {
     starting: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) findings: Arc<Findings>,
+    pub(crate) site_access: Arc<site_access::Locks>,
 }
 
 impl Deref for Hub {
@@ -141,6 +143,7 @@ impl Hub {
             starting: Arc::default(),
             heartbeats: Arc::default(),
             findings: Arc::default(),
+            site_access: Arc::default(),
         })
     }
 

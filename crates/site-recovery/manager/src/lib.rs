@@ -23,6 +23,7 @@ mod resources;
 mod restore_request;
 mod rule;
 mod services;
+mod site_access;
 mod site_groups;
 mod status;
 mod surroundings;
@@ -65,6 +66,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             () = frame::run(&hub, all) => {}
             () = Box::pin(witness::follow(&hub)) => {}
             () = liveness::follow(&hub) => {}
+            () = Box::pin(site_access::follow(&hub)) => {}
             () = Box::pin(surroundings::follow(&hub)) => {}
             () = Box::pin(restore_request::orphans::follow(&hub)), if restores => {}
         }

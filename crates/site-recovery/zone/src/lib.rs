@@ -20,6 +20,7 @@ mod reconcile;
 mod release;
 mod removal;
 pub mod replication_tls;
+mod site_access;
 mod values;
 mod wanted;
 

@@ -250,11 +250,14 @@ impl Zones {
             let now = self.now();
             let cluster = cluster_of(&seen.observed, site);
             let excused = cluster.map_or(0, settings::without_module);
-            let stack = match wanted {
-                Ok(wanted) => release::install(&client, &wanted, &zone, excused, now).await,
-                Err(error) => Err(error),
+            let install = async {
+                let wanted = wanted?;
+                Box::pin(self.migrate_access(&client, &seen.observed.zone, &wanted)).await?;
+                release::install(&client, &wanted, &zone, excused, now).await
             };
-            let stack = stack.unwrap_or_else(|error| Stack::Failed(error.to_string()));
+            let stack = install
+                .await
+                .unwrap_or_else(|error| Stack::Failed(error.to_string()));
             if let Some(cluster) = cluster
                 && let Err(error) = annotate(&client, seen, cluster).await
             {

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use super::references::REVISION;
 use crate::hub::{Clusters, Hub, named};
-use crate::needs;
+use crate::{needs, site_access};
 
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
@@ -187,11 +187,12 @@ impl Actor<'_> {
                 }
                 None => volumes.merge_status(name, &json!({"status": status})).await,
             },
-            Step::CreateResource { cluster, resource } => self
-                .resources(cluster)?
-                .create_new(resource)
-                .await
-                .map(drop),
+            Step::CreateResource { cluster, resource } => {
+                let site = named(self.clusters, cluster)?;
+                site_access::prepare(self.hub, site, &vm.namespace, &self.resource).await?;
+                let resources = self.resources(cluster)?;
+                resources.create_new(resource).await.map(drop)
+            }
             Step::PatchResource { cluster, patch } => {
                 self.resources(cluster)?.merge(&self.resource, patch).await
             }
@@ -254,6 +255,8 @@ impl Actor<'_> {
                 .await
             }
             Step::DeleteSecret { cluster } => {
+                let site = named(self.clusters, cluster)?;
+                site_access::release(self.hub, site, &vm.namespace, &self.resource).await?;
                 self.json(cluster, SECRET)?
                     .delete(&names::shared_secret(&self.resource))
                     .await

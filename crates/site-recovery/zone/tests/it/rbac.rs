@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release, WORKLOAD_CONTROL_PLANE};
 use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_core::site_access::Access;
 use farshore_site_recovery_core::zone::permissions;
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
@@ -58,7 +59,10 @@ fn the_published_role_holds_all_that_the_workload_chart_grants() {
     };
     let values = json!({"zone": {"name": "metro1"}, "cluster": {"name": "east"}});
     let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE).unwrap();
-    let granted = permissions::of_roles(&chart.render(&release, &values).unwrap());
+    let mut manifests = chart.render(&release, &values).unwrap();
+    let in_namespace = Access::new("metro1", "shop", &[], &[]).manifests();
+    manifests.extend(in_namespace.into_iter().map(|(_, manifest)| manifest));
+    let granted = permissions::of_roles(&manifests);
     let held = farshore_zone::required_permissions().unwrap();
     let lacking: Vec<String> = granted.difference(&held).map(ToString::to_string).collect();
     assert_eq!(

@@ -3,25 +3,33 @@
 use std::collections::BTreeSet;
 
 use farshore_chart::{Chart, Release, WORKLOAD_CONTROL_PLANE};
+use farshore_lab::objects::name_of;
+use farshore_lab::processes::account_token;
 use farshore_lab::servers::ServerKind;
 use farshore_lab::topology::CLUSTERS;
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_core::site_access::Access;
 use farshore_site_recovery_core::zone::permissions::{Permission, of_roles};
-use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::{SiteRecoveryLab, points};
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::core::v1::{Node, Secret};
-use kube::api::{Api, ListParams, Patch, PatchParams};
+use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use super::{ZONE, dependencies, engine, lab_with_group, test_failover, user};
+use super::{
+    ZONE, assert_no_data_loss, dependencies, engine, lab_with_group, lab_with_vm, pass,
+    test_failover, user,
+};
 
 /// Selector the zone's kubeconfigs authenticate as.
 const ACCOUNT: &str = "system:serviceaccount:site-recovery-access:site-recovery";
 
 /// Needed, and not in the log: an apply of what is not there yet is a patch in it, and takes both rights.
-const APPLIED: [&str; 10] = [
+const APPLIED: [&str; 8] = [
     "create serviceaccounts",
     "create services",
     "create validatingwebhookconfigurations.admissionregistration.k8s.io",
@@ -30,8 +38,6 @@ const APPLIED: [&str; 10] = [
     "create deployments.apps",
     "create clusterrolebindings.rbac.authorization.k8s.io",
     "create clusterroles.rbac.authorization.k8s.io",
-    "create rolebindings.rbac.authorization.k8s.io",
-    "create roles.rbac.authorization.k8s.io",
 ];
 
 /// What the zone did on the workload clusters so far. The servers' logs forget, so that this is asked often.
@@ -217,6 +223,12 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
     .await
     .unwrap();
     did(&lab, &mut done);
+    for site in ["east", "west"] {
+        for kind in ["Role", "RoleBinding"] {
+            let left = lab.objects(site, kind, "shop").list("").await.unwrap();
+            assert_eq!(left, Vec::<Value>::new(), "{site}");
+        }
+    }
     // All processes; the manager loses its rights just before it ends with the zone.
     let all = "system:serviceaccount:";
     assert_eq!(refusals(&lab, all), Vec::<String>::new());
@@ -236,7 +248,10 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
     };
     let values = json!({ "zone": { "name": ZONE }, "cluster": { "name": "east" } });
     let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE).unwrap();
-    let given_on = of_roles(&chart.render(&release, &values).unwrap());
+    let mut given_on = chart.render(&release, &values).unwrap();
+    let in_namespace = Access::new(ZONE, "shop", &[], &[]).manifests();
+    given_on.extend(in_namespace.into_iter().map(|(_, manifest)| manifest));
+    let given_on = of_roles(&given_on);
     let mut unused: Vec<String> = farshore_zone::required_permissions()
         .unwrap()
         .iter()
@@ -248,4 +263,124 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
         unused.retain(|right| right != "get customresourcedefinitions.apiextensions.k8s.io");
     }
     assert_eq!(unused, APPLIED);
+}
+
+const AGENT: &str = "drbd-node-agent";
+const WORKLOAD_MANAGER: &str = "workload-control-plane";
+
+/// Reading Secrets, and what amounts to it: as verb, API group and resource.
+const READING_SECRETS: [[&str; 3]; 14] = [
+    ["get", "", "secrets"],
+    ["list", "", "secrets"],
+    ["watch", "", "secrets"],
+    ["patch", "", "secrets"],
+    ["create", "", "secrets"],
+    ["create", "", "pods"],
+    ["patch", "", "pods"],
+    ["create", "", "pods/exec"],
+    ["create", "", "serviceaccounts/token"],
+    ["create", "batch", "jobs"],
+    ["patch", "apps", "deployments"],
+    ["create", "kubevirt.io", "virtualmachines"],
+    ["patch", "kubevirt.io", "virtualmachines"],
+    ["create", "rbac.authorization.k8s.io", "rolebindings"],
+];
+
+/// Which of those one of west's processes may do, as `kubectl auth can-i` asks it. An empty name stands for all.
+async fn allowed(lab: &SiteRecoveryLab, account: &str, namespace: &str, name: &str) -> Vec<String> {
+    let token = account_token(&lab.cluster("west").admin, WORKLOAD_NAMESPACE, account).await;
+    let client = lab.wire.own_client("west", &token.unwrap()).await.unwrap();
+    let (reviews, mut all) = (Api::<SelfSubjectAccessReview>::all(client), Vec::new());
+    for [verb, group, path] in READING_SECRETS {
+        let (resource, subresource) = path.split_once('/').unwrap_or((path, ""));
+        let asked = json!({"verb": verb, "group": group, "resource": resource, "subresource": subresource, "namespace": namespace, "name": name});
+        let review =
+            serde_json::from_value(json!({"metadata": {}, "spec": {"resourceAttributes": asked}}))
+                .unwrap();
+        let answer = reviews
+            .create(&PostParams::default(), &review)
+            .await
+            .unwrap();
+        if answer.status.unwrap().allowed {
+            all.push(format!("{verb} {path}"));
+        }
+    }
+    all
+}
+
+async fn assert_least_access(lab: &SiteRecoveryLab) {
+    const NOTHING: [&str; 0] = [];
+    for account in [AGENT, WORKLOAD_MANAGER] {
+        for namespace in [
+            "",
+            "default",
+            "kube-system",
+            "site-recovery-access",
+            WORKLOAD_NAMESPACE,
+        ] {
+            let found = allowed(lab, account, namespace, "").await;
+            assert_eq!(found, NOTHING, "{account} in {namespace:?}");
+        }
+    }
+    assert_eq!(allowed(lab, AGENT, "shop", "").await, NOTHING);
+    let shared = lab
+        .objects("west", "Secret", "shop")
+        .list("")
+        .await
+        .unwrap();
+    assert_eq!(
+        allowed(lab, AGENT, "shop", name_of(&shared[0])).await,
+        ["get secrets"]
+    );
+    assert_eq!(
+        allowed(lab, WORKLOAD_MANAGER, "shop", "").await,
+        ["get secrets", "create pods", "patch virtualmachines"]
+    );
+}
+
+async fn delete_roles(lab: &SiteRecoveryLab) {
+    for kind in ["RoleBinding", "Role"] {
+        let all = lab.objects("west", kind, "shop");
+        for object in all.list("").await.unwrap() {
+            all.delete(name_of(&object)).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sites_processes_reach_secrets_only_where_a_vm_is_protected_and_get_deleted_roles_back() {
+    let (lab, _) = lab_with_vm(1).await;
+    assert_least_access(&lab).await;
+    points::allow(&lab).await.unwrap();
+    delete_roles(&lab).await;
+    pass(360).await;
+    assert_least_access(&lab).await;
+    let of_points = allowed(&lab, WORKLOAD_MANAGER, "site-recovery-points", "").await;
+    assert!(of_points.contains(&"create pods".into()), "{of_points:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_gets_its_roles_before_it_loses_the_old_permissions_although_the_other_is_lost() {
+    let (lab, vms) = lab_with_vm(1).await;
+    lab.set_site("east", false).await.unwrap();
+    delete_roles(&lab).await;
+    let name = "site-recovery-site-recovery-workload-control-plane-agent";
+    let roles = lab.objects("west", "ClusterRole", "");
+    let mut old = roles.get(name).await.unwrap();
+    let every_secret = json!({"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]});
+    old["rules"].as_array_mut().unwrap().push(every_secret);
+    roles.replace(&old).await.unwrap();
+    eventually("the new role", || async {
+        let rules = roles.get(name).await?["rules"].to_string();
+        Ok((!rules.contains("secrets")).then_some(()))
+    })
+    .await
+    .unwrap();
+    assert_least_access(&lab).await;
+    let user = user(&lab);
+    user.fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    user.vm_runs("west", &vms[0]).await.unwrap();
+    assert_no_data_loss(&lab, "west", &vms).await;
 }
