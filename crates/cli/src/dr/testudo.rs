@@ -128,11 +128,12 @@ pub fn reprotect(inventory: &Inventory, object: &Object) -> Option<Proposal> {
     );
     proposal.steps = vec![
         format!("Stop its workloads on {former}, if they run."),
+        format!("Save {former} as a recovery point, if it may have writes that {primary} lacks."),
         format!("Sync from {primary} to {former}, and resume the schedules."),
     ];
-    proposal.warnings.push(format!(
-        "This overwrites its volumes on {former}. They may hold writes that {primary} never got."
-    ));
+    proposal
+        .warnings
+        .push(format!("This overwrites its volumes on {former}."));
     let unusable = inventory.board.unusable(&member.pair).into_iter();
     proposal.blockers.extend(unusable.map(|it| {
         it.rejection

@@ -74,8 +74,8 @@ impl Unprotect {
                 }
                 Kind::DisasterInstance => (
                     same(inventory.resource::<DisasterInstance>(object)?, Value::Null),
-                    "Delete the instance. The application and its standby stay as they are.",
-                    vec!["This deletes its syncs and their backups.".to_owned()],
+                    "Delete the instance. The application, its standby and its backups stay.",
+                    Vec::new(),
                 ),
                 Kind::Drpc => {
                     let drpc: &DRPlacementControl = inventory.resource(object)?;

@@ -114,6 +114,9 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
             let state = status["fsmState"].as_str().unwrap_or(state);
             (Topic::Applications, format!("is {state}: {message}"))
         }
+        ("DisasterInstance", _) if condition("Recoverable")["reason"] == "StandbyUpdating" => {
+            return None;
+        }
         (kind @ ("DisasterInstance" | "DRPlacementControl" | "RecoveryPlan"), _) => {
             let wanted: &[&str] = match kind {
                 "DisasterInstance" => &["Recoverable"],

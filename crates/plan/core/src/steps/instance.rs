@@ -52,7 +52,7 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
     let mut findings = vec![scope.sites(&key, &clusters)];
     if scope.mode == Mode::Failback && instance.lacks_standby() && !scope.is_last_check {
         let message = format!(
-            "The failback first overwrites the volumes of {} on {}. Copy what you need from them.",
+            "The failback first overwrites the volumes of {} on {}, after saving them as a recovery point.",
             key.object(),
             scope.target.name
         );
@@ -69,14 +69,20 @@ pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding>
         FsmState::Paused => CheckResult::Warning,
         _ => CheckResult::Failed,
     };
-    findings.extend([
-        condition(&key, all, instance::condition::PROTECTED, if_unprotected),
+    // The instance's checks have passed, and its failover waits for the sync. No run is refused for that.
+    let recoverable = if instance.is_standby_updating() {
+        passed(instance::condition::RECOVERABLE)
+    } else {
         condition(
             &key,
             all,
             instance::condition::RECOVERABLE,
             if_unrecoverable,
-        ),
+        )
+    };
+    findings.extend([
+        condition(&key, all, instance::condition::PROTECTED, if_unprotected),
+        recoverable,
     ]);
     // A run would work without a schedule, so this check passes with a note.
     let config = Key::new(CONFIG, "", &instance.spec.config);
