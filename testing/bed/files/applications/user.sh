@@ -86,7 +86,7 @@ install_cloudnativepg() {
 start_database() {
     on east apply -f "$here/cloudnativepg/database.yaml"
     on east wait clusters.postgresql.cnpg.io/pg --for condition=Ready --timeout 15m
-    # The next instance has the name of the first, whose backups have been deleted meanwhile.
+    # The next instance has the name of the first, whose syncs must be gone.
     hub delete disasterinstance/shop datasync/dr-ds-shop resourcesync/dr-rs-shop --ignore-not-found --timeout 15m
     hub delete disasteroperations --all --timeout 5m
 }
