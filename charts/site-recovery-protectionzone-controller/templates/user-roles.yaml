@@ -31,6 +31,10 @@
 - apiGroups: ["siterecovery.trilio.io"]
   resources: ["testfailovers", "restorerequests"]
   verbs: ["create", "patch", "delete"]
+# Hooks are Jobs on a site, with any ServiceAccount.
+- apiGroups: ["siterecovery.trilio.io"]
+  resources: ["failoverrequests", "testfailovers"]
+  verbs: ["run-code"]
 - apiGroups: [""]
   resources: ["events"]
   verbs: ["create"]
@@ -44,6 +48,9 @@
 - apiGroups: ["siterecovery.trilio.io"]
   resources: ["protectionrequests", "protectiongroups", "drbdreplicationpolicies"]
   verbs: ["create", "update", "patch", "delete"]
+- apiGroups: ["siterecovery.trilio.io"]
+  resources: ["protectiongroups"]
+  verbs: ["run-code"]
 {{- end }}
 
 {{- define "site-recovery.zone-admin" -}}
