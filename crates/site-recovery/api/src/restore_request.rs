@@ -18,6 +18,8 @@ pub const FINALIZER: &str = "siterecovery.trilio.io/restore-cleanup";
 /// The UID of a RestoreRequest. It is a label of what that request has created on a site, and an annotation of a
 /// ProtectionRequest until the restored VM is protected again.
 pub const RESTORED_BY: &str = "siterecovery.trilio.io/restored-by";
+/// Label of a site's namespace. With `true`, it consents to copies of other namespaces' VMs.
+pub const ACCEPT_COPIES: &str = "siterecovery.trilio.io/accept-copies";
 /// The condition of a request that has succeeded.
 pub const COMPLETE: &str = "Complete";
 /// The condition of a request that has failed.
@@ -129,7 +131,8 @@ pub struct CopyTarget {
     /// The name of the new VM.
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// Its namespace, which is created if it is missing. By default, that of the original.
+    /// Its namespace. By default, that of the original. Another one must not exist yet, or have the label
+    /// `siterecovery.trilio.io/accept-copies: "true"`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,

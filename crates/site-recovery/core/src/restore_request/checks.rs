@@ -7,7 +7,7 @@ use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::failover_request::plan::{ENDS, WAITS, WHOLE};
 use farshore_site_recovery_api::restore::POINT_INCOMPLETE;
 use farshore_site_recovery_api::restore_request::{
-    RestorePhase, RestoredVm, StateRestore, reasons,
+    ACCEPT_COPIES, RestorePhase, RestoredVm, StateRestore, reasons,
 };
 
 use super::leftovers::{self, Leftovers};
@@ -19,7 +19,7 @@ use crate::group::hub::contains;
 use crate::points::contents::Contents;
 use crate::{message, needs, test_failover};
 
-/// Prefixes of the namespaces whose Secrets a copy must not be able to mount.
+/// Prefixes of the system's namespaces. A copy neither enters nor creates one.
 const RESERVED: [&str; 3] = ["site-recovery-", "kube-", "openshift"];
 
 /// Why a restore does not go on.
@@ -324,11 +324,24 @@ fn is_free(seen: &Observed, vm: &VmRef, found: &VmSeen) -> Result<(), Stop> {
     let (spec, peer) = (&seen.request.spec, seen.other_site());
     let (is_in_use, left) = (is_replicated(seen, vm), Leftovers::of(seen, vm));
     let is_left_over = left.is_some();
-    let vm = &target(spec, vm);
+    let (original, vm) = (vm, &target(spec, vm));
     let here = found
         .here
         .as_ref()
         .map_err(|why| Stop::Wait(words::unavailable(seen.site(), why)))?;
+    if here.has_namespace
+        && !here.is_terminating
+        && !seen.may_enter(original, &here.namespace_labels)
+    {
+        let problem = cannot(format!(
+            "namespace {} exists on {}, and does not accept copies",
+            vm.namespace,
+            seen.site()
+        ));
+        let advice =
+            format!("Name a new namespace, or ask its owner for the label {ACCEPT_COPIES}=true");
+        return refuse(reasons::NAME_TAKEN, problem.advise(advice));
+    }
     let mut sites = vec![(seen.site(), here)];
     match &found.there {
         _ if spec.copy.is_some() => {}

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use farshore_common::{Cause, Seen, meta, object};
 use farshore_site_recovery_api::extension::Extended;
-use farshore_site_recovery_api::restore_request::RESTORED_BY;
+use farshore_site_recovery_api::restore_request::{ACCEPT_COPIES, RESTORED_BY};
 use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, RestoreRequest, VmRef,
 };
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::Value;
 
-use super::Manifests;
+use super::{Manifests, target};
 use crate::activity::Lock;
 use crate::points::contents::Contents;
 
@@ -75,6 +75,8 @@ impl VmSeen {
 pub struct OnSite {
     /// Whether its namespace exists.
     pub has_namespace: bool,
+    /// The labels of that.
+    pub namespace_labels: BTreeMap<String, String>,
     /// Whether that is being deleted.
     pub is_terminating: bool,
     /// The VirtualMachine.
@@ -127,6 +129,15 @@ impl Observed {
             identity: &self.identity,
             record: self.point.present()?.vms.get(vm)?,
         })
+    }
+
+    /// Whether a VM of the point may be created in its target namespace, which exists with these labels. A VM can mount
+    /// whatever its namespace has, and a permission on the hub says nothing of that namespace.
+    pub(super) fn may_enter(&self, vm: &VmRef, labels: &BTreeMap<String, String>) -> bool {
+        let has = |key: &str, value: &str| labels.get(key).is_some_and(|found| found == value);
+        target(&self.request.spec, vm).namespace == vm.namespace
+            || has(RESTORED_BY, meta::uid(&self.request.metadata))
+            || has(ACCEPT_COPIES, "true")
     }
 
     /// The VirtualMachine, if this request has created it.

@@ -6,7 +6,7 @@ use farshore_common::kind::{
     CONFIG_MAP, Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM, SERVICE, SERVICE_ACCOUNT,
 };
 use farshore_common::meta;
-use farshore_common::object::{is_deleted, is_owned_by, items, label, name, text, uid};
+use farshore_common::object::{is_deleted, is_owned_by, items, label, labels, name, text, uid};
 use farshore_site_recovery_api::restore_request::{
     RESTORED_BY, RestorePhase, RestoredVm, StateRestore,
 };
@@ -86,8 +86,14 @@ pub fn create(
         }
         return Ok(entry.clone());
     }
-    if reads.get::<Value>(NAMESPACE, "", &to.namespace)?.is_none() {
+    let Some(namespace) = reads.get::<Value>(NAMESPACE, "", &to.namespace)? else {
         return Err(Write::Create(NAMESPACE, manifests.namespace()).into());
+    };
+    if !seen.may_enter(&entry.vm, &labels(&namespace)) {
+        return Err(Pending::Waiting(format!(
+            "another namespace {} was created meanwhile",
+            to.namespace
+        )));
     }
     let accounts = needs::of(&machine)
         .into_iter()

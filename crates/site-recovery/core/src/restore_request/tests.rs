@@ -6,7 +6,8 @@ use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::failover_request::plan::Line;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::restore_request::{
-    CopyTarget, RestorePhase, RestoreRequestStatus, StateRestore, reasons, refusal,
+    ACCEPT_COPIES, CopyTarget, RESTORED_BY, RestorePhase, RestoreRequestStatus, StateRestore,
+    reasons, refusal,
 };
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use jiff::Timestamp;
@@ -196,6 +197,38 @@ fn a_request_and_its_dry_run_are_refused_for_the_same_reason() {
             "{status:?}"
         );
         assert_eq!(refusal(&preview(&seen)), status.reason.as_deref());
+    }
+}
+
+#[test]
+fn a_copy_enters_only_its_own_namespace_a_new_one_or_one_that_consents() {
+    for (namespace, label, is_accepted) in [
+        ("shop", Some(("team", "shop")), true),
+        ("rescue", None, true),
+        ("rescue", Some((RESTORED_BY, "r-1")), true),
+        ("payroll", Some((ACCEPT_COPIES, "true")), true),
+        ("payroll", Some((ACCEPT_COPIES, "false")), false),
+        ("payroll", Some((RESTORED_BY, "r-0")), false),
+        ("velero", Some(("team", "backup")), false),
+    ] {
+        let copy = || {
+            let mut seen = gone();
+            seen.copy_as(namespace, "old");
+            seen.db()
+                .recorded
+                .insert(format!("Secret {namespace}/keys"));
+            seen
+        };
+        // The namespace may also appear while the disks are cloned.
+        for mut seen in [copy(), copy().in_phase(RestorePhase::Restoring)] {
+            if let Some((key, value)) = label {
+                seen.west().has_namespace = true;
+                seen.west().namespace_labels = [(key.into(), value.into())].into();
+            }
+            let reason = gate(&seen, at(0)).and_then(|status| status.reason);
+            let expected = (!is_accepted).then_some(reasons::NAME_TAKEN);
+            assert_eq!(reason.as_deref(), expected, "{namespace} {label:?}");
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM};
-use farshore_common::object::{is_deleted, name};
+use farshore_common::object::{is_deleted, labels, name};
 use farshore_common::text::is_name;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_runtime::frame::ClusterClient;
@@ -214,6 +214,7 @@ async fn on_site(
         return Ok(site);
     };
     (site.has_namespace, site.is_terminating) = (true, is_deleted(&namespace));
+    site.namespace_labels = labels(&namespace).into_owned();
     site.machine = cluster
         .json(VM, &vm.namespace)
         .look(&vm.name)
