@@ -419,6 +419,8 @@ pub mod condition {
     pub const COPIED: &str = "Copied";
     /// With `spec.automatic`: the loss of a site would start a run.
     pub const AUTOMATIC: &str = "Automatic";
+    /// True if the last author may not create the plan's Jobs or change its names, else absent.
+    pub const EXCEEDS_AUTHOR: &str = "ExceedsAuthor";
 }
 
 /// Reasons of a plan's conditions.

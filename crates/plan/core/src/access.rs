@@ -4,6 +4,7 @@ use farshore_common::kind::{JOB, SECRET};
 use farshore_common::{Cause, Seen};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::User;
+use farshore_plan_api::spec::ExtendedSpec;
 use serde_json::{Value, json};
 
 use crate::facts::{
@@ -37,6 +38,45 @@ pub(crate) fn to_plan(plan: &RecoveryPlanSpec, namespace: &str) -> Vec<Access> {
     let sites = [&plan.primary, &plan.recovery].into_iter();
     let secrets = sites.filter_map(|site| to_use(site, namespace));
     plan.steps.iter().flat_map(to_get).chain(secrets).collect()
+}
+
+/// What a step writes in the plan's own namespace.
+fn to_write(step: &Step, namespace: &str) -> Vec<Access> {
+    let mut needed = Vec::new();
+    if (step.job.is_some() || step.probe.is_some()) && site_namespace(step).is_none() {
+        needed.push(("create", Key::new(JOB, namespace, "")));
+    }
+    if step.is_dns() {
+        needed
+            .extend(["create", "patch"].map(|verb| (verb, Key::new(DNS_ENDPOINT, namespace, ""))));
+    }
+    needed
+}
+
+/// What a plan's author needs, who chooses the Jobs and names of other users' runs. Steps that are as in `old` need nothing,
+/// so that a plan can be adapted in a disaster.
+pub(crate) fn to_author(
+    plan: &ExtendedSpec,
+    old: Option<&ExtendedSpec>,
+    namespace: &str,
+) -> Vec<Access> {
+    let mut needed = Vec::new();
+    for step in &plan.steps {
+        let dns = plan.dns.get(&step.name);
+        let is_same = |known: &Step| {
+            (&known.name, &known.job, &known.probe, &known.modes)
+                == (&step.name, &step.job, &step.probe, &step.modes)
+        };
+        if old.is_some_and(|old| old.steps.iter().any(is_same) && old.dns.get(&step.name) == dns) {
+            continue;
+        }
+        needed.extend(to_write(step, namespace));
+        // The operator connects to these addresses from the hub and reports their answers, as a Job there could.
+        if dns.is_some_and(|dns| !dns.name_servers.is_empty()) {
+            needed.push(("create", Key::new(JOB, namespace, "")));
+        }
+    }
+    needed
 }
 
 /// What a run does for a step. On a site it has the permissions of the kubeconfig, which the user must be able to read.
@@ -73,13 +113,7 @@ pub(crate) fn to_run(
                 .map(|verb| (*verb, Key::new(kind, &key.namespace, ""))),
         );
     }
-    if (step.job.is_some() || step.probe.is_some()) && site_namespace(step).is_none() {
-        needed.push(("create", Key::new(JOB, namespace, "")));
-    }
-    if step.is_dns() {
-        needed
-            .extend(["create", "patch"].map(|verb| (verb, Key::new(DNS_ENDPOINT, namespace, ""))));
-    }
+    needed.extend(to_write(step, namespace));
     needed
 }
 

@@ -81,7 +81,12 @@ pub fn plan(change: &Change<SubmittedPlan>, user: &User, facts: &Facts) -> Admis
         Change::Create { new } | Change::Update { new, .. } => {
             let spec = &new.spec;
             validate::plan(spec).map_err(|why| invalid(&why.field, why.why))?;
-            let needed = access::to_plan(spec, meta::namespace(&new.metadata));
+            let old = match change {
+                Change::Update { old, .. } => Some(&old.spec),
+                _ => None,
+            };
+            let mut needed = access::to_plan(spec, meta::namespace(&new.metadata));
+            needed.extend(access::to_author(spec, old, meta::namespace(&new.metadata)));
             authorize(user, &needed, "spec", facts)?;
             if spec.automatic {
                 let needed =

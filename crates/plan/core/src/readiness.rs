@@ -15,6 +15,7 @@ use farshore_plan_api::{RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::access::{self, Refused};
 use crate::dns::endpoint;
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::own_run::{author, own_run, run_name};
@@ -35,6 +36,33 @@ pub struct Decision {
     pub copies: Vec<Command>,
     pub notes: Vec<Note>,
     pub again: Duration,
+}
+
+/// Names a plan that was stored before the webhook checked its author, or whose author has lost a permission. It still runs.
+fn report_author(
+    plan: &RecoveryPlan,
+    spec: &ExtendedSpec,
+    facts: &Facts,
+    status: &mut RecoveryPlanStatus,
+    now: Timestamp,
+) {
+    let needed = access::to_author(spec, None, meta::namespace(&plan.metadata));
+    let all = &mut status.conditions;
+    match author(plan).map(|author| access::authorize(&author, &needed, facts)) {
+        Some(Err(Refused::Denied(why))) => conditions::set(
+            all,
+            condition::EXCEEDS_AUTHOR,
+            Truth::True,
+            "Forbidden",
+            format!(
+                "The plan does more than its last author may: {why}. Review its Jobs and DNS names."
+            ),
+            plan.metadata.generation,
+            now,
+        ),
+        Some(Err(Refused::Unknown(_))) => {}
+        Some(Ok(())) | None => conditions::remove(all, condition::EXCEEDS_AUTHOR),
+    }
 }
 
 /// Decides about a plan. `last_error` is why its copies could not be written.
@@ -117,6 +145,7 @@ pub fn decide(
         );
     }
     copies::report_credentials(plan, &mut out.status.conditions, facts, now);
+    report_author(plan, &spec, facts, &mut out.status, now);
     let knows_runs = facts.list::<Value>(RUN, namespace).present().is_some();
     if knows_runs && !copies::is_refusal(copied) {
         test_on_schedule(plan, &history, &mut out, now);
