@@ -21,7 +21,9 @@ use serde_json::{Value, json};
 
 use super::Severity::{Refused, Stalls, Unknown, Warning};
 use super::{Assessment, Finding};
-use crate::board::operations::{RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION};
+use crate::board::operations::{
+    RECOVERY_POINT, REQUESTED_BY, REQUESTED_GENERATION, REQUESTER_CHECKED,
+};
 use crate::board::{HubObjects, Unusable};
 
 #[derive(Clone, Copy)]
@@ -85,6 +87,7 @@ impl Request<'_> {
         if is_new && primary.is_none_or(|primary| primary.cluster != target) {
             patch["metadata"]["annotations"] = json!({
                 REQUESTED_BY: user,
+                REQUESTER_CHECKED: own.uid,
                 REQUESTED_GENERATION: own.generation.map(|now| (now + 1).to_string()),
                 RECOVERY_POINT: drpc.recovery_point(),
             });
@@ -154,7 +157,7 @@ pub fn assess(
         None => {
             out.add(
                 Warning,
-                "The old site is not fenced. What its applications still write is discarded later.",
+                "The old site is not fenced. What its applications still write is not replicated.",
             );
             let synced = leaving.iter().map(|it| it.recovery_point());
             match synced.min().flatten() {

@@ -123,16 +123,20 @@ fn has_requested(run: &RecoveryRun, own: &ObjectMeta, start: Option<&Time>) -> b
     let Some(uid) = run.metadata.uid.as_deref() else {
         return false;
     };
-    if meta::label(own, RUN) == uid {
-        return true;
-    }
+    // An administrator's copy of a run's request has the label too, but is created after the run.
+    let start = if meta::label(own, RUN) == uid {
+        own.creation_timestamp.as_ref()
+    } else if meta::annotation(own, RUN) == uid {
+        start
+    } else {
+        None
+    };
     let Some(start) = start else { return false };
     let end = run
         .status
         .as_ref()
         .and_then(|it| it.completion_time.as_ref());
-    meta::annotation(own, RUN) == uid
-        && run.metadata.creation_timestamp.as_ref() <= Some(start)
+    run.metadata.creation_timestamp.as_ref() <= Some(start)
         && end.is_none_or(|end| start.0 <= end.0)
 }
 

@@ -298,8 +298,7 @@ fn a_restored_copy_and_a_namespace_with_data_are_unprotected_in_every_format() {
 fn operations_have_their_requester_approver_and_result() {
     let (mut step, mut restore) = (failover("step", "11"), failover("restore", "10"));
     step["metadata"]["labels"] = json!({farshore_plan_api::RUN: "run"});
-    restore["metadata"]["annotations"] =
-        json!({farshore_api::restore::POINT: "early", "farshore/requested-by": "rita"});
+    restore["metadata"]["annotations"] = json!({farshore_api::restore::POINT: "early", "farshore/requested-by": "rita", "farshore/requester-checked": "true"});
     restore["status"]["conditions"] = json!([condition(POINT_RESTORED, "True")]);
     let report = json_of(&[zone(1), vec![failover("old", "08"), restore, step, run("")]].concat());
     let all = report["operations"].as_array().unwrap();
@@ -322,6 +321,38 @@ fn operations_have_their_requester_approver_and_result() {
             .to_string()
             .contains("points of pg/dr-m/gone")
     );
+}
+
+#[test]
+fn a_name_that_admission_has_not_checked_is_not_reported() {
+    let (mut stored, mut copied) = (failover("stored", "10"), failover("copied", "11"));
+    stored["metadata"]["annotations"] = json!({"farshore/requested-by": "rita"});
+    copied["metadata"]["labels"] = json!({farshore_plan_api::RUN: "run"});
+    copied["metadata"]["creationTimestamp"] = json!(at("11:40"));
+    let report = json_of(&[zone(1), vec![stored, copied, run("")]].concat());
+    for name in ["stored", "copied"] {
+        let id = format!("failoverrequests/dr-m/{name}");
+        assert_eq!(
+            entry(&report["operations"], &id)["requestedBy"],
+            Value::Null
+        );
+    }
+
+    let spec = json!({"placementRef": {}, "drPolicyRef": {}, "pvcSelector": {}, "action": "Relocate", "preferredCluster": "west"});
+    for (checked, user) in [("its-uid", json!("rita")), ("true", Value::Null)] {
+        let status = json!({"observedGeneration": 2, "actionStartTime": at("11:10")});
+        let mut drpc = object("DRPlacementControl", "app", "08:00", spec.clone(), status);
+        drpc["metadata"]["uid"] = json!("its-uid");
+        drpc["metadata"]["generation"] = json!(2);
+        drpc["metadata"]["annotations"] = json!({
+            "farshore/requested-by": "rita", "farshore/requested-generation": "2", "farshore/requester-checked": checked,
+        });
+        let report = json_of(&[drpc]);
+        assert_eq!(
+            entry(&report["operations"], "drplacementcontrols/dr-m/app")["requestedBy"],
+            user
+        );
+    }
 }
 
 #[test]

@@ -21,8 +21,11 @@ use super::rows::Engine;
 use super::{Health, HubObjects, Verdict};
 use crate::response_types;
 
-/// Annotation: the user who asked for an operation through the console or a CLI. Whoever may write the object can write it too.
+/// Annotation: the user who asked for an operation. Admission refuses any name but the caller's.
 pub const REQUESTED_BY: &str = "farshore/requested-by";
+/// Annotation without which [`REQUESTED_BY`] is not reported, because earlier releases stored any name there. On a request it is
+/// `true`. On a DRPC it is the UID, so that one from a backup is admitted, and names no one.
+pub const REQUESTER_CHECKED: &str = "farshore/requester-checked";
 /// Annotation of a DRPC: the generation that [`REQUESTED_BY`] and [`RECOVERY_POINT`] speak of. Its spec is written again and again.
 pub const REQUESTED_GENERATION: &str = "farshore/requested-generation";
 /// Annotation of a DRPC: its `lastGroupSyncTime` when a failover was asked for. The new primary overwrites that.
@@ -156,8 +159,24 @@ pub fn with_requester(request: &Value, user: Option<&str>) -> Value {
         && takes_requester(&request)
     {
         request["metadata"]["annotations"][REQUESTED_BY] = user.into();
+        if request["kind"] != "DRPlacementControl" {
+            request["metadata"]["annotations"][REQUESTER_CHECKED] = "true".into();
+        }
     }
     request
+}
+
+/// The user that admission has checked.
+fn requester<K: OperationRecord>(object: &K) -> Option<String> {
+    let annotations = object.annotations();
+    let expected = match &*K::kind(&()) {
+        "DRPlacementControl" => object.meta().uid.as_deref()?,
+        _ => "true",
+    };
+    if annotations.get(REQUESTER_CHECKED)? != expected {
+        return None;
+    }
+    annotations.get(REQUESTED_BY).cloned()
 }
 
 /// All operations, the newest first.
@@ -210,7 +229,7 @@ impl Operation {
             unplanned: false,
             ended: false,
             stoppable: false,
-            requested_by: object.annotations().get(REQUESTED_BY).cloned(),
+            requested_by: requester(object),
             creation_time: object.creation_timestamp(),
             start_time: None,
             end_time: None,

@@ -1,6 +1,7 @@
 //! DisasterOperations and DisasterDrills.
 
 use farshore_api::testudo::drill::DrillState;
+use farshore_api::testudo::meta::annotations::RESTART_TIMESTAMP;
 use farshore_api::testudo::operation::{self, OperationState, OperationType, StepName, StepStatus};
 use farshore_api::testudo::points::{POINT, is_restore};
 use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
@@ -155,6 +156,17 @@ impl OperationRecord for DisasterDrill {
             .iter()
             .flat_map(|group| &group.level_statuses)
             .map(level);
+        let mut operation = Operation::of(
+            self,
+            Engine::Testudo,
+            Sort::Test,
+            "Drill",
+            subject(namespace_of(self), &spec.instance_name, &spec.group_name),
+        );
+        // Another user may have run it again.
+        if self.annotations().contains_key(RESTART_TIMESTAMP) {
+            operation.requested_by = None;
+        }
         Some(Details {
             predicted_from: None,
             steps: status.steps.iter().map(step).chain(levels).collect(),
@@ -186,13 +198,7 @@ impl OperationRecord for DisasterDrill {
                 from_point: point.is_some(),
                 start_time: status.start_time,
                 end_time: status.completion_time,
-                ..Operation::of(
-                    self,
-                    Engine::Testudo,
-                    Sort::Test,
-                    "Drill",
-                    subject(namespace_of(self), &spec.instance_name, &spec.group_name),
-                )
+                ..operation
             },
             checks: Vec::new(),
         })
