@@ -24,7 +24,7 @@ pub const VM_RECIPE: &str = "vm-recipe";
 pub struct Scope {
     /// Those that it protects.
     pub namespaces: Vec<String>,
-    /// Whether its Recipe may name any other: the VRG is in the operator's own namespace.
+    /// Whether its Recipe may name any other: the VRG is in the operator's own namespace, and so is its DRPC if it has one.
     pub unrestricted: bool,
     /// Its own.
     pub own: String,

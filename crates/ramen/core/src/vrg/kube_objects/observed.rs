@@ -9,7 +9,7 @@ use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY, UNSUPPORTED,
 };
 use farshore_ramen_api::kube_objects::{Config, ENABLE, KubeObjectProtection, Progress, Run};
-use farshore_ramen_api::meta::labels;
+use farshore_ramen_api::meta::{annotations, labels};
 use farshore_velero::stored::{backup_file, restore_file};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ pub struct KubeObjects {
     pub config: Config,
     /// `resources` of the ConfigMap `default-excluded-resources`.
     pub excluded: Option<String>,
-    /// The Recipe of [`Observed::recipe_ref`].
+    /// The Recipe of [`Observed::recipe_to_read`].
     pub recipe: Seen<Value>,
     /// The VRG's BackupStorageLocations in all namespaces. Absent without Velero's CRDs.
     pub locations: Seen<Vec<Value>>,
@@ -95,10 +95,22 @@ impl Observed {
         self.kube_object_protection().is_some() || self.has_started()
     }
 
-    /// Namespace and name of the Recipe that must be read.
+    /// Namespace and name of its Recipe, unless that is built in.
     pub fn recipe_ref(&self) -> Option<(String, String)> {
         self.named_recipe()
             .filter(|named| !self.is_vm_recipe(named) && is_name(&named.0) && is_name(&named.1))
+    }
+
+    /// The same, if the VRG may read it.
+    pub fn recipe_to_read(&self) -> Option<(String, String)> {
+        self.recipe_ref()
+            .filter(|(namespace, _)| self.may_read_recipes_of(namespace))
+    }
+
+    /// No capture begins with a Recipe from outside the scope. What an earlier release has captured with one is still restored,
+    /// and its run still ends.
+    fn may_read_recipes_of(&self, namespace: &str) -> bool {
+        self.scope().allows(namespace) || self.needs_recovery() || self.run().is_some()
     }
 
     /// Makes the workflows, once the Recipe is read and before the PVCs are.
@@ -117,6 +129,7 @@ impl Observed {
             let recipe = match (&named, &self.kube_objects.recipe) {
                 (None, _) => Ok(Recipe::default()),
                 (Some(named), _) if self.is_vm_recipe(named) => Recipe::for_vms(&spec.recipe_parameters).map_err(invalid),
+                (Some((namespace, _)), _) if !self.may_read_recipes_of(namespace) => Err(format!("{subject} is outside the VRG's namespaces, so nothing is captured and no further PVC is replicated. Move it to a protected namespace, and change recipeRef")),
                 (_, Seen::Present(recipe)) => Recipe::new(&recipe["spec"], &spec.recipe_parameters).map_err(invalid),
                 (_, Seen::Absent) => Err(format!("{subject} does not exist on this cluster. Until it does, no further PVC is replicated")),
                 (_, Seen::Unknown(cause)) => Err(format!("{subject} cannot be read: {cause}")),
@@ -262,9 +275,11 @@ impl Observed {
 
     fn scope(&self) -> Scope {
         let own = meta::namespace(&self.vrg.metadata);
+        // A DRPC's annotation can put its VRG into any namespace, which must not lift the limits.
+        let of_drpc = annotation(&self.vrg.metadata, annotations::DRPC_NAMESPACE);
         Scope {
             namespaces: self.namespaces().into_iter().map(Into::into).collect(),
-            unrestricted: own == self.operator_namespace,
+            unrestricted: own == self.operator_namespace && ["", own].contains(&of_drpc),
             own: own.into(),
         }
     }

@@ -476,3 +476,32 @@ fn a_backup_times_out_only_without_progress_unless_the_application_is_quiesced()
         assert_eq!(ended, Some(ends));
     }
 }
+
+#[test]
+fn a_drpc_does_not_lift_the_limits_by_putting_its_vrg_beside_the_operator() {
+    for (drpc_namespace, is_allowed) in [("", true), ("ramen-system", true), ("team", false)] {
+        let mut o = World::new(recipe("any-error")).o;
+        let key = farshore_ramen_api::meta::annotations::DRPC_NAMESPACE;
+        o.vrg.metadata.namespace = Some("ramen-system".into());
+        o.vrg.metadata.annotations = Some([(key.into(), drpc_namespace.into())].into());
+        o.plan_kube_objects();
+        let plan = o.kube_objects.plan.unwrap();
+        assert_eq!(plan.is_ok(), is_allowed, "{drpc_namespace}: {plan:?}");
+    }
+}
+
+#[test]
+fn a_recipe_outside_the_scope_is_read_only_for_a_restore() {
+    let mut o = World::new(recipe("any-error")).o;
+    let named = json!({"recipeRef": {"namespace": "payroll", "name": "r"}});
+    o.vrg.spec.kube_object_protection = serde_json::from_value(named).unwrap();
+    assert_eq!(o.recipe_to_read(), None);
+    o.plan_kube_objects();
+    let why = o.kube_objects.plan.take().unwrap().unwrap_err();
+    assert!(why.contains("Recipe payroll/r is outside"), "{why}");
+
+    o.vrg.spec.action = serde_json::from_value(json!("Failover")).unwrap();
+    assert_eq!(o.recipe_to_read(), Some(("payroll".into(), "r".into())));
+    o.plan_kube_objects();
+    assert!(o.kube_objects.plan.unwrap().is_ok());
+}

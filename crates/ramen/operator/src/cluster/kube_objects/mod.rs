@@ -80,7 +80,7 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> crate::Result<()>
         .await?;
     o.kube_objects.excluded =
         exclusions.and_then(|map| map["data"]["resources"].as_str().map(Into::into));
-    if let Some((namespace, named)) = o.recipe_ref() {
+    if let Some((namespace, named)) = o.recipe_to_read() {
         o.kube_objects.recipe = match frame
             .local::<Value>(RECIPE, &namespace)
             .look_if_served("")
