@@ -2,11 +2,13 @@
 
 mod certificate;
 mod facts;
+mod grant;
 mod metrics;
 mod webhooks;
 
 use std::time::Duration;
 
+use farshore_common::kind::ROLE_BINDING;
 pub use farshore_plan_api::IMAGE;
 use farshore_plan_api::extension::Extended;
 use farshore_plan_api::{COPY, FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
@@ -55,7 +57,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             all_namespaces: true,
             // A hub may have many Jobs and Secrets that concern no plan, and a site's credential need not watch.
             watch: Box::new(|site, read| {
-                let is_custom = read.api_version.contains('.');
+                let is_custom = read.api_version.contains('.') && &*read.kind != ROLE_BINDING.kind;
                 (site.is_none() && is_custom).then(|| Watch::cache(read.everywhere()))
             }),
             kubeconfig: None,
@@ -96,6 +98,8 @@ async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Resul
         hub: frame.hub_at_least(0).await?,
         ..cx.settings.clone()
     };
+    // Without the binding, the status names what cannot be read.
+    let granted = grant::ensure(frame, "RecoveryPlan", &plan.metadata).await;
     if plan.metadata.deletion_timestamp.is_some() {
         let copies = facts::decide(frame, &plan.metadata, |facts| {
             copies::remove(&plan, facts, settings)
@@ -121,13 +125,16 @@ async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Resul
     }
     frame.write_status(&mut plan.object, &status).await?;
     frame.publish(&plan, &decision.notes).await;
-    done.map(|()| Requeue::After(decision.again))
+    granted.and(done).map(|()| Requeue::After(decision.again))
 }
 
 async fn reconcile_run(cx: &Context, mut run: Extended<RecoveryRun>) -> Result<Requeue> {
     let Context { frame, settings } = cx;
     if !run.has_ended() {
         frame.add_finalizer(&mut run.object, FINALIZER).await?;
+        if let Err(error) = grant::ensure(frame, "RecoveryRun", &run.metadata).await {
+            tracing::debug!(%error, "the run has only its plan's permissions");
+        }
     }
     let last_error = frame.failed_steps();
     let decide = |facts: &_| run::decide(&run, facts, settings, last_error.as_ref(), frame.now());

@@ -7,6 +7,7 @@ mod demos;
 mod dns;
 mod monitoring;
 mod one_hub;
+mod own_access;
 mod prediction;
 mod probe;
 mod production;
