@@ -3,6 +3,7 @@
 
 pub(crate) mod access;
 pub mod renew;
+mod revocation;
 mod testudo;
 mod values;
 mod zone;

@@ -1,26 +1,28 @@
-//! `kubectl dr renew`: replaces the hub's credential for a site. A zone's has its own command, which also revokes the old one.
+//! `kubectl dr renew`: replaces the hub's credential for a site. A zone's has its own command.
+//!
+//! The new token is tested before it is stored, and the old one revoked after that. So the stored token is valid whenever this
+//! is interrupted.
 
 use std::time::Duration;
 
 use anyhow::Context;
-use farshore_api::ramen::conditions::PEER_READY;
-use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::object::{namespace, text};
-use farshore_common::{conditions, meta, words};
 use farshore_runtime::kubeconfig::Stored;
 use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::access::{PLANS_NAMESPACE, RAMEN_ACCOUNT};
+use super::revocation;
 use crate::cluster::{Access, name};
-use crate::exit::Exit;
+use crate::exit::{Exit, advise};
 use crate::install::component::{Component, Package, RAMEN_SITE};
 use crate::install::credentials::{self, Source};
 use crate::install::site::{self, Site, SiteFlag};
-use crate::tsrctl::{Kubeconfig, account};
-use crate::{output, rest};
+use crate::tsrctl::Kubeconfig;
+use crate::tsrctl::account::Account;
+use crate::{output, rest, time};
 
-/// Store a new token for a site on the hub; for a zone, use `tsrctl zone-credential rotate`
+/// Store a new token for a site on the hub, and revoke the old one; for a zone, use `tsrctl zone-credential rotate`
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Args {
@@ -33,9 +35,12 @@ pub struct Args {
     /// Namespace of the plans
     #[arg(short, long, default_value = PLANS_NAMESPACE, value_parser = name)]
     namespace: String,
-    /// Also replace another account's credential, or let Ramen overwrite the site after a failover
+    /// Also replace another account's credential
     #[arg(long)]
     force: bool,
+    /// How long the old token stays valid after the new one is stored; the operators need 10s
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = time::duration)]
+    grace: Duration,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -47,6 +52,9 @@ enum Holder {
 
 /// How long the stored address has to respond. It may be reachable only from the hub.
 const TRIAL: Duration = Duration::from_secs(5);
+
+const UNFINISHED: &str =
+    "The new token may be stored, and the old one is still valid. Renew again to finish.";
 
 const EXAMPLES: &str = "Examples:
   kubectl dr renew testudo --site east
@@ -61,8 +69,6 @@ struct Slot {
     account: (String, &'static str),
     /// The identity that the engine has recorded for the site; empty if there is none.
     uid: String,
-    /// What a working credential would destroy.
-    warning: Option<String>,
 }
 
 pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
@@ -70,7 +76,7 @@ pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
     let renewed = async {
         for site in site::connect(&args.site, access).await? {
             for slot in args.slots(&hub, &site).await? {
-                slot.renew(&hub, &site, args.force).await?;
+                slot.renew(&hub, &site, &args).await?;
             }
         }
         anyhow::Ok(())
@@ -94,25 +100,6 @@ async fn operator(on: &Site, package: Package) -> anyhow::Result<Value> {
     }
 }
 
-/// The warning for a site whose volumes Ramen overwrites as soon as it reaches it.
-fn pending_resync(
-    drpcs: &[DRPlacementControl],
-    policies: &[DRPolicy],
-    site: &str,
-) -> Option<String> {
-    let left = Vec::from_iter(drpcs.iter().filter(|drpc| {
-        let own = policies
-            .iter()
-            .filter(|it| it.metadata.name == drpc.spec.dr_policy_ref.name);
-        own.flat_map(|it| &it.spec.dr_clusters).any(|it| it == site)
-            && drpc.spec.action == Some(Action::Failover)
-            && drpc.spec.failover_cluster != site
-            && !conditions::is_true(drpc.conditions(), PEER_READY)
-    }));
-    let names = words::list_by(&left, |drpc| meta::path(&drpc.metadata));
-    (!left.is_empty()).then(|| format!("After the failover of {names}, Ramen will overwrite the volumes on {site}. Copy what you need from them first."))
-}
-
 impl Args {
     async fn slots(&self, hub: &Site, site: &Site) -> anyhow::Result<Vec<Slot>> {
         let name = &site.place.name;
@@ -126,23 +113,15 @@ impl Args {
         let source =
             credentials::of_cluster(component, &owner, Some(&operator(hub, package).await?));
         let source = source.context("with the transport ocm, Ramen holds no credential")?;
-        let (account, warning) = if component == Component::Ramen {
+        let account = if component == Component::Ramen {
             let home = namespace(&operator(site, RAMEN_SITE).await?).to_owned();
-            let [drpcs, policies] = ["drplacementcontrols", "drpolicies"]
-                .map(|it| format!("/apis/{}/{it}", package.api));
-            let drpcs = rest::list_as(client, &drpcs).await?;
-            let policies = rest::list_as(client, &policies).await?;
-            (
-                (home, RAMEN_ACCOUNT),
-                pending_resync(&drpcs, &policies, name),
-            )
+            (home, RAMEN_ACCOUNT)
         } else {
-            (("testudo-access".into(), "testudo"), None)
+            ("testudo-access".into(), "testudo")
         };
         Ok(vec![Slot {
             source,
             account,
-            warning,
             uid: text(&owner["status"][uid]).into(),
             owner,
         }])
@@ -160,7 +139,6 @@ impl Args {
                         owner: plan.clone(),
                         account: ("farshore-access".into(), "plans"),
                         uid: String::new(),
-                        warning: None,
                     });
                 }
             }
@@ -174,43 +152,72 @@ impl Args {
     }
 }
 
+/// Fails unless the site accepts a new token: at the stored address, or at the administrator's if only the hub reaches that.
+async fn test(new: &Kubeconfig, token: &str, site: &Site) -> anyhow::Result<()> {
+    let (name, admin) = (&site.place.name, &site.cluster);
+    let mut trial = new.connect_like(name, admin)?;
+    let answer = match tokio::time::timeout(TRIAL, rest::get(&trial.client, "/version")).await {
+        Ok(answer @ (Ok(_) | Err(kube::Error::Api(_)))) => answer,
+        _ => {
+            let endpoint = crate::tsrctl::endpoint_of(admin);
+            trial = Kubeconfig::new(&endpoint, token).connect_like(name, admin)?;
+            rest::get(&trial.client, "/version").await
+        }
+    };
+    match answer {
+        Ok(_) => Ok(()),
+        Err(kube::Error::Api(status)) if matches!(status.code, 401 | 403) => {
+            Err(Exit::Refused.because(format!("{} rejects the new token", trial.server())))
+        }
+        Err(error) => Err(trial.failed(error)),
+    }
+}
+
 impl Slot {
-    async fn renew(&self, hub: &Site, site: &Site, force: bool) -> anyhow::Result<()> {
+    async fn renew(&self, hub: &Site, site: &Site, args: &Args) -> anyhow::Result<()> {
         let (client, source, name) = (&hub.cluster.client, &self.source, &site.place.name);
         let object = match source.path() {
             Some(path) => rest::get(client, &path).await?,
             None => self.owner.clone(),
         };
-        let old = Stored::parse(&source.kubeconfig(&object).map_err(anyhow::Error::msg)?)?;
-        let endpoint = self.endpoint(&old, site).await?;
-        let user = format!(
-            "system:serviceaccount:{}:{}",
-            self.account.0, self.account.1
-        );
-        let mut warnings = Vec::from_iter(self.warning.clone());
-        if old.claims().is_none_or(|claims| claims["sub"] != user) {
-            warnings.push(format!(
-                "It is no token of {user}, whose permissions its readers would get."
+        let old = Kubeconfig(source.kubeconfig(&object).map_err(anyhow::Error::msg)?);
+        let endpoint = self.endpoint(&Stored::parse(&old.0)?, site).await?;
+        let account = Account {
+            namespace: &self.account.0,
+            name: self.account.1,
+        };
+        let user = account.user();
+        let is_own = old.user().as_ref() == Some(&user);
+        if !is_own && !args.force {
+            return Err(Exit::Refused.because(format!(
+                "the credential in {source} was not renewed. It is no token of {user}, whose permissions its readers would get. To accept that, add --force"
+            )));
+        }
+        let (mut replaced, mut kept) = (Vec::new(), None);
+        if !is_own {
+            kept = Some("it is another account's".to_owned());
+        } else if old.secret().is_none() {
+            kept = Some(format!(
+                "it is bound to no Secret. Deleting the ServiceAccount {}/{} revokes all its tokens",
+                account.namespace, account.name
             ));
-        }
-        if !force && !warnings.is_empty() {
-            let warnings = warnings.join(" ");
-            return Err(Exit::Refused.because(format!(
-                "the credential in {source} was not renewed. {warnings} To accept that, add --force"
-            )));
-        }
-        let token =
-            account::token_for_a_year(&site.cluster, &self.account.0, self.account.1).await?;
-        let new = Kubeconfig::new(&endpoint, &token);
-        let trial = new.connect_like(name, &site.cluster)?;
-        if let Ok(Err(kube::Error::Api(status))) =
-            tokio::time::timeout(TRIAL, rest::get(&trial.client, "/version")).await
-            && matches!(status.code, 401 | 403)
+        } else if let Holder::Plans = args.component
+            && let Some(other) = revocation::other_holder(&hub.cluster, source, &old).await?
         {
-            return Err(Exit::Refused.because(format!(
-                "{} rejects the new token, so {source} is unchanged. Store a kubeconfig yourself",
-                trial.server()
-            )));
+            kept = Some(format!("{other} has it too. Renewing that revokes it"));
+        } else {
+            replaced = revocation::tokens(&site.cluster, account, &old).await?;
+        }
+        let token = account.issue(&site.cluster, &replaced).await?;
+        let new = Kubeconfig::new(&endpoint, &token);
+        if let Err(error) = test(&new, &token, site).await {
+            account
+                .revoke(&site.cluster, new.secret().as_slice())
+                .await?;
+            return Err(advise(
+                &error,
+                &format!("The credential in {source} is unchanged. Store a kubeconfig yourself"),
+            ));
         }
         let file = ByteString(new.0.clone());
         let mut patch = match source {
@@ -221,11 +228,47 @@ impl Slot {
             Source::Inline(_) => json!({ "spec": { "kubeConfig": file } }),
         };
         patch["metadata"] = json!({ "resourceVersion": object["metadata"]["resourceVersion"] });
-        rest::patch(client, &rest::path_of(&object), &patch).await?;
+        let stored = rest::patch(client, &rest::path_of(&object), &patch).await;
+        stored.map_err(|error| advise(&hub.cluster.failed(error), UNFINISHED))?;
         output::print(&format!(
             "credential for cluster {name} in {source} renewed; expires: {}",
             new.expiry()
-        ))
+        ))?;
+        if let Some(why) = kept {
+            output::note(&format!(
+                "warning: the old credential is not revoked (expires: {}): {why}",
+                old.expiry()
+            ));
+        }
+        if replaced.is_empty() {
+            return Ok(());
+        }
+        output::note(&format!(
+            "Both tokens stay valid for {}.",
+            time::short(args.grace.as_secs())
+        ));
+        tokio::time::sleep(args.grace).await;
+        let revoked = async {
+            self.ensure_stored(hub, &object, &patch).await?;
+            account.revoke(&site.cluster, &replaced).await
+        };
+        revoked.await.map_err(|error| advise(&error, UNFINISHED))?;
+        output::print(&format!("old token for cluster {name} revoked"))
+    }
+
+    /// Fails if the credential is no longer that of the `patch`. A GitOps tool may have put the old token back.
+    async fn ensure_stored(&self, hub: &Site, object: &Value, patch: &Value) -> anyhow::Result<()> {
+        let now = rest::get(&hub.cluster.client, &rest::path_of(object)).await?;
+        for part in ["data", "spec"] {
+            for (key, value) in patch[part].as_object().into_iter().flatten() {
+                anyhow::ensure!(
+                    now[part][key] == *value,
+                    "{} was changed during the renewal",
+                    self.source
+                );
+            }
+        }
+        Ok(())
     }
 
     /// The stored address and proxy stay, because only the hub may reach them. Fails for the context of another cluster,
@@ -251,21 +294,5 @@ impl Slot {
             endpoint[CA] = crate::tsrctl::endpoint_of(&site.cluster)[CA].take();
         }
         Ok(endpoint)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_site_that_a_failover_has_left_is_about_to_be_overwritten() {
-        let policy = json!({ "metadata": { "name": "p" }, "spec": { "drClusters": ["east", "west"], "schedulingInterval": "5m" } });
-        let spec = json!({ "placementRef": {}, "drPolicyRef": { "name": "p" }, "pvcSelector": {}, "action": "Failover", "failoverCluster": "west" });
-        let drpcs = [serde_json::from_value(json!({ "metadata": {}, "spec": spec })).unwrap()];
-        let policies = [serde_json::from_value(policy).unwrap()];
-        let warned =
-            ["east", "west", "north"].map(|site| pending_resync(&drpcs, &policies, site).is_some());
-        assert_eq!(warned, [true, false, false]);
     }
 }

@@ -1,4 +1,4 @@
-//! The ServiceAccount of a zone on a workload cluster, and its tokens.
+//! The hub's ServiceAccounts on a workload cluster, and their tokens.
 //!
 //! Kubernetes cannot revoke a token, only delete an object that the token is bound to. So each token gets a Secret of
 //! its own.
@@ -9,7 +9,7 @@ use anyhow::Context;
 use farshore_common::{object, words};
 use farshore_runtime::rejection::{Rejection, classify};
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::ServiceAccount;
+use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -24,6 +24,8 @@ use crate::{output, rest, time};
 pub const DEFAULT: &str = "site-recovery";
 /// The default lifetime of a token, in seconds.
 pub const YEAR: u64 = 365 * 86_400;
+/// On a token's Secret: those of the tokens that it replaces, separated by commas.
+pub const REPLACES: &str = "farshore.io/replaces";
 /// Time for a cluster's caches and controllers to learn of what was just written.
 const SETTLING: Duration = Duration::from_secs(10);
 
@@ -168,15 +170,57 @@ async fn token(site: &Cluster, home: &str, account: &str, spec: Value) -> anyhow
     Ok(token.context("the cluster returned no token")?.into())
 }
 
-/// A new token of another engine's ServiceAccount.
-pub async fn token_for_a_year(site: &Cluster, home: &str, account: &str) -> anyhow::Result<String> {
-    let token = token(site, home, account, json!({ "expirationSeconds": YEAR })).await;
-    token.map_err(|error| site.failed(error))
+/// The ServiceAccount of another engine, or of plans.
+#[derive(Clone, Copy)]
+pub struct Account<'a> {
+    pub namespace: &'a str,
+    pub name: &'a str,
 }
 
-/// A kubeconfig with such a token, as a Secret's data.
-pub async fn kubeconfig(site: &Cluster, home: &str, account: &str) -> anyhow::Result<ByteString> {
-    let token = token_for_a_year(site, home, account).await?;
+impl Account<'_> {
+    pub fn user(self) -> String {
+        format!("system:serviceaccount:{}:{}", self.namespace, self.name)
+    }
+
+    pub fn secret_path(self, name: &str) -> String {
+        rest::path::<Secret>(self.namespace, name)
+    }
+
+    /// A new token for a year, bound to a new Secret that names the Secrets which it `replaces`.
+    pub async fn issue(self, site: &Cluster, replaces: &[String]) -> anyhow::Result<String> {
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": {
+            "namespace": self.namespace,
+            "generateName": format!("{}-token-", self.name),
+            "annotations": {
+                "kubernetes.io/service-account.name": self.name,
+                "kubernetes.io/description": "Deleting this Secret revokes a token of Farshore's hub.",
+                REPLACES: replaces.join(","),
+            },
+        }});
+        let created = rest::create_manifest(&site.client, &secret).await;
+        let name = object::name(&created.map_err(|error| site.failed(error))?).to_owned();
+        let secret = json!({ "apiVersion": "v1", "kind": "Secret", "name": name });
+        let spec = json!({ "expirationSeconds": YEAR, "boundObjectRef": secret });
+        let issued = token(site, self.namespace, self.name, spec).await;
+        if issued.is_err() {
+            self.revoke(site, &[name]).await?;
+        }
+        issued.map_err(|error| site.failed(error))
+    }
+
+    /// Revokes the tokens that are bound to these Secrets, in order.
+    pub async fn revoke(self, site: &Cluster, bound_to: &[String]) -> anyhow::Result<()> {
+        for name in bound_to {
+            let deleted = rest::delete(&site.client, &self.secret_path(name), None).await;
+            rest::found(deleted).map_err(|error| site.failed(error))?;
+        }
+        Ok(())
+    }
+}
+
+/// A kubeconfig with a new token of such an account, as a Secret's data.
+pub async fn kubeconfig(site: &Cluster, namespace: &str, name: &str) -> anyhow::Result<ByteString> {
+    let token = Account { namespace, name }.issue(site, &[]).await?;
     Ok(ByteString(Kubeconfig::new(&endpoint_of(site), &token).0))
 }
 
@@ -199,11 +243,11 @@ fn path(below: &str) -> String {
 
 /// Revokes the tokens that are bound to these Secrets.
 pub async fn revoke(cluster: &Cluster, bound_to: &[String]) -> anyhow::Result<()> {
-    for name in bound_to {
-        let deleted = rest::delete(&cluster.client, &path(&format!("secrets/{name}")), None).await;
-        rest::found(deleted).map_err(|error| cluster.failed(error))?;
-    }
-    Ok(())
+    let zone = Account {
+        namespace: NAMESPACE,
+        name: DEFAULT,
+    };
+    zone.revoke(cluster, bound_to).await
 }
 
 /// Revokes a token that was never stored, while another error is returned.

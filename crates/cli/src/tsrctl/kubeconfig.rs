@@ -137,9 +137,14 @@ impl Kubeconfig {
             .map_or(Some(0), |end| end.checked_sub(claims["iat"].as_u64()?))
     }
 
-    /// The Secret of the workload cluster whose deletion revokes the token.
+    /// The [`Self::secret`] of a zone's token.
     pub fn bound_to(&self) -> Option<String> {
         self.account()?;
+        self.secret()
+    }
+
+    /// The Secret in its account's namespace whose deletion revokes the token.
+    pub fn secret(&self) -> Option<String> {
         let claims = self.claims()?;
         let name = claims["kubernetes.io"]["secret"]["name"].as_str();
         crate::cluster::name(name.or(claims["kubernetes.io/serviceaccount/secret.name"].as_str())?)

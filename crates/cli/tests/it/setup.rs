@@ -63,8 +63,30 @@ fn a_credential_is_renewed_only_from_its_own_cluster(terminal: &Terminal) {
     terminal.exits(4, "kubectl dr renew testudo --site east=west");
     terminal.exits(1, "kubectl dr renew plans --site east");
     assert_eq!(versions(terminal), before);
-    terminal.does("kubectl dr renew testudo --site east && kubectl dr renew ramen --site east");
-    assert_ne!(versions(terminal), before);
+    for (component, secret) in [
+        ("testudo", "-n disaster-system get secret east-kubeconfig"),
+        ("ramen", "-n ramen-system get secret east"),
+    ] {
+        let save = |file: &str| {
+            terminal.does(&format!(
+                "kubectl {secret} -o jsonpath='{{.data.kubeconfig}}' | base64 -d > {file}"
+            ))
+        };
+        let renew = format!("kubectl dr renew {component} --site east");
+        save("first");
+        // It is killed while it waits to revoke the first token.
+        terminal.does(&format!(
+            "mkfifo said; {renew} --grace 1h > said & read -r line < said; kill -9 $!; rm said"
+        ));
+        save("second");
+        terminal.does("kubectl --kubeconfig first auth whoami && kubectl --kubeconfig second auth whoami && ! cmp first second");
+        terminal.does(&format!("{renew} --grace 0"));
+        save("third");
+        terminal.does("kubectl --kubeconfig third auth whoami");
+        for revoked in ["first", "second"] {
+            terminal.exits(1, &format!("kubectl --kubeconfig {revoked} auth whoami"));
+        }
+    }
     terminal.does("kubectl dr check --wait");
 }
 
@@ -385,13 +407,13 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
         ))
     };
     let policies = || terminal.does("kubectl get validatingadmissionpolicies -o name");
-    assert!(policies().contains("testudo"));
+    assert!(policies().contains("testudo-namespace"));
     terminal.exits(4, "kubectl dr install testudo -n elsewhere");
     says(
         &terminal.does("echo 'admissionPolicies: false' > values.yaml; kubectl dr install testudo -f values.yaml --set nodeSelector=null"),
         &["release ops/mine on the hub upgraded", "revision 2"],
     );
-    assert!(!policies().contains("testudo"));
+    assert!(!policies().contains("testudo-namespace"));
     assert_eq!(deployment("..nodeSelector"), "");
     assert!(deployment("..image").starts_with("old.example/"));
     says(
@@ -403,7 +425,10 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
         "{helm} upgrade mine {chart} --reset-then-reuse-values --set replicas=2 --wait"
     ));
     assert_eq!(
-        (deployment(".spec.replicas"), policies().contains("testudo")),
+        (
+            deployment(".spec.replicas"),
+            policies().contains("testudo-namespace")
+        ),
         ("2".into(), false)
     );
     terminal.does(&format!("{helm} rollback mine 2 --wait"));
@@ -414,7 +439,7 @@ fn helm_and_install_take_turns_on_a_release_and_wrong_input_changes_nothing() {
         )),
         &["revision 5"],
     );
-    assert!(policies().contains("testudo"));
+    assert!(policies().contains("testudo-namespace"));
     terminal.does(&format!("{helm} uninstall mine --wait"));
     let left = terminal
         .does("kubectl get deployments,clusterroles,validatingadmissionpolicies -A -o name");
