@@ -22,6 +22,9 @@ export function bytes(count: number | null): string {
 /** In UTC, like every message of the operators. */
 export const moment = (time: string | number) => `${new Date(time).toISOString().slice(0, 19).replace("T", " ")} UTC`;
 
+/** The time after which a recovery point holds no write. */
+export const pointTime = (point: { time: string; completedAt?: string | null }) => point.completedAt ?? point.time;
+
 export const between = (from: string, to: string) => duration((Date.parse(to) - Date.parse(from)) / 1000);
 
 export const count = (n: number, one: string) => `${n} ${one}${n === 1 ? "" : "s"}`;

@@ -7,7 +7,7 @@ import { pointParams } from "../api/points";
 import { ofPoint } from "../obstacles";
 import { Field, Select, Tick } from "../parts/Field";
 import { nameOf, namespaceOf } from "../subjects";
-import { moment } from "../units";
+import { moment, pointTime } from "../units";
 import { Opener, toOperation } from "./Dialog";
 import { PlanDialog } from "./PlanDialog";
 
@@ -68,7 +68,7 @@ function Restore({ id, subject, point, formerVms }: Props) {
   };
   return (
     <PlanDialog
-      title={`Restore ${nameOf(id)} to ${moment(point.time)}`}
+      title={`Restore ${nameOf(id)} to ${moment(pointTime(point))}`}
       verb={copy === null ? "Restore" : "Create the copy"}
       name={nameOf(id)}
       terms={[id, body]}

@@ -5,7 +5,7 @@ import { useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { ofPoint, ofTest } from "../obstacles";
 import { Field, Select, Tick } from "../parts/Field";
-import { duration, moment } from "../units";
+import { duration, moment, pointTime } from "../units";
 import { Dialog, Opener, toOperation } from "./Dialog";
 
 interface Props {
@@ -15,7 +15,7 @@ interface Props {
   isSmall?: boolean;
 }
 
-const asOf = (point?: Schema["Point"]) => (point ? ` as of ${moment(point.time)}` : "");
+const asOf = (point?: Schema["Point"]) => (point ? ` as of ${moment(pointTime(point))}` : "");
 
 export function TestButton({ subject, point, isSmall }: Props) {
   const board = useBoard();

@@ -8,7 +8,7 @@ import { type Board, useBoard } from "../api/board";
 import { answer, api, type Schema } from "../api/client";
 import { usePoints } from "../api/points";
 import { newestFirst, pageOfOperation } from "../subjects";
-import { count, duration, moment } from "../units";
+import { count, duration, moment, pointTime } from "../units";
 import { byId, Listing } from "./Listing";
 import { Failure, Message } from "./Message";
 import { useSecond } from "./Time";
@@ -78,7 +78,7 @@ export function RpoChart({ of }: { of: Charted }) {
   const y = (seconds: number) => 100 - (100 * seconds) / top;
   const x = (time: string) => Math.min(100, 100 - (100 * (to - Date.parse(time) / 1000)) / span);
   const shown = marked.filter(({ time }) => x(time) >= 0);
-  const ticks = kept.filter(({ time }) => x(time) >= 0);
+  const ticks = kept.map((point) => ({ ...point, time: pointTime(point) })).filter(({ time }) => x(time) >= 0);
   const counted = (sort: Mark["sort"]) => count(shown.filter((mark) => mark.sort === sort).length, sort);
   const records = [
     ...data

@@ -9,7 +9,7 @@ import { byName, Listing } from "../parts/Listing";
 import { Failure, Sentences } from "../parts/Message";
 import { Section } from "../parts/Screen";
 import { Ago } from "../parts/Time";
-import { moment } from "../units";
+import { moment, pointTime } from "../units";
 
 export function Points({ of }: { of: Schema["Group"] | Schema["Instance"] | Schema["Application"] }) {
   return <PointSection title="Recovery points" id={of.id} subject={"action" in of ? undefined : of} />;
@@ -56,10 +56,10 @@ function PointList({ id, subject, found }: Props & { found: Schema["RecoveryPoin
       perPage={10}
       rows={found.points}
       id={byName}
-      text={(point) => [moment(point.time), reason(point)]}
+      text={(point) => [moment(pointTime(point)), reason(point)]}
       columns={{
         Point: byName,
-        Time: (point) => moment(point.time),
+        Time: (point) => moment(pointTime(point)),
         Site: (point) => point.site,
         Reason: (point) => (point.partial ? `${reason(point)} (partial)` : reason(point)),
         "One moment": (point) => (point.oneMoment ? "Yes" : "No"),

@@ -167,7 +167,7 @@ pub struct RecoveryRunStatus {
 pub struct StepPoint {
     /// Its name.
     pub name: String,
-    /// When it was taken.
+    /// It holds no write from after this time.
     pub time: Time,
 }
 

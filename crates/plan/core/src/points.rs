@@ -44,6 +44,15 @@ pub(crate) fn workload(step: &Step) -> Option<Key> {
     group.or_else(|| Some(Key::of(INSTANCE, step.disaster_instance.as_ref()?)))
 }
 
+/// The time up to which a step's point has every write. It may be well before the point's last write.
+pub(crate) fn complete_until(facts: &Facts, step: &Step, point: &StepPoint) -> Timestamp {
+    let listed = workload(step).map(|key| facts.get::<Listed>(&key));
+    let found = listed
+        .as_ref()
+        .and_then(|it| it.present()?.named(&point.name));
+    found.map_or(point.time.0, |found| found.time.0)
+}
+
 /// A time in the future would choose the newest points, which may hold the damage.
 pub(crate) fn require_past(before: Option<Timestamp>, now: Timestamp) -> Result<(), Invalid> {
     let why = "is in the future; check its time zone";
@@ -73,12 +82,10 @@ pub(crate) fn choose<'a>(
     };
     let (mut chosen, mut sites) = (Chosen::new(), BTreeSet::new());
     for step in plan.steps.iter().filter(|step| is_in(step, mode)) {
-        if let Some(Point {
-            name, time, site, ..
-        }) = newest(step)
-        {
+        if let Some(point) = newest(step) {
+            let (time, name) = (farshore_common::meta::time(point.end()), point.name);
             chosen.insert(step.name.clone(), StepPoint { name, time });
-            sites.insert(site);
+            sites.insert(point.site);
         }
     }
     let holds_all = |site: &&Site| sites.len() == 1 && sites.contains(&site.name);

@@ -133,9 +133,11 @@ pub fn preview(
     });
     let at_risk =
         moves.filter_map(|step| Some((step.name.clone(), steps::data_at_risk(&scope, step)?)));
-    let restored = chosen.iter().flatten().filter(|_| mode == Mode::Restore);
-    let discarded =
-        restored.map(|(step, point)| (step.clone(), scope.loss_since(Some(point.time.0))));
+    let restored = steps().filter(|_| mode == Mode::Restore);
+    let discarded = restored.filter_map(|step| {
+        let since = crate::points::complete_until(facts, step, scope.point(step)?);
+        Some((step.name.clone(), scope.loss_since(Some(since))))
+    });
     let points = Points::of(&scope);
     let (mut blockers, mut cautions) = (blockers(mode, &tasks, &checks), cautions(&scope));
     cautions.extend(points.as_ref().and_then(Points::caution));

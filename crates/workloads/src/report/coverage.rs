@@ -30,7 +30,7 @@ pub(super) fn all(
     let points = workloads.iter().flat_map(|it| &it.points.points);
     all.push(entry(
         "Recovery points",
-        points.map(|it| &it.time).min(),
+        points.map(|it| Time(it.end())).min().as_ref(),
         "Only those that exist now are listed. An expired point leaves no record.",
     ));
     all.extend(points_of_deleted_groups(records));
@@ -109,7 +109,12 @@ fn points_of_deleted_groups(records: &Records) -> Vec<ReportCoverage> {
                 let count = words::count(of_group.points.len(), "point");
                 all.push(entry(
                     &format!("Recovery points of {}", reference(&id)),
-                    of_group.points.iter().map(|it| &it.time).min(),
+                    of_group
+                        .points
+                        .iter()
+                        .map(|it| Time(it.end()))
+                        .min()
+                        .as_ref(),
                     format!(
                         "The group was deleted. Cluster {} still has {count}.",
                         of_group.site

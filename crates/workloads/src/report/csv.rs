@@ -142,8 +142,8 @@ fn workload(own: &ReportWorkload) -> Row {
         longest_violation_seconds: given(measured.longest_violation_seconds),
         rto_seconds: given(measured.rto_seconds),
         points: points.len().to_string(),
-        oldest_point: time(points.last().map(|it| &it.time)),
-        newest_point: time(points.first().map(|it| &it.time)),
+        oldest_point: given(points.last().map(|it| moment(it.end()))),
+        newest_point: given(points.first().map(|it| moment(it.end()))),
         plans: references(&own.plans),
         start: time(measured.history_since.as_ref()),
         ..Row::new("workload", reference(&own.id))

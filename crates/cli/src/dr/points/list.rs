@@ -55,11 +55,7 @@ fn text(all: &[Listed], is_brief: bool) -> String {
         lines.extend(messages.map(|message| format!("{reference}: {message}")));
     }
     if !rows.is_empty() {
-        let wide = if is_brief {
-            ""
-        } else {
-            " ONE-MOMENT COMPLETED"
-        };
+        let wide = if is_brief { "" } else { " ONE-MOMENT STARTED" };
         let header = format!("WORKLOAD POINT TIME SITE REASON VERIFIED{wide}");
         lines.insert(0, table(&header, rows));
     }
@@ -76,7 +72,7 @@ fn row(workload: &str, point: &Point, all: &RecoveryPoints) -> Vec<String> {
     vec![
         workload.into(),
         point.name.clone(),
-        moment(point.time.0),
+        moment(point.end()),
         point.site.clone(),
         format!("{reason}{partial}"),
         cell(
@@ -86,6 +82,6 @@ fn row(workload: &str, point: &Point, all: &RecoveryPoints) -> Vec<String> {
                 .map(|at| format!("{} ago", time::age(at))),
         ),
         point.one_moment.to_string(),
-        moment(point.end()),
+        moment(point.time.0),
     ]
 }

@@ -57,6 +57,7 @@ impl PointOptions {
 
 /// A point in a sentence.
 pub fn describe(point: &Point) -> String {
-    let (at, age) = (moment(point.time.0), time::age(&point.time));
+    let end = farshore_common::meta::time(point.end());
+    let (at, age) = (moment(end.0), time::age(&end));
     format!("point {} of {at} ({age} ago)", point.name)
 }

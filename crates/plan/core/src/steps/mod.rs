@@ -161,7 +161,8 @@ pub(crate) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
     }
     let message = advance_by_kind(cx, task)?;
     if let Some(point) = point.filter(|_| is_move(task)) {
-        task.data_loss = Some(scope.loss_since(Some(point.time.0)));
+        let since = crate::points::complete_until(scope.facts, cx.step, point);
+        task.data_loss = Some(scope.loss_since(Some(since)));
     }
     Ok(message)
 }

@@ -73,7 +73,7 @@ pub struct Record {
     pub point: Point,
     /// How far it is.
     pub state: State,
-    /// Fixed when it is taken, so that a shorter retention deletes nothing early.
+    /// Fixed when it is ready, so that a shorter retention deletes nothing early.
     pub expires_at: Timestamp,
     /// How many snapshots it had when it became ready.
     #[serde(default)]
@@ -253,6 +253,12 @@ pub struct VmRecord {
     /// Whether replication was held for it.
     #[serde(default)]
     pub held: bool,
+    /// When its turn began. Its disks have every earlier write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// When the last of its snapshots was cut. Its disks have no later write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut_at: Option<Timestamp>,
     /// The node of its replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -278,6 +284,8 @@ impl VmRecord {
             manifest: Value::Null,
             disks,
             held,
+            since: None,
+            cut_at: None,
             node: resource.spec.node_name.clone(),
             request: meta::entry(&resource.metadata.labels, labels::PROTECTION_REQUEST)
                 .map(Into::into),

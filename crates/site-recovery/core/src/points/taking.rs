@@ -260,7 +260,13 @@ fn result(
         }));
         return record;
     }
-    record.point.completed_at = Some(meta::time(now));
+    // A point that has waited for its link or for the queue holds what was written meanwhile.
+    let requested = record.point.time.0;
+    let since = kept.values().map(|vm| vm.since.unwrap_or(requested)).min();
+    let cut_at = kept.values().map(|vm| vm.cut_at.unwrap_or(now)).max();
+    record.point.time = meta::time(since.unwrap_or(requested));
+    record.point.completed_at = cut_at.map(meta::time);
+    record.expires_at += record.point.time.0.duration_since(requested);
     record.point.one_moment = kept.len() == 1;
     record.point.partial = kept.len() < seen.mirror.spec.members.len();
     if record.is_scheduled()

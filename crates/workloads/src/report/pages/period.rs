@@ -281,8 +281,8 @@ fn points(workload: &ReportWorkload) -> Cell {
     let own = &workload.points;
     let mut cell = match own.points.last().zip(own.points.first()) {
         Some((oldest, newest)) => Cell::new(count(own.points.len(), "point"))
-            .detail(format!("Oldest: {}", moment(oldest.time.0)))
-            .detail(format!("Newest: {}", moment(newest.time.0))),
+            .detail(format!("Oldest: {}", moment(oldest.end())))
+            .detail(format!("Newest: {}", moment(newest.end()))),
         None => Cell::new("None"),
     };
     let verified = own

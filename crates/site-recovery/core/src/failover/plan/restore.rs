@@ -81,7 +81,7 @@ pub(super) fn discarded(seen: &Observed) -> Option<String> {
         RISKS[1],
         point.site,
         point.name,
-        words::moment(point.time.0)
+        words::moment(point.end())
     ))
 }
 
