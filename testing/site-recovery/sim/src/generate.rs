@@ -2,6 +2,7 @@
 
 mod everyday;
 mod profile;
+mod volumes;
 
 use std::time::Duration;
 
@@ -67,7 +68,8 @@ pub fn schedule(seed: u64) -> Schedule {
     if Rng::new(seed, "lost sites").chance(if has_witness(seed) { 60 } else { 12 }) {
         with_a_lost_site(seed)
     } else {
-        profile::apply(everyday::add_tasks(without_a_lost_site(seed)))
+        let schedule = everyday::add_tasks(without_a_lost_site(seed));
+        profile::apply(volumes::add_threats(schedule))
     }
 }
 
@@ -211,7 +213,11 @@ fn unprotection(seed: u64, nodes: usize) -> Option<Unprotection> {
         add_fault(rng, nodes, at, Duration::from_secs(45), &mut meanwhile);
     }
     meanwhile.events.sort_by_key(|e| e.at_ms);
-    Some(Unprotection { meanwhile, then })
+    Some(Unprotection {
+        meanwhile,
+        at_ms: None,
+        then,
+    })
 }
 
 fn drill(seed: u64, nodes: usize, groups: &[Group]) -> Phase {

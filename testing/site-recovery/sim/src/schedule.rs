@@ -68,6 +68,8 @@ pub enum Incident {
     FailOverInto(Obstacle),
     /// An ordinary claim takes the place of the standby's frontend claim.
     ReplacedFrontend,
+    /// The standby's namespace is deleted, and another team's claim takes a disk's name while the new standby has no node.
+    ForeignClaim,
     /// The standby's node is drained.
     Drain,
     /// Every node of both sites is drained, one after the other.
@@ -116,6 +118,9 @@ pub enum Variant {
 pub struct Unprotection {
     /// What goes wrong meanwhile; times count from its begin.
     pub meanwhile: Phase,
+    /// When the first deletion is requested, in that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_ms: Option<u64>,
     /// What comes then.
     pub then: AfterUnprotection,
 }
@@ -202,6 +207,8 @@ pub struct Group {
 
 /// The prefix of the labels and annotations that the owner of the VMs uses.
 pub const OWNER_PREFIX: &str = "owner.example/";
+/// The label of the claim of [`Incident::ForeignClaim`].
+pub const FOREIGN_LABEL: &str = "other-team.example/claim";
 /// The prefix of the labels that [`Task::Edit`] adds.
 pub const EDIT_PREFIX: &str = "edit.example/";
 /// The prefix of the names that [`Task::CopyVm`] gives.

@@ -13,6 +13,7 @@ mod replicas;
 mod restores;
 mod split_brain;
 mod starts;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -82,6 +83,8 @@ struct Inner {
     reported: BTreeSet<(String, String, String, i64)>,
     /// Groups of which a user has left a site that still ran, or held more than the other.
     left_behind: BTreeSet<String>,
+    /// The sides that have been Primary since they last followed their peer: VM, cluster.
+    has_own_writes: BTreeSet<(String, String)>,
     /// Groups that a user has moved without the word of the site that they left.
     moved_alone: BTreeSet<String>,
     /// Where users have given up the standby of a VM with its node: cluster, namespace.
@@ -170,6 +173,7 @@ impl Checker {
             withdrawn: Vec::new(),
             reported: BTreeSet::new(),
             left_behind: BTreeSet::new(),
+            has_own_writes: BTreeSet::new(),
             moved_alone: BTreeSet::new(),
             given_up: BTreeSet::new(),
             moves: BTreeSet::new(),
@@ -241,6 +245,14 @@ impl Checker {
             (cluster.into(), key.into()),
             on,
         );
+    }
+
+    /// Says whether a user deletes a group's namespace on its standby from now on.
+    pub fn user_deletes_standby(&self, cluster: &str, namespace: &str, on: bool) {
+        let mut inner = self.lock();
+        let now = inner.clock.now();
+        inner.discarded.insert(namespace.into(), now);
+        set(&mut inner.given_up, (cluster.into(), namespace.into()), on);
     }
 
     /// The zone is at rest: compares the VMs with what their owner has chosen, and their replicas with each other.
@@ -512,6 +524,8 @@ impl Inner {
                     self.discarded.insert(namespace, self.clock.now());
                 }
                 self.note_preparation(object);
+                self.note_own_writes(cluster, object);
+                self.foreign_volumes_stay(cluster);
                 self.roles_in_order(cluster, before, object);
                 self.promoted_at_one_moment(cluster, before, object);
                 self.differs(cluster, object);
@@ -531,6 +545,7 @@ impl Inner {
                 self.note_eviction(cluster, object);
                 self.keeps_running(object, commit.deleted)
             }
+            (_, "PersistentVolumeClaim", _) => self.last_copy_stays(cluster, commit),
             (_, "Namespace", Some(before)) => self.claim_stays(cluster, before, object),
             (_, "Node", Some(before)) => self.taints_go_with_care(cluster, before, object),
             _ => {}

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{Broken, SiteRecoveryRun, ZONE, broken};
-use crate::schedule::{Group, Incident, Obstacle, Variant};
+use crate::schedule::{FOREIGN_LABEL, Group, Incident, Obstacle, Variant};
 
 /// Longer than the zone may take to notice anything.
 const NOTICED: Duration = Duration::from_secs(70);
@@ -161,6 +161,7 @@ impl SiteRecoveryRun<'_> {
             Incident::ReplacedFrontend => {
                 self.replace_frontend(&vm, standby).await.map_err(failed)?
             }
+            Incident::ForeignClaim => self.put_foreign_claim(group, &vm, standby).await?,
             Incident::Drain => self.drain_standby(group, &vm, standby).await?,
             Incident::ClusterUpgrade => self.drain_every_node().await?,
             Incident::RestoredHub => self.restore_hub().await?,
@@ -220,6 +221,46 @@ impl SiteRecoveryRun<'_> {
         sleep(NOTICED).await;
         self.checker.calm(true);
         remove().await
+    }
+
+    /// The other team deletes its claim after a while, and the standby is then created.
+    async fn put_foreign_claim(&self, group: &Group, vm: &Vm, standby: &str) -> Result<(), Broken> {
+        let cordon = async |on| {
+            for node in node_names(standby, self.checkpoint.nodes) {
+                self.user.cordon(standby, &node, on).await.map_err(failed)?;
+            }
+            Ok::<_, Broken>(())
+        };
+        let resource = || {
+            let mut all = self.checker.objects(standby, "DRBDResource").into_iter();
+            let found = all.find(|it| it["spec"]["vmRef"]["name"] == vm.name)?;
+            Some(found["metadata"]["uid"].clone())
+        };
+        let old = resource();
+        self.checker.calm(false);
+        cordon(true).await?;
+        self.checker
+            .user_deletes_standby(standby, &group.name, true);
+        let namespaces = self.lab.objects(standby, "Namespace", "");
+        namespaces.delete(&group.name).await.map_err(failed)?;
+        self.until("a new standby", || async {
+            Ok(resource().is_some() && resource() != old)
+        })
+        .await?;
+        let mut manifests = group.manifests(vm).into_iter();
+        let claim = manifests.find(|it| it["kind"] == "PersistentVolumeClaim");
+        let mut claim = claim.context("the VM has no disk").map_err(failed)?;
+        claim["metadata"]["labels"] = json!({ FOREIGN_LABEL: "true" });
+        self.retry(standby, &claim).await?;
+        cordon(false).await?;
+        sleep(NOTICED).await;
+        let claims = self
+            .lab
+            .objects(standby, "PersistentVolumeClaim", &vm.namespace);
+        claims.delete(name_of(&claim)).await.map_err(failed)?;
+        self.checker
+            .user_deletes_standby(standby, &group.name, false);
+        Ok(())
     }
 
     async fn drain_standby(&self, group: &Group, vm: &Vm, standby: &str) -> Result<(), Broken> {

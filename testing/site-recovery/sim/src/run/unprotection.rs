@@ -1,10 +1,12 @@
 //! The end of a protection: every VM is unprotected, keeps its data, and is protected again or left without a zone.
 
+use std::time::Duration;
+
 use farshore_lab::objects::{Objects, annotation, is_deleting};
 use farshore_lab::topology::{CLUSTERS, SITES, peer_of};
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_lab::user::Vm;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{Broken, SiteRecoveryRun, ZONE, broken};
 use crate::schedule::{AfterUnprotection, Group, Unprotection};
@@ -24,7 +26,12 @@ impl SiteRecoveryRun<'_> {
         }
         self.lab.faults().set(seed, &unprotection.meanwhile.faults);
         let (unprotected, ()) = tokio::join!(
-            self.unprotect(),
+            async {
+                if let Some(ms) = unprotection.at_ms {
+                    sleep(Duration::from_millis(ms)).await;
+                }
+                self.unprotect().await
+            },
             self.run_phase(&unprotection.meanwhile, Instant::now())
         );
         self.end_faults().await;
