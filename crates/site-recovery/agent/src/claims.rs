@@ -1,13 +1,19 @@
 //! Reads a resource's PVCs. An agent watches those with the label of its node, and adds it to those of ours that lack it, as
 //! the PVCs of release 0.1.0 do.
 
+use farshore_common::kind::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::meta;
+use farshore_common::projection::Claim;
+use farshore_common::snapshot::is_named_after;
+use farshore_common::storage::{Volume, mark};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
+use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_core::binding;
+use farshore_site_recovery_core::drbd::restore::Restore;
 use farshore_site_recovery_core::placement::{NODE_LABEL, node_label};
-use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -41,40 +47,56 @@ pub(crate) async fn label(agent: &Agent, resource: &DRBDResource) {
     }
 }
 
-/// The name of a claim's volume, if that may hold something of value.
-async fn foreign_volume(
-    agent: &Agent,
-    claim: &PersistentVolumeClaim,
-) -> Result<Option<String>, ReconcileError> {
-    let name = claim
-        .spec
-        .as_ref()
-        .and_then(|it| it.volume_name.as_deref())
-        .unwrap_or_default();
-    if name.is_empty() || binding::is_named_after(name, meta::uid(&claim.metadata)) {
-        return Ok(None);
-    }
-    Ok(match agent.own::<PersistentVolume>("").get(name).await? {
-        Some(volume) if binding::may_overwrite(&volume.metadata, &claim.metadata) => None,
-        _ => Some(name.into()),
-    })
-}
-
-/// Why a claim that placement has created must not get its first write.
+/// Why a side that has no DRBD metadata must not get a full resync onto a claim.
 pub(crate) async fn refusal(
     agent: &Agent,
     resource: &DRBDResource,
     claim: &PersistentVolumeClaim,
 ) -> Result<Option<String>, ReconcileError> {
-    // The cache has no annotations. And the replica of an earlier request may have become the VM's own disk.
+    // A primary gets none.
+    if resource.spec.role == Role::Primary {
+        return Ok(None);
+    }
+    // Only the mark still shows whether the data is a former primary's. A restore has put that in its undo point.
+    let is_unproven = !owned(claim, resource) && Restore::of(resource).is_none();
+    first_write_refusal(agent, resource, claim, is_unproven).await
+}
+
+/// Why a claim must not get its first write. `is_unproven`: it would become a replica, and only its mark can allow that.
+pub(crate) async fn first_write_refusal(
+    agent: &Agent,
+    resource: &DRBDResource,
+    claim: &PersistentVolumeClaim,
+    is_unproven: bool,
+) -> Result<Option<String>, ReconcileError> {
+    let (namespace, name) = meta::namespace_and_name(&claim.metadata);
+    let bound = claim.spec.as_ref().and_then(|it| it.volume_name.as_deref());
+    let bound = bound.unwrap_or_default();
+    // The replica of an earlier request may have become the VM's own disk.
     let request = claim.labels().get(labels::PROTECTION_REQUEST_UID);
     let is_replica =
         request.is_some() && request == resource.labels().get(labels::PROTECTION_REQUEST_UID);
-    if !is_replica && !owned(claim, resource) {
+    let has_older_volume = (is_replica || owned(claim, resource))
+        && !is_named_after(bound, meta::uid(&claim.metadata));
+    if bound.is_empty() || !(is_unproven || has_older_volume) {
         return Ok(None);
     }
-    let foreign = foreign_volume(agent, claim).await?;
-    Ok(foreign.map(|volume| binding::needs_consent(meta::name(&claim.metadata), &volume)))
+    // The cache has no annotations.
+    let claims = agent
+        .live()
+        .local::<Claim>(PERSISTENT_VOLUME_CLAIM, namespace);
+    let live = claims.get(name).await?;
+    let Some(live) = live.filter(|it| it.metadata.uid == claim.metadata.uid) else {
+        return Ok(Some(format!("PVC {name} was deleted")));
+    };
+    let own_name = meta::name(&resource.metadata);
+    let verdict = if has_older_volume {
+        let volumes = agent.local::<Volume>(PERSISTENT_VOLUME, "");
+        binding::may_write(own_name, &live, volumes.get(bound).await?.as_ref())
+    } else {
+        mark::may_use(binding::owner(own_name), &live)
+    };
+    Ok(verdict.err().map(|why| binding::describe(&why, &live)))
 }
 
 fn is_ours(claim: &PersistentVolumeClaim, resource: &DRBDResource) -> bool {

@@ -147,6 +147,7 @@ pub(crate) async fn find(
         known,
         probes,
         is_unused: seen.is_unused(volume),
+        is_vms_own: seen.is_vms_own(volume),
         unattached: None,
     };
     let status = resource.status.as_ref();
@@ -208,6 +209,8 @@ struct Search<'a> {
     probes: &'a mut Probes,
     /// Whether the claims have yet to get their first write.
     is_unused: bool,
+    /// Whether the data is the VM's own disk, which the first sync only reads.
+    is_vms_own: bool,
     /// The last claim that is bound, but not in an anchor pod.
     unattached: Option<Attachment>,
 }
@@ -227,9 +230,11 @@ impl Search<'_> {
             found = agent.live().own(&namespace).get(claim).await?;
         }
         let ours = found.filter(is_ours);
+        let is_unproven = claim == self.volume.pvc_name && uid.is_none() && !self.is_vms_own;
         if self.is_unused
             && let Some(new) = &ours
-            && let Some(why) = claims::refusal(agent, self.resource, new).await?
+            && let Some(why) =
+                claims::first_write_refusal(agent, self.resource, new, is_unproven).await?
         {
             self.known.error.get_or_insert(why);
             return Ok(None);

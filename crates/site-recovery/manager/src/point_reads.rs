@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::converge::{Decided, Outcome, Reads};
 use farshore_common::kind::{CONFIG_MAP, Kind, NODE, PERSISTENT_VOLUME_CLAIM, SECRET};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT};
+use farshore_common::storage::Content;
 use farshore_common::{Cause, Seen, meta, object};
 use farshore_runtime::converge;
 use farshore_runtime::frame::{ClusterClient, Objects};
@@ -14,7 +15,6 @@ use farshore_site_recovery_core::failover::Side;
 use farshore_site_recovery_core::points::contents::{Contents, Match};
 use farshore_site_recovery_core::points::record::{self, Record, State, VmRecord};
 use farshore_site_recovery_core::points::restorable::{self, Site};
-use farshore_site_recovery_core::points::storage::Content;
 use farshore_site_recovery_core::points::{clone, dependencies, vm_record};
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt};
@@ -131,7 +131,7 @@ async fn read(
         .known()?
         .unwrap_or_default();
     // Two lists serve most disks. The snapshots matter only until the site has adopted the point.
-    let by_name = |it: Content| it.is_usable().then(|| (object::name(&it).to_owned(), it));
+    let by_name = |it: Content| it.is_ready().then(|| (object::name(&it).to_owned(), it));
     let kept = cluster
         .view(SNAPSHOT_CONTENT, "")
         .filter_map_if_served(&selector, by_name)
@@ -162,7 +162,7 @@ async fn read(
             for disk in &mut vm.disks {
                 let is_kept = disk
                     .identity()
-                    .is_some_and(|id| kept.get(&id.content).is_some_and(|it| it.holds(id)));
+                    .is_some_and(|id| kept.get(&id.content).is_some_and(|it| id.is_in(it)));
                 match &mut disk.data {
                     Some(data) => {
                         is_intact &= is_kept || restorable::exists(reads, data)?;

@@ -100,6 +100,7 @@ impl<'a> Site<'a> {
         create("/api/v1/nodes", json!({"metadata": {"name": NODE}})).await?;
         let secret = json!({"metadata": {"name": names::shared_secret(RESOURCE)}, "stringData": {"secret": SECRET}});
         create(&format!("{CORE}/secrets"), secret).await?;
+        let mark = json!({"farshore.io/owner": format!("site-recovery/{RESOURCE}"), "farshore.io/role": "standby"});
         for (pvc, pv, bytes) in claims(name) {
             let mut file = File::create(image.folder.join(&pv))?;
             file.set_len(bytes)?;
@@ -109,7 +110,7 @@ impl<'a> Site<'a> {
             let spec = json!({"accessModes": ["ReadWriteOnce"], "volumeMode": "Block", "volumeName": pv, "resources": {"requests": {"storage": bytes.to_string()}}});
             create(
                 &format!("{CORE}/persistentvolumeclaims"),
-                json!({"metadata": {"name": pvc}, "spec": spec}),
+                json!({"metadata": {"name": pvc, "annotations": mark}, "spec": spec}),
             )
             .await?;
         }

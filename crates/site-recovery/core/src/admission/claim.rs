@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::{Asked, Change, Denial, Reviewed, Verdict, deletion};
 use crate::drbd::options::staged_disk;
+use crate::placement::has_refused;
 use crate::protection::manifest::{disks, volumes};
 use crate::vm::{self, Source};
 
@@ -69,7 +70,7 @@ fn part(claim: &dyn Object, resource: &DRBDResource) -> Option<&'static str> {
     let of = super::name(&resource.metadata);
     resource.spec.all_volumes().find_map(|volume| {
         if named == volume.pvc_name {
-            Some("replicated disk")
+            (!has_refused(resource, named)).then_some("replicated disk")
         } else if owned && named == names::metadata_pvc(of, volume.index) {
             Some("DRBD metadata")
         } else {
@@ -104,10 +105,11 @@ pub fn backed<'a>(
     resources: &'a [DRBDResource],
 ) -> Option<(&'a str, &'a DRBDResource)> {
     resources.iter().filter(|r| !r.is_leaving()).find_map(|r| {
-        let volume = r
-            .spec
-            .all_volumes()
-            .find(|v| claims.contains(&v.pvc_name.as_str()) && staged_disk(r) != Some(*v))?;
+        let volume = r.spec.all_volumes().find(|v| {
+            claims.contains(&v.pvc_name.as_str())
+                && staged_disk(r) != Some(*v)
+                && !has_refused(r, &v.pvc_name)
+        })?;
         Some((volume.pvc_name.as_str(), r))
     })
 }

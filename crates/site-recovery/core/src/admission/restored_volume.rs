@@ -9,8 +9,7 @@ use super::manifest::json_patch;
 use super::{Asked, Change, OwnIdentities};
 use crate::placement::FRONTEND_CLASS;
 use crate::protection::STATE_LABEL;
-use crate::protection::manifest::blueprint::OUR_PREFIX;
-use crate::vm;
+use crate::{binding, vm};
 
 /// No node has this device.
 const NO_DEVICE: &str = "/dev/site-recovery-restored";
@@ -26,7 +25,7 @@ pub fn admit(asked: &Asked<Value>, ours: &OwnIdentities) -> Vec<Value> {
     let mut new = sent.clone();
     for map in ["/metadata/labels", "/metadata/annotations"] {
         if let Some(Value::Object(all)) = new.pointer_mut(map) {
-            all.retain(|key, _| !key.starts_with(OUR_PREFIX));
+            all.retain(|key, _| !binding::is_ours(key));
         }
     }
     if text(&sent["spec"]["storageClassName"]) == FRONTEND_CLASS {

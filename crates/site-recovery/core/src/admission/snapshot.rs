@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 use super::virtual_machine::Protection;
 use super::{Asked, Change, Denial, Reason, Reviewed, Verdict, verdict};
+use crate::binding;
 use crate::drbd::options::{Options, Origin};
 use crate::kinds::VM_SNAPSHOT;
 use crate::protection::STATE_LABEL;
-use crate::protection::manifest::blueprint::OUR_PREFIX;
 use crate::protection::manifest::copy;
 
 /// Namespace and name of the VM that a snapshot, its content, a clone or a restore is about.
@@ -154,7 +154,7 @@ fn backup(content: &Value, volume: &str, claim: &Value) -> Value {
             .as_object()
             .cloned()
             .unwrap_or_default();
-        all.retain(|key, _| !key.starts_with(OUR_PREFIX));
+        all.retain(|key, _| !binding::is_ours(key));
         metadata[map] = Value::Object(all);
     }
     json!({

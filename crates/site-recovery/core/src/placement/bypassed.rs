@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{
     BYPASS_ACKNOWLEDGED, BYPASS_CLEARED, Decision, Observed, PlacementStatus, Step, User, UserKind,
-    local, reasons, vm,
+    local, marks, reasons, vm,
 };
 use crate::drbd::options::Options;
 
@@ -51,8 +51,10 @@ pub(super) fn record(
 /// What can write below DRBD now. KubeVirt's pods count through their instance, which they outlive.
 fn writer(seen: &Observed) -> Option<&User> {
     Options::parse(&seen.resource).ok().filter(|o| !o.staged)?;
-    let volumes = seen.resource.spec.volumes.iter();
-    let mut users = volumes.flat_map(|v| seen.users_of(&v.pvc_name));
+    let replicas = seen
+        .covered()
+        .filter(|(v, claims)| marks::refusal(seen, v, claims).is_none());
+    let mut users = replicas.flat_map(|(v, _)| seen.users_of(&v.pvc_name));
     users
         .find(|u| u.writes && u.node.is_some() && !u.terminating && u.kind != UserKind::KubeVirtPod)
 }

@@ -12,9 +12,10 @@ use jiff::Timestamp;
 use super::sizing::{self, Wanted};
 use super::step::Fallback;
 use super::{
-    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local,
+    Claim, Decision, NewClaim, NewCondition, Observed, Step, VolumeClaims, kubectl, local, marks,
     previous, reasons,
 };
+use crate::binding;
 use crate::drbd::options::Origin;
 use crate::drbd::{node, restore};
 
@@ -23,7 +24,9 @@ pub(super) fn backing(seen: &Observed) -> BTreeMap<String, String> {
     let status = seen.resource.status.as_ref();
     let mut known = status.map(|s| s.backing_uids.clone()).unwrap_or_default();
     for (volume, claims) in seen.resource.spec.all_volumes().zip(&seen.volumes) {
-        if let Some(claim) = claims.backing.as_ref().filter(|c| c.bound) {
+        if let Some(claim) = claims.backing.as_ref().filter(|c| c.bound)
+            && marks::refusal(seen, volume, claims).is_none()
+        {
             let name = volume.pvc_name.clone();
             // Without metadata everything is copied: then any volume will do, but not a stranger's in place of a replica.
             let may_replace = claim.created || !node::was_up_to_date(&seen.resource);
@@ -251,9 +254,21 @@ fn look_at_data(
         }
         return ClaimState::Provisioning(Some(wanted.new));
     };
-    if backing(seen).get(name).is_some_and(|uid| *uid != claim.uid)
-        && !replaces_nothing(seen, volume, claim)
-    {
+    let is_replaced = backing(seen).get(name).is_some_and(|uid| *uid != claim.uid)
+        && !replaces_nothing(seen, volume, claim);
+    let has_lost_data =
+        is_replaced && node::was_up_to_date(&seen.resource) && !is_new(seen, volume);
+    if !has_lost_data && let Some(refusal) = marks::refusal(seen, volume, claims) {
+        let message = problem(
+            seen,
+            "Cannot create the replica",
+            name,
+            &refusal.to_string(),
+        );
+        let advice = binding::advice(&refusal, &claim.metadata);
+        return ClaimState::Failed(reasons::VOLUME_NOT_OURS, message.advise(advice));
+    }
+    if is_replaced {
         let message = lost(
             seen,
             "The replicated data is lost",

@@ -11,6 +11,7 @@ mod fit;
 mod handover;
 mod liveness;
 mod load;
+mod marks;
 mod node;
 mod observed;
 pub mod reasons;
@@ -39,10 +40,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub use liveness::Liveness;
 pub(crate) use load::Load;
 pub use load::Running;
+pub(crate) use marks::has_refused;
 pub use observed::{
     AgentState, Anchor, Claim, Observed, User, UserKind, VolumeClaims, Warning, handover_pod,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::drbd::restore::{Phase, RESTORING, Restore, is_detached};
 use crate::new_condition::NewCondition;
@@ -99,6 +102,9 @@ pub struct Decision {
     pub steps: Vec<Step>,
     /// Placement's part of the status; none once the agent has let go of a resource that is being deleted or moved.
     pub status: Option<PlacementStatus>,
+    /// Merge patches that give PVCs their marks, by name. Nothing waits for them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub marks: BTreeMap<String, Value>,
     /// Events about the resource.
     pub notes: Vec<Note>,
     /// When to look again.
@@ -232,6 +238,7 @@ fn volumes(
         let restoring = || NewCondition::unmet(RESTORING, "A restore is replacing the disks.");
         return (restoring(), restoring());
     }
+    decision.marks = marks::due(seen, &status.backing_uids);
     let (mut backing, metadata, complete) = claims::provide(seen, decision, now);
     // The scheduler names no node for the PVC of a pod that it has already placed.
     let scheduled = |claim: &str| anchor::all(seen).any(|(_, a)| a.node.is_some() && a.has(claim));

@@ -7,6 +7,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::names;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
 use super::{Node, Placed, Running, Topology};
@@ -210,6 +211,8 @@ pub struct Claim {
     pub deleting: bool,
     /// UID of the DRBDResource that owns it.
     pub owner: Option<String>,
+    /// What its mark is judged by: its UID, labels and annotations.
+    pub metadata: ObjectMeta,
 }
 
 impl Claim {

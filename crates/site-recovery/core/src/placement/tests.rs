@@ -1,5 +1,7 @@
 //! Cases as data: `cases/*.yaml` in, the decision out as a snapshot.
 
+use farshore_common::storage::mark::{self, Role as LastRole};
+use farshore_site_recovery_api::drbd::Role;
 use jiff::Timestamp;
 use proptest::prelude::*;
 use serde_json::json;
@@ -99,6 +101,7 @@ fn carry_out(seen: &Observed, decision: &Decision) -> Observed {
         asked: new.bytes,
         block: true,
         bound: true,
+        created: !new.owned,
         owner: new.owned.then(|| "u1".to_string()),
         ..Claim::default()
     };
@@ -448,7 +451,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_is_taken_back_while_the_agent_holds_the_resource(role in prop::sample::select(vec![farshore_site_recovery_api::drbd::Role::Primary, farshore_site_recovery_api::drbd::Role::Secondary])) {
+    fn nothing_is_taken_back_while_the_agent_holds_the_resource(role in prop::sample::select(vec![Role::Primary, Role::Secondary])) {
         let node = eligible("n1");
         let mut world = seen(vec![node], None, None);
         let placed = decide(&world, now());
@@ -468,9 +471,10 @@ fn a_recreated_standby_takes_only_its_own_claim_in_place_of_that_on_a_lost_node(
     for (created, created_at) in [(true, None), (false, None), (true, Some(now()))] {
         let mut world = all_well();
         world.resource.spec.initial_source = false;
-        world.resource.spec.role = farshore_site_recovery_api::drbd::Role::Secondary;
+        world.resource.spec.role = Role::Secondary;
         let status = json!({"backingUIDs": {"db01-root": "lost"}});
         world.resource.status = serde_json::from_value(status).unwrap();
+        world.volumes[1].backing.as_mut().unwrap().created = true;
         let claim = world.volumes[0].backing.as_mut().unwrap();
         (claim.created, claim.created_at) = (created, created_at);
         let is_taken = created && created_at.is_none();
@@ -513,4 +517,113 @@ fn a_standby_goes_where_it_has_room_beside_other_standbys_and_running_vms() {
     seen.running = vec![Running::from(instance).into()];
     let (chosen, _) = node::bind(&seen, &mut Decision::default());
     assert_eq!(chosen.as_deref(), Some("n2"));
+}
+
+/// A standby with one disk, whose claim has these annotations.
+fn standby_with(annotations: Value) -> Observed {
+    let mut world = all_well();
+    (world.resource.spec.initial_source, world.resource.spec.role) = (false, Role::Secondary);
+    world.resource.spec.volumes.truncate(1);
+    world.volumes.truncate(1);
+    let metadata = json!({"uid": "b0", "annotations": annotations});
+    world.volumes[0].backing.as_mut().unwrap().metadata = serde_json::from_value(metadata).unwrap();
+    world
+}
+
+fn marked(role: LastRole) -> Value {
+    json!(crate::binding::mark("drbd-shop-db01-0011aabb", role).annotations())
+}
+
+#[test]
+fn a_new_standby_takes_a_claim_only_with_its_mark_or_a_consent_that_names_it() {
+    let of_another = json!(crate::binding::mark("drbd-web", LastRole::Standby).annotations());
+    for (annotations, is_taken) in [
+        (json!({}), false),
+        (of_another, false),
+        (marked(LastRole::Primary), false),
+        (json!({mark::OVERWRITE: "true"}), false),
+        (marked(LastRole::Standby), true),
+        (json!({mark::OVERWRITE: "b0"}), true),
+    ] {
+        let mut world = standby_with(annotations.clone());
+        (world.anchor, world.volumes[0].metadata) = (None, None);
+        let decision = decide(&world, now());
+        assert_eq!(decision.steps.is_empty(), !is_taken, "{annotations}");
+        assert!(decision.marks.is_empty(), "{annotations}");
+        let after = carry_out(&world, &decision);
+        assert_eq!(has_refused(&after.resource, "db01-root"), !is_taken);
+        let recorded = decision.status.unwrap().backing_uids;
+        assert_eq!(
+            recorded.contains_key("db01-root"),
+            is_taken,
+            "{annotations}"
+        );
+    }
+}
+
+/// The status of a Secondary that has replicated on the claim `b0`.
+fn report(world: &mut Observed, epoch: i64, connection: &str) {
+    let up_to_date = json!({"type": condition::UP_TO_DATE, "status": "True", "reason": "UpToDate", "message": "", "lastTransitionTime": now()});
+    let volume = json!({
+        "index": 0, "minor": 0, "role": "Secondary", "connectionState": connection, "diskState": "UpToDate",
+        "peerDiskState": "UpToDate", "replicationState": "Established", "outOfSyncBytes": 0, "syncPercent": 100,
+    });
+    let status = json!({"backingUIDs": {"db01-root": "b0"}, "roleEpoch": epoch, "volumes": [volume], "conditions": [up_to_date]});
+    world.resource.status = serde_json::from_value(status).unwrap();
+}
+
+#[test]
+fn a_claim_is_marked_as_primary_until_the_peer_is_seen_to_have_its_writes() {
+    let [primary, standby] = [LastRole::Primary, LastRole::Standby].map(marked);
+    // The role and epoch of the spec, the agent's epoch and connection, and the role that is written.
+    for (annotations, (role, epoch), (reported, connection), written) in [
+        (
+            &json!({}),
+            (Role::Secondary, 1),
+            (1, "Connecting"),
+            Some("standby"),
+        ),
+        (
+            &json!({}),
+            (Role::Secondary, 3),
+            (3, "Connecting"),
+            Some("primary"),
+        ),
+        (
+            &standby,
+            (Role::Primary, 2),
+            (1, "Connected"),
+            Some("primary"),
+        ),
+        (&primary, (Role::Secondary, 3), (1, "Connected"), None),
+        (&primary, (Role::Secondary, 3), (3, "Connecting"), None),
+        (
+            &primary,
+            (Role::Secondary, 3),
+            (3, "Connected"),
+            Some("standby"),
+        ),
+    ] {
+        let mut world = standby_with(annotations.clone());
+        (world.resource.spec.role, world.resource.spec.role_epoch) = (role, epoch);
+        report(&mut world, reported, connection);
+        let decision = decide(&world, now());
+        let patch = decision.marks.get("db01-root");
+        let found = patch.and_then(|it| it["metadata"]["annotations"][mark::ROLE].as_str());
+        assert_eq!(found, written, "{annotations} {role} {epoch} {connection}");
+        let all = decision.status.unwrap().conditions;
+        assert!(conditions::is_true(&all, condition::BACKING_READY));
+    }
+}
+
+#[test]
+fn a_former_primary_that_has_lost_its_metadata_is_not_resynced_without_consent() {
+    for (role, is_resynced) in [(LastRole::Primary, false), (LastRole::Standby, true)] {
+        let mut world = standby_with(marked(role));
+        report(&mut world, 1, "Connecting");
+        world.volumes[0].metadata = None;
+        let steps = decide(&world, now()).steps;
+        let creates = steps.iter().any(|it| matches!(it, Step::CreateClaim(_)));
+        assert_eq!(creates, is_resynced);
+    }
 }

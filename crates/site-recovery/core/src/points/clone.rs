@@ -8,13 +8,13 @@ use farshore_common::object::{annotation, is_deleted, label, name, path, phase, 
 use farshore_common::projection::Claim;
 use farshore_common::quantity;
 use farshore_common::snapshot::{self, SNAPSHOT, SNAPSHOT_CLASS, SNAPSHOT_CONTENT};
+use farshore_common::storage::{self, Content, Volume};
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::names;
 use serde_json::{Value, json};
 
 use super::record::{Data, Disk, NAMESPACE, Snapshot, Source};
 use super::restorable::{self, Obstacle};
-use super::storage::{Content, Volume};
 use super::{rebind, reclaim};
 use crate::binding::SELECTED_NODE;
 
@@ -58,7 +58,7 @@ impl DiskClone<'_> {
         }
         let volume = reads.get::<Volume>(PERSISTENT_VOLUME, "", &claim.spec.volume_name)?;
         match volume {
-            Some(volume) if !is_clone(&volume, &claim) => Err(Pending::Failed(format!(
+            Some(volume) if !volume.is_provisioned_for(&claim) => Err(Pending::Failed(format!(
                 "PVC {} is bound to PersistentVolume {}, which was not provisioned from the point. Reserve the unused volumes of its StorageClass with a claimRef, and try again",
                 path(&claim),
                 name(&volume)
@@ -158,10 +158,10 @@ impl DiskClone<'_> {
 
     fn snapshot_of(&self, reads: &Reads, data: &Data, claim: &str) -> Decided<Snapshot> {
         let volume = reads
-            .get::<Value>(PERSISTENT_VOLUME, "", &data.volume)?
+            .get::<Volume>(PERSISTENT_VOLUME, "", &data.volume)?
             .unwrap_or_default();
         let classes = reads.list::<Value>(SNAPSHOT_CLASS, "", "")?;
-        let class = snapshot::class(&classes, text(&volume["spec"]["csi"]["driver"]));
+        let class = snapshot::class(&classes, &volume.spec.csi.driver);
         let wanted = SNAPSHOT.manifest(json!({
             "metadata": self.metadata(&format!("{}-source", self.name)),
             "spec": {"volumeSnapshotClassName": class, "source": {"persistentVolumeClaimName": claim}},
@@ -169,7 +169,7 @@ impl DiskClone<'_> {
         let bound = self.ready(reads, wanted)?;
         let content = reads.get::<Content>(SNAPSHOT_CONTENT, "", &bound)?;
         content
-            .map(|it| it.identity())
+            .map(|it| Snapshot::in_content(&it))
             .ok_or_else(|| Pending::Failed(format!("VolumeSnapshotContent {bound} was deleted")))
     }
 
@@ -179,14 +179,13 @@ impl DiskClone<'_> {
         let Some(found) = all.iter().find(|it| name(*it) == name(&wanted)) else {
             return Err(Write::Create(SNAPSHOT, wanted).into());
         };
-        let status = &found["status"];
-        if status["readyToUse"] != true {
+        if !found.is_ready() {
             return Err(waiting(
                 format!("VolumeSnapshot {} is not ready", path(found)),
-                text(&status["error"]["message"]),
+                found.error().unwrap_or_default(),
             ));
         }
-        Ok(text(&status["boundVolumeSnapshotContentName"]).into())
+        Ok(found.content_name().into())
     }
 }
 
@@ -198,18 +197,14 @@ fn waiting(fact: String, error: &str) -> Pending {
     })
 }
 
-fn snapshots(reads: &Reads, clone: &str) -> Decided<Vec<Value>> {
-    let mut all = reads.list::<Value>(
+fn snapshots(reads: &Reads, clone: &str) -> Decided<Vec<storage::Snapshot>> {
+    let mut all = reads.list::<storage::Snapshot>(
         SNAPSHOT,
         NAMESPACE,
         &format!("{CLONE}={}", names::test_mark(clone)),
     )?;
     all.retain(|it| name(it).starts_with(clone));
     Ok(all)
-}
-
-fn is_clone(volume: &Volume, claim: &Claim) -> bool {
-    snapshot::is_clone(&volume.metadata, &claim.metadata)
 }
 
 /// The least size of a clone. Longhorn demands the present size of the snapshot's volume, which may have grown since.
@@ -252,7 +247,7 @@ pub fn discard(reads: &Reads, clone: &str) -> Decided<()> {
         }
         if let Some(volume) = reads.get::<Volume>(PERSISTENT_VOLUME, "", &claim.spec.volume_name)? {
             // An unused clone must not fill the pool, and a volume that was bound by mistake must keep its data.
-            let policy = if is_clone(&volume, &claim) {
+            let policy = if volume.is_provisioned_for(&claim) {
                 "Delete"
             } else {
                 "Retain"

@@ -11,12 +11,12 @@ use farshore_common::kind::{Kind, PERSISTENT_VOLUME_CLAIM, kind};
 use farshore_common::meta;
 use farshore_common::object::{annotation, is_deleted, name, namespace, owners, text, uid};
 use farshore_common::snapshot::{self, SNAPSHOT};
+use farshore_common::storage::Content;
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::{Value, json};
 
 use super::record::POINT;
-use super::storage::Content;
 use super::work::{Classes, Step, Stored, Work};
 
 /// Newest first. What is used here is the same in all. `v1` came with the snapshot controller 8.6.

@@ -11,6 +11,7 @@ use farshore_common::meta;
 use farshore_common::object::{annotation, is_deleted, label, name, phase, uid};
 use farshore_common::projection::Claim;
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT};
+use farshore_common::storage::{Content, Volume};
 use farshore_site_recovery_api::{VmRef, names};
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde_json::{Value, json};
@@ -19,7 +20,6 @@ use super::group_snapshot::{self, GROUP_CONTENT};
 use super::limits::TOPOLVM;
 use super::reclaim::{self, FOR_POINTS, FOR_REBIND, OWN_POLICY};
 use super::record::{self, Data, NAMESPACE, OF_VM, POINT, Record, Source, State};
-use super::storage::{Content, Volume};
 use crate::binding::PROVISIONED_BY;
 
 /// Label of a point's contents and claims: the [`volume_mark`] of their PersistentVolume.
@@ -44,7 +44,7 @@ pub(super) fn retain(reads: &Reads, point: &str, vm: &VmRef, data: &Data) -> Dec
     let mut writes = Vec::new();
     if let Source::Snapshot(snapshot) = &data.source
         && let Some(content) = reads.get::<Content>(SNAPSHOT_CONTENT, "", &snapshot.content)?
-        && content.holds(snapshot)
+        && snapshot.is_in(&content)
         && !is_deleted(&content)
     {
         let (group, retain_group) = group_snapshot::retain(reads, &content, point)?.unzip();

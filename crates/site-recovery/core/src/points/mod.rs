@@ -36,7 +36,7 @@ pub(crate) mod request;
 pub mod restorable;
 pub mod settings;
 pub mod site;
-pub mod storage;
+mod storage;
 #[cfg(test)]
 mod storage_tests;
 mod taking;

@@ -9,13 +9,13 @@ use farshore_common::object::{
     finalizers, is_deleted, items, name, namespace, path, phase, text, uid,
 };
 use farshore_common::projection::Claim;
+use farshore_common::storage::{Volume, mark};
 use farshore_common::{meta, quantity};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::reclaim::{self, FOR_REBIND};
-use super::storage::Volume;
 use crate::binding::{BOUND_BY_CONTROLLER, REBOUND_FOR};
 use crate::vm;
 
@@ -45,6 +45,8 @@ pub fn manifest(claim: &Value) -> Value {
         .cloned()
         .unwrap_or_default();
     annotations.retain(|key, _| !OF_BINDING.iter().any(|it| key.starts_with(it)));
+    // A mark is proof for one claim only. Placement marks the new one, if that becomes a replica.
+    annotations.retain(|key, _| !mark::ANNOTATIONS.contains(&key.as_str()));
     annotations
         .entry(DISK_SINCE)
         .or_insert_with(|| text(&claim["metadata"]["creationTimestamp"]).into());

@@ -4,10 +4,9 @@ use farshore_common::converge::Write;
 use farshore_common::kind::PERSISTENT_VOLUME;
 use farshore_common::meta;
 use farshore_common::object::label;
+use farshore_common::storage::Volume;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
-
-use super::storage::Volume;
 
 /// A point refers to the volume. On Longhorn and ZFS, a volume's snapshots are deleted with it.
 pub const FOR_POINTS: &str = "retain.siterecovery.trilio.io/points";

@@ -10,10 +10,10 @@ use farshore_common::object::{is_deleted, name, phase};
 use farshore_common::projection::{Claim, Node};
 use farshore_common::scheduling;
 use farshore_common::snapshot::SNAPSHOT_CONTENT;
+use farshore_common::storage::Content;
 use farshore_site_recovery_api::VmRef;
 
 use super::record::{Data, Inventory, Location, NAMESPACE, Source};
-use super::storage::Content;
 
 /// Why a VM cannot be restored. It is displayed as a clause.
 #[derive(Clone, Debug, PartialEq)]
@@ -121,7 +121,7 @@ pub fn exists(reads: &Reads, data: &Data) -> Decided<bool> {
     Ok(match &data.source {
         Source::Snapshot(snapshot) => {
             let content = reads.get::<Content>(SNAPSHOT_CONTENT, "", &snapshot.content)?;
-            content.is_some_and(|it| it.is_usable() && it.holds(snapshot))
+            content.is_some_and(|it| it.is_ready() && snapshot.is_in(&it))
         }
         Source::Volume { claim } => {
             let claim = reads.get::<Claim>(PERSISTENT_VOLUME_CLAIM, NAMESPACE, claim)?;

@@ -421,7 +421,7 @@ fn the_second_point_of_an_hour_is_thinned_out_unless_it_was_requested() {
         let Step::RecordVm(_, recorded) = steps(&seen, 11).remove(0) else {
             panic!("no record")
         };
-        seen.points[0].vms.insert("db".into(), recorded);
+        seen.points[0].vms.insert("db".into(), *recorded);
         seen.points[0].record.on_demand = on_demand;
         seen.points.push(point("first", 1, State::Ready));
         for it in &mut seen.points {
@@ -470,4 +470,18 @@ fn a_departed_vm_without_a_node_keeps_one_point_which_counts_against_the_limit()
         matches!(expiry::room(&all.each_ref(), 2, false, at(500)), Room::Displacing(it) if it == "c")
     );
     assert_eq!(listed(&standby(1, all.into()), 500), ["b", "c"]);
+}
+
+#[test]
+fn a_point_that_has_waited_has_the_time_of_its_snapshots_and_expires_from_then() {
+    let mut seen = held(&json!({"creationTime": at(10), "readyToUse": true}));
+    let Step::RecordVm(_, recorded) = steps(&seen, 11).remove(0) else {
+        panic!("no record")
+    };
+    seen.points[0].vms.insert("db".into(), *recorded);
+    let requested = &mut seen.points[0].record;
+    (requested.point.time.0, requested.expires_at) = (at(-115), at(-15));
+    let ready = written(&seen, 40).unwrap();
+    assert_eq!((ready.point.time.0, ready.point.end()), (at(10), at(11)));
+    assert_eq!(ready.expires_at, at(110));
 }

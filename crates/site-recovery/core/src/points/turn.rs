@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::object::{creation_time, is_deleted, name, path, text};
 use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::storage::Snapshot;
 use farshore_common::{conditions, meta};
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINT_NOT_SUPPORTED};
 use farshore_site_recovery_api::conditions::resource::CONNECTED;
@@ -11,6 +12,7 @@ use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::protection_group::PointFailure;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
 use jiff::{SignedDuration, Timestamp};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::moment::{self, Cut, Method};
@@ -109,7 +111,9 @@ impl<'a> Taking<'a> {
                         format!("VolumeSnapshot {} was deleted", disk.snapshot),
                     ));
                 }
-                Some(snapshot) if !work::is_usable(snapshot) => {
+                Some(snapshot)
+                    if !Snapshot::deserialize(snapshot).is_ok_and(|it| it.is_ready()) =>
+                {
                     return Err(self.pending("VolumeSnapshot", snapshot, TIMEOUT));
                 }
                 Some(_) => {}
@@ -170,7 +174,7 @@ impl<'a> Taking<'a> {
                 needs
                     .work
                     .steps
-                    .push(self.record(resource, &snapshots, needs.holds));
+                    .push(self.record(resource, turn, &snapshots, needs.holds));
                 Lack::Yet("its record was not written".into())
             }
             Err(lack) => lack,
@@ -300,7 +304,13 @@ impl<'a> Taking<'a> {
         json!({"name": snapshot, "namespace": vm.namespace, "labels": {POINT: name(&self.stored.object)}})
     }
 
-    fn record(&self, resource: &DRBDResource, snapshots: &[&Value], held: bool) -> Step {
+    fn record(
+        &self,
+        resource: &DRBDResource,
+        turn: Turn,
+        snapshots: &[&Value],
+        held: bool,
+    ) -> Step {
         let options = Options::of(resource).volumes;
         let disks = resource
             .spec
@@ -312,7 +322,13 @@ impl<'a> Taking<'a> {
                 Disk::new(volume.clone(), options, name(*snapshot).into())
             });
         let object = work::config_map(&self.own_name(resource), POINT, name(&self.stored.object));
-        Step::RecordVm(object, VmRecord::new(resource, disks.collect(), held))
+        // Every cut was seen by now. Their own times are by the storage's clock, which may be behind.
+        let record = VmRecord {
+            since: Some(turn.since),
+            cut_at: Some(self.now),
+            ..VmRecord::new(resource, disks.collect(), held)
+        };
+        Step::RecordVm(object, Box::new(record))
     }
 
     fn is_in_flight(&self, snapshot: &Value) -> bool {

@@ -5,9 +5,10 @@
 use farshore_common::converge::{Decided, Pending, Reads, Write, after, together};
 use farshore_common::kind::{CONFIG_MAP, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM};
 use farshore_common::meta;
-use farshore_common::object::{is_deleted, text, uid};
+use farshore_common::object::{is_deleted, text};
 use farshore_common::points::{Point, PointReason};
 use farshore_common::projection::Claim;
+use farshore_common::storage::Volume;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, names};
@@ -16,9 +17,8 @@ use serde_json::{Value, json};
 
 use super::rebind::{self, Rebind};
 use super::reclaim::{self, FOR_REBIND};
-use super::record::{self, Data, Disk, NAMESPACE, Record, Source, State, VmRecord};
+use super::record::{self, Data, Disk, Location, NAMESPACE, Record, Source, State, VmRecord};
 use super::settings::Settings;
-use super::storage::Volume;
 use super::{keeping, vm_record, work};
 use crate::drbd::options::Options;
 
@@ -183,7 +183,7 @@ impl Undo {
                 },
                 volume: bound.into(),
                 bytes: volume.bytes(),
-                location: volume.location(&spec.storage_class),
+                location: Location::of_clones(&volume, &spec.storage_class),
                 taken_at: self.now,
             }),
             claim: rebind::manifest(&claim),
@@ -267,7 +267,7 @@ impl Undo {
                 continue;
             };
             let claim = reads.get::<Claim>(CLAIM, &outgoing.from.0, &outgoing.from.1)?;
-            if claim.is_some_and(|it| uid(&it) == volume.spec.claim_ref.uid && !is_deleted(&it)) {
+            if claim.is_some_and(|it| volume.is_held_by(&it) && !is_deleted(&it)) {
                 after(reclaim::release(&volume, FOR_REBIND))?;
             } else {
                 outgoing.carry_out(reads)?;

@@ -7,13 +7,13 @@ use farshore_common::kind::{
 use farshore_common::meta;
 use farshore_common::object::{creation_time, label, labels, name, text, uid};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT};
+use farshore_common::storage::{Content, Volume};
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm};
 use serde_json::{Value, json};
 
-use super::record::{self, Data, Disk, NAMESPACE, POINT, Source, VmRecord};
-use super::storage::{Content, Volume};
+use super::record::{self, Data, Disk, Location, NAMESPACE, POINT, Snapshot, Source, VmRecord};
 use super::{dependencies, keeping, rebind};
 use crate::binding::HOSTNAME;
 use crate::kinds::VM;
@@ -171,15 +171,16 @@ fn describe(
         .unwrap_or(0)
         .max(disk.volume.size_bytes);
     let mut data = Data {
-        source: Source::Snapshot(content.identity()),
+        source: Source::Snapshot(Snapshot::in_content(content)),
         volume: String::new(),
         // A class may have rounded the replica up, and restores nothing smaller.
         bytes: asked.max(content.status.restore_size),
-        location: volume.location(&disk.volume.storage_class),
+        location: Location::of_clones(&volume, &disk.volume.storage_class),
         taken_at,
     };
     // Some snapshot controllers name no volume in the members of a group snapshot.
-    if content.spec.source == volume.spec.csi || content.spec.source.volume_handle.is_empty() {
+    let handle = &content.spec.source.volume_handle;
+    if *handle == volume.spec.csi.volume_handle || handle.is_empty() {
         data.volume = name(&volume).into();
         if content.status.restore_size == 0 {
             data.bytes = asked.max(volume.bytes());

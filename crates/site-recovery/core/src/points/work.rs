@@ -149,18 +149,13 @@ pub struct Stored {
     pub obstacles: BTreeMap<VmRef, Obstacle>,
 }
 
-/// Whether a VolumeSnapshot can be cloned. It stops being ready when its content is gone.
-pub fn is_usable(snapshot: &Value) -> bool {
-    snapshot["status"]["readyToUse"] == true && !is_deleted(snapshot)
-}
-
 /// One write. Each may be repeated.
 #[derive(Debug)]
 pub enum Step {
     /// Creates an object.
     Create(Kind, Value),
     /// Creates this ConfigMap, with the record and all that the VM needs, and retains its snapshots.
-    RecordVm(Value, VmRecord),
+    RecordVm(Value, Box<VmRecord>),
     /// Sends a merge patch, whose metadata names the object.
     Patch(Kind, Value),
     /// Deletes the object with this namespace and name.

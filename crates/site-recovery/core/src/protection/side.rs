@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use farshore_common::storage::Volume;
 use farshore_common::{Cause, Seen, object};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec};
@@ -28,6 +29,9 @@ pub struct Side {
     pub resource: Seen<DRBDResource>,
     /// The PVCs that back its disks, by name.
     pub pvcs: BTreeMap<String, Seen<PersistentVolumeClaim>>,
+    /// The PersistentVolumes of claims that may lead to the other side's storage, by claim; read before their first sync.
+    #[serde(skip)]
+    pub volumes: BTreeMap<String, Volume>,
     /// Names of the storage classes; read only while validating.
     pub storage_classes: Seen<Vec<String>>,
     /// Its nodes and the topology of its storage; read only while validating.
@@ -81,6 +85,7 @@ impl Side {
             migrations: Seen::Present(Vec::new()),
             resource: Seen::Absent,
             pvcs: BTreeMap::new(),
+            volumes: BTreeMap::new(),
             storage_classes: Seen::Present(Vec::new()),
             ports: Seen::Present(Vec::new()),
             namespace: Seen::Absent,

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_common::object::{items, name, text};
+use farshore_common::object::name;
+use farshore_common::storage::Quota;
 use farshore_site_recovery_api::VmRef;
-use serde_json::Value;
 
 use crate::placement::{Constraints, Node, Running};
 
@@ -53,7 +53,7 @@ impl<'a> Demand<'a> {
         &self,
         cluster: &str,
         nodes: &[Node],
-        quotas: &BTreeMap<String, Vec<Value>>,
+        quotas: &BTreeMap<String, Vec<Quota>>,
     ) -> BTreeMap<VmRef, Vec<String>> {
         let full = BTreeMap::from_iter(nodes.iter().filter_map(|node| {
             // A single VM that is too large is reported with its other misfits.
@@ -76,13 +76,13 @@ impl<'a> Demand<'a> {
 }
 
 /// A quota as a node of its size. One with scopes may not apply to VMs.
-fn limits(quota: &Value) -> Node {
-    let spec = &quota["spec"];
+fn limits(quota: &Quota) -> Node {
     let mut node = Node::default();
-    if items(&spec["scopes"]).next().is_none() && spec["scopeSelector"].is_null() {
-        for (key, value) in spec["hard"].as_object().into_iter().flatten() {
-            let resource = key.strip_prefix("requests.").unwrap_or(key);
-            node.allocatable.insert(resource.into(), text(value).into());
+    if quota.scopes().next().is_none() {
+        for limit in quota.limits() {
+            let resource = limit.resource.trim_start_matches("requests.");
+            node.allocatable
+                .insert(resource.into(), limit.quantity.into());
         }
     }
     node

@@ -191,7 +191,10 @@ fn a_copy_follows_changes_and_goes_with_its_original_unless_another_vm_uses_it()
 
 #[test]
 fn after_a_failover_an_original_follows_its_copy_unless_it_was_changed_too() {
-    let secret = Sites::new(SECRET, json!({"data": {"key": "a"}}));
+    let secret = Sites::new(
+        SECRET,
+        json!({"type": "kubernetes.io/tls", "data": {"key": "a"}}),
+    );
     let key = |text: &str| json!({"data": {"key": text}});
     for (mut sites, edits, at, named) in [
         (
@@ -375,7 +378,7 @@ fn standbys_that_would_start_share_their_node_and_quota_with_what_runs_there() {
         );
         let there = [running("erp", "e1"), running("sql", "e2")];
         let quota = json!({"metadata": {"name": "team"}, "spec": {"hard": {"requests.memory": quota, "pods": "9"}}});
-        let quotas = [("shop".into(), vec![quota])].into();
+        let quotas = [("shop".into(), vec![serde_json::from_value(quota).unwrap()])].into();
         let found = Demand::new(&standbys, here, &there).shortages(
             "west",
             &[node("w1"), node("w2")],

@@ -3,6 +3,7 @@
 use farshore_common::ObjectRef;
 use farshore_common::kind::{Kind, kind};
 use farshore_common::object::{name, namespace, uid};
+use farshore_common::snapshot::is_named_after;
 use farshore_site_recovery_api::meta::labels;
 use serde_json::Value;
 
@@ -73,7 +74,7 @@ pub fn text<'a>(object: &'a Value, path: &str) -> &'a str {
 /// The volume of a test's claim, unless its name shows that it is the clone.
 pub fn volume_to_check(claim: &Value) -> Option<&str> {
     let volume = text(claim, "/spec/volumeName");
-    (!volume.is_empty() && !crate::binding::is_named_after(volume, uid(claim))).then_some(volume)
+    (!volume.is_empty() && !is_named_after(volume, uid(claim))).then_some(volume)
 }
 
 /// The selector of everything that a test has made.

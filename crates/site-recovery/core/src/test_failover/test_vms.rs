@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::snapshot::is_clone;
+use farshore_common::storage::{self, Content};
 use farshore_common::{meta, object, quantity, words};
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::meta::{annotations, labels};
@@ -18,7 +20,6 @@ use crate::drbd::options::Options;
 use crate::needs::{self, Need};
 use crate::placement::{self, HOSTNAME, SELECTED_NODE};
 use crate::points::record::{self, Data, Snapshot, Source};
-use crate::points::storage::Content;
 use crate::points::{clone, moment};
 use crate::protection::STATE_LABEL;
 use crate::protection::manifest::blueprint::pin_node;
@@ -144,7 +145,7 @@ fn check_binding(ctx: &TestContext, made: &TestObjects, wanted: &Value) -> Resul
     };
     let volume = ctx.seen.target.volumes.get(name);
     match (volume, serde_json::from_value(claim["metadata"].clone())) {
-        (Some(volume), Ok(claim)) if binding::is_provisioned_for(volume, &claim) => Ok(()),
+        (Some(volume), Ok(claim)) if is_clone(volume, &claim) => Ok(()),
         (Some(_), _) => Err(binding::not_a_clone(&object::path(claim), name)),
         (None, _) => Err(format!("PersistentVolume {name} cannot be read")),
     }
@@ -223,19 +224,19 @@ fn own_snapshot(
     let taken = made
         .get(SNAPSHOT, namespace, name)
         .ok_or_else(|| format!("VolumeSnapshot {namespace}/{name} does not exist"))?;
-    let content = ctx
-        .seen
-        .target
-        .contents
-        .get(text(taken, "/status/boundVolumeSnapshotContentName"));
+    let snapshot = storage::Snapshot::deserialize(taken).unwrap_or_default();
+    let content = ctx.seen.target.contents.get(snapshot.content_name());
     let content = content
         .and_then(|it| Content::deserialize(it).ok())
         .unwrap_or_default();
-    if taken["status"]["readyToUse"] != true || content.status.snapshot_handle.is_empty() {
+    if !snapshot.is_ready() || content.status.snapshot_handle.is_empty() {
         return Err(format!("{} is not ready to use yet", title(taken)));
     }
-    let bytes = quantity::bytes(text(taken, "/status/restoreSize")).unwrap_or(0);
-    Ok((content.identity(), bytes.max(content.status.restore_size)))
+    let bytes = quantity::bytes(snapshot.restore_size()).unwrap_or(0);
+    Ok((
+        Snapshot::in_content(&content),
+        bytes.max(content.status.restore_size),
+    ))
 }
 
 /// The disks of a copy, each with its snapshot imported into the test's namespace.

@@ -166,7 +166,7 @@ impl World {
                         self.torn +=
                             usize::from(!self.resources.values().find(of).is_some_and(held));
                     }
-                    object["status"] = json!({ "creationTime": "now", "readyToUse": true, "restoreSize": "2Gi", "boundVolumeSnapshotContentName": format!("content-of-{name}") });
+                    object["status"] = json!({ "creationTime": "2026-01-01T00:00:00Z", "readyToUse": true, "restoreSize": "2Gi", "boundVolumeSnapshotContentName": format!("content-of-{name}") });
                 }
                 "VirtualMachine" if object["spec"]["runStrategy"] == "Always" => {
                     let mut instance = object.clone();

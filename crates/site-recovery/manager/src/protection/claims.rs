@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::kind::PERSISTENT_VOLUME;
+use farshore_common::snapshot::is_named_after;
+use farshore_common::storage::Volume;
 use farshore_common::{Seen, conditions, object};
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
+use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
@@ -95,6 +99,49 @@ pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
     read(seen, clusters, wanted).await;
     if sizes && disk_labels::is_due(seen) {
         read(seen, clusters, |_| disks.clone()).await;
+    }
+}
+
+/// Adds the PersistentVolumes of the disks that await their first sync, if a replica could be on the primary's storage. Both
+/// sites' claims have the same name, from which provisioners of folders make a path, and for which static volumes are reserved.
+pub async fn volumes(seen: &mut Observed, clusters: &Clusters) {
+    let request = &seen.request;
+    let source = seen.sides.get(&request.spec.source_cluster);
+    let is_staged = source
+        .and_then(|it| it.resource.present())
+        .is_some_and(|it| Options::of(it).staged);
+    let joining = request.status.iter().flat_map(|it| &it.joining);
+    let staged = if is_staged { request.volumes() } else { &[] };
+    let mut wanted = Vec::new();
+    for disk in staged.iter().chain(joining) {
+        let (mut bound, mut may_be_shared) = (Vec::new(), false);
+        for (cluster, side) in &seen.sides {
+            if let Some(Seen::Present(claim)) = side.pvcs.get(&disk.pvc)
+                && let Some(spec) = &claim.spec
+                && let Some(volume) = &spec.volume_name
+            {
+                may_be_shared |= spec.volume_mode.as_deref() != Some("Block")
+                    || !is_named_after(volume, object::uid(&claim.metadata));
+                bound.push((cluster.clone(), disk.pvc.clone(), volume.clone()));
+            }
+        }
+        if may_be_shared && bound.len() == seen.sides.len() {
+            wanted.extend(bound);
+        }
+    }
+    for (cluster, claim, name) in wanted {
+        let Some((client, side)) = clusters.get(&cluster).zip(seen.sides.get_mut(&cluster)) else {
+            continue;
+        };
+        match client
+            .view::<Volume>(PERSISTENT_VOLUME, "")
+            .look(&name)
+            .await
+        {
+            Seen::Present(volume) => _ = side.volumes.insert(claim, volume),
+            Seen::Absent => {}
+            Seen::Unknown(cause) => *side = Side::unreachable(cause),
+        }
     }
 }
 

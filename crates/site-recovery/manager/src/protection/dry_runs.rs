@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use farshore_common::kind::POD;
+use farshore_common::storage::Quota;
 use farshore_common::{CauseKind, Seen};
 use farshore_site_recovery_core::failover::guest::{self, Guest};
 use farshore_site_recovery_core::kinds::{QUOTA, VM};
 use farshore_site_recovery_core::protection::unprotect::own_disks;
 use farshore_site_recovery_core::protection::{DryRun, Observed, Side};
-use serde_json::Value;
 
 use crate::hub::{Clusters, Hub};
 
@@ -42,10 +42,10 @@ pub async fn pod(seen: &mut Observed, clusters: &Clusters) {
 }
 
 /// The ResourceQuotas of the VM's namespace, by cluster.
-pub async fn quotas(seen: &Observed, clusters: &Clusters) -> BTreeMap<String, Seen<Vec<Value>>> {
+pub async fn quotas(seen: &Observed, clusters: &Clusters) -> BTreeMap<String, Seen<Vec<Quota>>> {
     let mut all = BTreeMap::new();
     for (name, cluster) in clusters {
-        let quotas = cluster.json(QUOTA, &seen.request.spec.vm_namespace);
+        let quotas = cluster.view(QUOTA, &seen.request.spec.vm_namespace);
         all.insert(name.clone(), quotas.look_all("").await);
     }
     all

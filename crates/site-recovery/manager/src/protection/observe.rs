@@ -276,6 +276,9 @@ pub async fn observe(
         if needs.added {
             claims::owned(&mut seen, &reachable).await;
         }
+        if !needs.deleting {
+            claims::volumes(&mut seen, &reachable).await;
+        }
     } else if needs.settled || needs.changing_roles {
         claims::in_use(&mut seen, &reachable, needs.settled).await;
     }

@@ -9,13 +9,13 @@ use farshore_common::kind::{NAMESPACE, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::object::{Object, annotation, label};
 use farshore_common::projection::Claim;
 use farshore_common::snapshot::SNAPSHOT_CONTENT;
+use farshore_common::storage::Content;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::restore_request::{MANAGER, OrphanedPoints};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
 use farshore_site_recovery_core::group::mirror_selector;
-use farshore_site_recovery_core::points::storage::Content;
 use farshore_site_recovery_core::points::{record, restorable};
 use farshore_site_recovery_core::restore_request::orphans;
 use kube::ResourceExt;
@@ -87,7 +87,7 @@ async fn usable(cluster: &ClusterClient) -> Result<Vec<(String, String)>, Reconc
             annotation(of, record::OF_VM).into(),
         )
     }
-    let content = |it: Content| it.is_usable().then(|| marks(&it));
+    let content = |it: Content| it.is_ready().then(|| marks(&it));
     let claim = |it: Claim| restorable::is_usable_claim(&it).then(|| marks(&it));
     let mut all = cluster
         .view(SNAPSHOT_CONTENT, "")

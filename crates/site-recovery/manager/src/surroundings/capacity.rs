@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Cause;
+use farshore_common::storage::Quota;
 use farshore_runtime::frame::{ClusterClient, INVENTORY_PERIOD};
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_core::kinds::{INSTANCE, QUOTA};
@@ -56,7 +57,7 @@ pub(super) async fn check(
             if names.is_empty() || limits.contains_key(namespace) {
                 continue;
             }
-            let all = cluster.json(QUOTA, namespace).max_age(QUOTA_VALID);
+            let all = cluster.view::<Quota>(QUOTA, namespace).max_age(QUOTA_VALID);
             for name in names {
                 let found = all.look(&name).await.known()?;
                 limits.entry(namespace.clone()).or_default().extend(found);

@@ -1,10 +1,11 @@
 //! Carries placement's steps out.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use farshore_common::kind::{PERSISTENT_VOLUME_CLAIM, POD};
 use farshore_common::{CauseKind, Note, quantity};
-use farshore_runtime::frame::Requests;
+use farshore_runtime::frame::{Evidence, Requests};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, finalizers};
@@ -110,6 +111,22 @@ async fn run(
         Step::DeleteAnchor { name, uid } => pods.delete_uid(name, uid).await,
         Step::ForceDeleteAnchor { name, uid } => pods.delete_within(name, uid, Some(0)).await,
     }
+}
+
+/// Patches PVCs with their marks. This must be the last write of a reconcile, because it confirms none of its reads: each
+/// patch names the UID of its claim, and a newer state of the resource corrects the role.
+pub async fn mark(
+    cx: &Context,
+    resource: &DRBDResource,
+    patches: &BTreeMap<String, Value>,
+) -> Result<(), ReconcileError> {
+    let namespace = resource.namespace().unwrap_or_default();
+    for (name, patch) in patches {
+        cx.rests_on(Evidence::NONE).await;
+        let claims = cx.local::<Value>(PERSISTENT_VOLUME_CLAIM, &namespace);
+        claims.merge(name, patch).await?;
+    }
+    Ok(())
 }
 
 fn requested(bytes: i64) -> Value {

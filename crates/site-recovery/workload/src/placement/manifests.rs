@@ -1,8 +1,10 @@
 //! The PVCs and anchor pods that placement creates, each with the variants to try when admission refuses it.
 
+use farshore_common::storage::mark::Role;
 use farshore_common::{quantity, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::{annotations, components, labels};
+use farshore_site_recovery_core::binding;
 use farshore_site_recovery_core::placement::{
     Mount, NewAnchor, NewClaim, REQUESTED_BYTES, SELECTED_NODE, inherited_labels, selinux,
     sizes_to_try,
@@ -33,10 +35,11 @@ fn owner(resource: &DRBDResource) -> Value {
 
 /// A PVC, in growing sizes.
 pub fn claims(resource: &DRBDResource, new: &NewClaim) -> Vec<Variant> {
+    let mark = binding::mark(&resource.name_any(), Role::Standby).annotations();
     let mut claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": new.name, "labels": inherited_labels(resource)},
+        "metadata": {"name": new.name, "labels": inherited_labels(resource), "annotations": mark},
         "spec": {
             "accessModes": if new.access_modes.is_empty() { json!(["ReadWriteOnce"]) } else { json!(new.access_modes) },
             "volumeMode": if new.filesystem { "Filesystem" } else { "Block" },
@@ -47,7 +50,7 @@ pub fn claims(resource: &DRBDResource, new: &NewClaim) -> Vec<Variant> {
         claim["metadata"]["ownerReferences"] = json!([owner(resource)]);
         claim["metadata"]["labels"][labels::NO_BACKUP] = json!("true");
     } else {
-        claim["metadata"]["annotations"] = json!({annotations::CREATED_FOR: resource.name_any()});
+        claim["metadata"]["annotations"][annotations::CREATED_FOR] = json!(resource.name_any());
     }
     if let Some(node) = &new.selected_node {
         claim["metadata"]["annotations"][SELECTED_NODE] = json!(node);

@@ -78,6 +78,7 @@ async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, Reco
     }
     acted?;
     let again = restore::follow(cx, &seen).await?;
+    act::mark(cx, &seen.resource, &decision.marks).await?;
     let all = [decision.requeue, again, retiring];
     Ok(all.into_iter().flatten().min().into())
 }

@@ -45,6 +45,12 @@ pub fn claim(pvc: &PersistentVolumeClaim, resource: &DRBDResource) -> Claim {
         bound,
         deleting: pvc.metadata.deletion_timestamp.is_some(),
         owner: owner(&pvc.metadata),
+        metadata: ObjectMeta {
+            uid: pvc.uid(),
+            labels: pvc.metadata.labels.clone(),
+            annotations: pvc.metadata.annotations.clone(),
+            ..ObjectMeta::default()
+        },
     }
 }
 

@@ -8,15 +8,14 @@ use farshore_common::kind::{NODE, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::object::{annotation, name};
 use farshore_common::projection::{Claim, Node};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CONTENT};
+use farshore_common::storage::{Content, Snapshot};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::points::record::{NAMESPACE, OF_VM, POINT, State};
 use farshore_site_recovery_core::points::restorable::{self, Site};
-use farshore_site_recovery_core::points::storage::Content;
-use farshore_site_recovery_core::points::work::{Stored, is_usable};
+use farshore_site_recovery_core::points::work::Stored;
 use k8s_openapi::api::storage::v1::StorageClass;
-use serde_json::Value;
 
 use crate::indexes::BY_VM;
 
@@ -39,13 +38,13 @@ pub(super) async fn judge(frame: &Frame, point: &mut Stored) -> Result<(), Recon
             .filter_map(&selector, vm)
             .await?
     } else if names_vms {
-        let vm = |it: Content| it.is_usable().then(|| annotation(&it, OF_VM).to_owned());
+        let vm = |it: Content| it.is_ready().then(|| annotation(&it, OF_VM).to_owned());
         frame
             .local(SNAPSHOT_CONTENT, "")
             .filter_map_if_served(&selector, vm)
             .await?
     } else {
-        let count = |it: Value| is_usable(&it).then(String::new);
+        let count = |it: Snapshot| it.is_ready().then(String::new);
         frame
             .local(SNAPSHOT, "")
             .filter_map_if_served(&selector, count)

@@ -12,6 +12,7 @@ use farshore_common::object::{creation_time, deletion_time, is_deleted, label, n
 use farshore_common::projection::Claim;
 use farshore_common::schedule;
 use farshore_common::snapshot::SNAPSHOT_CONTENT;
+use farshore_common::storage::{Content, Volume};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::ProtectionGroup;
@@ -21,7 +22,6 @@ use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::points::record::{
     self, Inventory, NAMESPACE, POINT, Record, State, VmRecord,
 };
-use farshore_site_recovery_core::points::storage::{Content, Volume};
 use farshore_site_recovery_core::points::{keeping, reclaim, site, vm_record};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};

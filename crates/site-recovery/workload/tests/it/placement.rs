@@ -264,6 +264,10 @@ async fn a_source_follows_its_vm_and_keeps_the_vms_own_volume() {
 async fn a_volume_that_is_too_small_is_told_and_nothing_is_attached() {
     let cluster = Cluster::new().await;
     source_pvc(&cluster, "5Gi").await;
+    let uid = claim(&cluster, DATA).await["metadata"]["uid"].take();
+    let consent =
+        json!({"metadata": {"annotations": {farshore_common::storage::mark::OVERWRITE: uid}}});
+    merge(&cluster.api::<PersistentVolumeClaim>(), DATA, consent).await;
     let resources: Api<DRBDResource> = cluster.api();
     cluster
         .create(&resources, support::resource(RESOURCE, "db01", "Secondary"))

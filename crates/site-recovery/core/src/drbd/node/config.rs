@@ -106,6 +106,11 @@ pub(super) fn was_in_use(seen: &Observed, volume: &DRBDVolumeSpec) -> bool {
 }
 
 impl Observed {
+    /// Whether a volume's backing claim is the VM's own disk.
+    pub fn is_vms_own(&self, volume: &DRBDVolumeSpec) -> bool {
+        is_vms_own(self, volume)
+    }
+
     /// Whether DRBD has yet to take a volume up on this side.
     pub fn is_unused(&self, volume: &DRBDVolumeSpec) -> bool {
         !was_in_use(self, volume)

@@ -23,5 +23,5 @@ nodes:
   - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: "true" }, address: 10.0.0.3, ready: true, bound: 1 }
 volumes:
   - metadata: { uid: m0, bytes: 1048576, block: true, bound: true, owner: u1 }
-  - backing: { uid: b1, bytes: 107374182400, block: true, bound: true }
+  - backing: { uid: b1, bytes: 107374182400, block: true, bound: true, metadata: { annotations: { farshore.io/owner: site-recovery/drbd-shop-db01-0011aabb, farshore.io/role: standby } } }
     metadata: { uid: m1, bytes: 4194304, block: true, bound: true, owner: u1 }

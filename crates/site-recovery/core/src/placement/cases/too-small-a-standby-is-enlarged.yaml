@@ -22,5 +22,5 @@ nodes:
   - { name: n2, labels: { kubernetes.io/hostname: n2, kubevirt.io/schedulable: "true" }, address: 10.0.0.2, ready: true, bound: 1 }
   - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: "true" }, address: 10.0.0.3, ready: true, bound: 1 }
 volumes:
-  - backing: { uid: b0, bytes: 10737418240, block: true, bound: true }
-  - backing: { uid: b1, bytes: 10737418240, block: true, bound: true }
+  - backing: { uid: b0, bytes: 10737418240, block: true, bound: true, metadata: { annotations: { farshore.io/owner: site-recovery/drbd-shop-db01-0011aabb, farshore.io/role: standby } } }
+  - backing: { uid: b1, bytes: 10737418240, block: true, bound: true, metadata: { annotations: { farshore.io/owner: site-recovery/drbd-shop-db01-0011aabb, farshore.io/role: standby } } }

@@ -23,9 +23,9 @@ nodes:
   - { name: n2, labels: { kubernetes.io/hostname: n2, kubevirt.io/schedulable: "true" }, address: 10.0.0.2, ready: true, bound: 1 }
   - { name: n3, labels: { kubernetes.io/hostname: n3, kubevirt.io/schedulable: "true" }, address: 10.0.0.3, ready: true, bound: 1 }
 volumes:
-  - backing: { uid: b0, bytes: 10737418240, block: true, bound: true }
+  - backing: { uid: b0, bytes: 10737418240, block: true, bound: true, metadata: { annotations: { farshore.io/owner: site-recovery/drbd-shop-db01-0011aabb, farshore.io/role: standby } } }
     metadata: { uid: m0, bytes: 1048576, block: true, bound: true, owner: u1 }
-  - backing: { uid: b1, bytes: 107374182400, block: true, bound: true }
+  - backing: { uid: b1, bytes: 107374182400, block: true, bound: true, metadata: { annotations: { farshore.io/owner: site-recovery/drbd-shop-db01-0011aabb, farshore.io/role: standby } } }
     metadata: { uid: m1, bytes: 4194304, block: true, bound: true, owner: u1 }
   - metadata: { uid: m2, bytes: 1048576, block: true, bound: true, owner: u1 }
 anchor: { uid: a1, owner: u1, node: n2, phase: Running, claims: [db01-root, db01-data] }

@@ -21,7 +21,7 @@ use crate::protection::context::RequestContext;
 use crate::protection::manifest::{disks, volumes};
 use crate::protection::pair::health::Health;
 use crate::protection::pair::resource::{is_on_a_site, set_options};
-use crate::protection::pair::{backing, drbd_volumes};
+use crate::protection::pair::{backing, drbd_volumes, marks};
 use crate::protection::{Decision, Observed, Side, Step};
 use crate::vm;
 
@@ -188,7 +188,11 @@ fn clean_up(ctx: &RequestContext, decision: &mut Decision, old: &ProtectedVolume
         .any(|r| r.spec.all_volumes().any(|v| v.index == index));
     let mut steps = Vec::from_iter(drbd_volumes::delete(ctx, old));
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
-        steps.extend(backing::delete(ctx, cluster, &old.pvc).filter(|_| !is_named(side, old)));
+        match backing::delete(ctx, cluster, &old.pvc) {
+            Some(_) if is_named(side, old) => {}
+            Some(deletion) => steps.push(deletion),
+            None => steps.extend(marks::release(ctx, cluster, &old.pvc)),
+        }
         steps.extend(delete_owned(ctx, cluster, names::frontend_pvc(&old.pvc)));
         let metadata = delete_owned(ctx, cluster, names::metadata_pvc(&ctx.resource, index));
         // The metadata goes last, because it stands for the pod and the PV, which are not read.

@@ -1,6 +1,7 @@
 //! The claims behind a replicated volume: their class, their mode, and what placement needs to create them.
 
 use farshore_common::quantity;
+use farshore_common::storage::mark;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
@@ -9,7 +10,6 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
 use crate::drbd::options::{Origin, VolumeOptions};
 use crate::placement::REQUESTED_BYTES;
-use crate::points::rebind::disk_since;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::manifest::volumes;
 use crate::protection::{Side, Step};
@@ -42,30 +42,15 @@ pub(crate) fn restored_state(ctx: &RequestContext) -> Option<String> {
     (label(ctx.s.claim(&name)?, RESTORED_BY)? == restore).then_some(name)
 }
 
-/// Whether a new replica of this name would overwrite a claim that this request has not [`made`].
-pub(crate) fn is_taken_on_standby(ctx: &RequestContext, name: &str) -> bool {
-    let claim = ctx.t.claim(name);
-    claim.is_some_and(|it| !made(ctx, it) && it.metadata.deletion_timestamp.is_none())
+/// Whether a claim is neither [`made`] by this request, nor offered to it by a consent.
+pub(crate) fn is_foreign(ctx: &RequestContext, claim: &PersistentVolumeClaim) -> bool {
+    !made(ctx, claim) && !mark::has_consent(&claim.metadata)
 }
 
-/// Such a claim of an established pair. The VM's originals are not: they are older than the primary, which began as their replica.
-pub(crate) fn stranger_on_standby<'a>(ctx: &RequestContext<'a>) -> Option<&'a str> {
-    if ctx.reuses_standby() {
-        return None;
-    }
-    let resource = ctx
-        .s
-        .resource
-        .present()?
-        .metadata
-        .creation_timestamp
-        .as_ref()
-        .map(|at| at.0);
-    let created = |side: &Side, name: &str| disk_since(&side.claim(name)?.metadata);
-    let mut names = ctx.seen.request.volumes().iter().map(|it| it.pvc.as_str());
-    names.find(|name| {
-        is_taken_on_standby(ctx, name) && created(ctx.t, name) > created(ctx.s, name).max(resource)
-    })
+/// Whether a new replica of this name would overwrite a claim that [`is_foreign`].
+pub(crate) fn is_taken_on_standby(ctx: &RequestContext, name: &str) -> bool {
+    let claim = ctx.t.claim(name);
+    claim.is_some_and(|it| is_foreign(ctx, it) && it.metadata.deletion_timestamp.is_none())
 }
 
 /// The step that deletes a PVC, if it is one that this request has [`made`] and is not being deleted yet.

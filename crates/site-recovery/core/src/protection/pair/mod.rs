@@ -7,6 +7,7 @@ pub mod disk_labels;
 pub(super) mod drbd_volumes;
 pub mod health;
 pub(super) mod join_checks;
+pub(super) mod marks;
 pub(super) mod node_storage;
 pub mod ports;
 pub(super) mod report;

@@ -1,8 +1,10 @@
 //! Whether the storage of both nodes can carry a VM's disks. The standby's disks are still blank when that is decided,
 //! so its node's settings are judged by what the source's disks hold.
 
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::storage::address;
+use farshore_common::storage::mark::Refusal;
+use farshore_common::{Note, object};
 use farshore_site_recovery_api::conditions::{request as condition, resource::DISK_HELD};
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, Signature};
 
@@ -43,6 +45,19 @@ pub(crate) fn faults(ctx: &RequestContext, only: Option<&str>) -> Vec<String> {
             found.push(format!(
                 "Cluster {cluster} reports: {}",
                 held.message.trim_end_matches('.')
+            ));
+        }
+    }
+    for (pvc, replica) in &ctx.t.volumes {
+        let mut production = ctx.s.volumes.values();
+        if only.is_none_or(|only| only == pvc)
+            && let Some(used) = production.find(|it| address::overlaps(it, replica, false))
+        {
+            found.push(format!(
+                "PVC {}/{pvc} on {} {}. Give that cluster storage of its own, then protect the VM again",
+                ctx.vm.namespace,
+                ctx.target,
+                Refusal::SharesStorage(object::name(used).into())
             ));
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::kubevirt::{Vm, Vmi};
+use farshore_common::storage::mark::Engine;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen, spelling};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
@@ -262,6 +263,7 @@ fn disk(
     let Some(found) = ctx.s.claim(claim) else {
         return not_ready("does not exist");
     };
+    has_no_other_engine(ctx.source, found)?;
     let import = found.annotations().get(IMPORT_PHASE);
     if import.is_some_and(|phase| phase != "Succeeded") {
         return not_ready("is still being imported");
@@ -287,6 +289,26 @@ fn disk(
         Some(bytes) => Ok(volumes::protected(name, pvc, bytes, 0)),
         None => not_ready("has no size until it is bound"),
     }
+}
+
+/// Refuses a claim that another engine protects.
+pub(super) fn has_no_other_engine(
+    cluster: &str,
+    claim: &PersistentVolumeClaim,
+) -> Result<(), Verdict> {
+    let Some(engine) = Engine::SiteRecovery.other_than(&claim.metadata) else {
+        return Ok(());
+    };
+    let path = farshore_common::object::path(&claim.metadata);
+    protected_by(engine, format!("PersistentVolumeClaim {path} on {cluster}"))
+}
+
+/// Two engines would overwrite each other's replicas, and each could start the VM on another cluster.
+pub(super) fn protected_by<T>(engine: Engine, object: String) -> Result<T, Verdict> {
+    let problem = cannot(format!("{object} is protected by {engine}")).advise(format!(
+        "Nothing was changed. Remove it from the protection of {engine} first"
+    ));
+    refuse(condition::VM_ALREADY_PROTECTED, problem)
 }
 
 /// Whether the other side has a class for the claim.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{path, text};
-use farshore_common::{Seen, quantity, words};
+use farshore_common::object::path;
+use farshore_common::storage::Quota;
+use farshore_common::{Seen, words};
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use jiff::Timestamp;
-use serde_json::Value;
 
 use crate::placement::{FRONTEND_BYTES, least_metadata_claim};
 use crate::protection::Observed;
@@ -20,7 +20,7 @@ const CLAIMS: &str = "persistentvolumeclaims";
 pub fn warning(
     seen: &Observed,
     disks: &[ProtectedVolume],
-    quotas: &BTreeMap<String, Seen<Vec<Value>>>,
+    quotas: &BTreeMap<String, Seen<Vec<Quota>>>,
     now: Timestamp,
 ) -> Option<String> {
     let ctx = &RequestContext::new(seen, now).ok()?;
@@ -37,12 +37,12 @@ pub fn warning(
         let found = quotas.get(cluster)?;
         is_limited |= found.unknown().is_some();
         for quota in found.present().into_iter().flatten() {
-            for (key, hard) in quota["spec"]["hard"].as_object().into_iter().flatten() {
+            for limit in quota.limits() {
+                let key = limit.resource;
                 // Other keys with these endings limit one storage class.
                 is_limited |= key.ends_with(STORAGE) || key.ends_with(CLAIMS);
-                let amount = |value: &Value| quantity::bytes(text(value)).unwrap_or(0);
-                let left = (amount(hard) - amount(&quota["status"]["used"][key])).max(0);
-                let left = match key.as_str() {
+                let left = i64::try_from(limit.left() / 1000).unwrap_or(i64::MAX);
+                let left = match key {
                     STORAGE if left < bytes => words::bytes(left),
                     CLAIMS => match usize::try_from(left) {
                         Ok(left) if left < claims.len() => words::count(left, "PVC"),

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::manifest::disks;
 use crate::protection::pair::health::{self, Degradation};
-use crate::protection::pair::{backing, drbd_volumes, node_storage, resource, tls};
+use crate::protection::pair::{backing, drbd_volumes, marks, node_storage, resource, tls};
 use crate::protection::standby::namespace;
 use crate::protection::{Decision, Side, Step, standby};
 use crate::{refs, vm};
@@ -35,13 +35,12 @@ pub(crate) fn create(ctx: &RequestContext, decision: &mut Decision, epoch: i64) 
             .steps
             .extend(drbd_volumes::missing_views(ctx, &stored));
     }
+    let reused = marks::reuse(ctx);
+    let has_claims = reused.is_empty() && claim_conflict(ctx).is_none();
+    decision.steps.extend(reused);
     for (which, cluster, due) in [
         (Which::Source, ctx.source, true),
-        (
-            Which::Target,
-            ctx.target,
-            final_sizes && claim_conflict(ctx).is_none(),
-        ),
+        (Which::Target, ctx.target, final_sizes && has_claims),
     ] {
         // Once the source is past staging, there is nothing left to wait for.
         let staged = is_staged(ctx.s);
@@ -171,20 +170,12 @@ pub(crate) fn name_conflict(ctx: &RequestContext) -> Option<Problem> {
 
 /// A claim that has taken the name of a replica since the validation.
 fn claim_conflict(ctx: &RequestContext) -> Option<Problem> {
-    if !is_staged(ctx.t) || !is_staged(ctx.s) || ctx.reuses_standby() {
+    if !is_staged(ctx.t) || !is_staged(ctx.s) || !marks::reuse(ctx).is_empty() {
         return None;
     }
     let mut all = ctx.seen.request.volumes().iter();
-    let taken = all.find(|it| backing::is_taken_on_standby(ctx, &it.pvc))?;
-    let cause = format!(
-        "PersistentVolumeClaim {}/{} exists on {}, and was not created by this request",
-        ctx.vm.namespace, taken.pvc, ctx.target
-    );
-    Some(
-        Problem::new("Cannot create the replica", cause)
-            .advise("Delete that claim if you do not need it. You can also reuse it, which overwrites it")
-            .run(ctx.annotate_command(annotations::REUSE_STANDBY, "true")),
-    )
+    let (refusal, claim) = all.find_map(|it| marks::refusal(ctx, &it.pvc))?;
+    Some(refusal.problem("Cannot create the replica", ctx.target, &claim.metadata))
 }
 
 /// A check that has failed, and all that is wrong with the nodes' storage.

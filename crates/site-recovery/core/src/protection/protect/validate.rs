@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions::Truth;
+use farshore_common::storage::mark::Engine;
 use farshore_common::words::{self};
 use farshore_common::{Note, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
@@ -258,6 +259,9 @@ fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
         let message = crate::protection::manifest::copy::refusal(ctx, &other).unwrap_or(message);
         return Err(Verdict::Invalid(condition::VM_ALREADY_PROTECTED, message));
     }
+    if let Some(engine) = Engine::SiteRecovery.other_than(vm) {
+        return claim_checks::protected_by(engine, format!("VirtualMachine {}", ctx.vm));
+    }
     Ok(vm)
 }
 
@@ -313,10 +317,13 @@ fn standby_side(
         let labelled = backing::state_claims(ctx.t, &ctx.vm.name);
         names.extend(labelled.filter(|name| **name != frontend).cloned());
     }
+    for claim in names.iter().filter_map(|pvc| ctx.t.claim(pvc)) {
+        claim_checks::has_no_other_engine(ctx.target, claim)?;
+    }
     let foreign = names.iter().filter(|pvc| {
         ctx.t
             .claim(pvc)
-            .is_some_and(|claim| !backing::made(ctx, claim))
+            .is_some_and(|claim| backing::is_foreign(ctx, claim))
     });
     // Those of a request that was just deleted stay until the kubelet has released them.
     let mut claims = foreign.clone().filter_map(|pvc| ctx.t.claim(pvc));

@@ -18,6 +18,7 @@ use serde_json::json;
 
 use super::context::RequestContext;
 use super::pair::health::{self, Degradation, Health};
+use super::pair::marks;
 use super::{Decision, Observed, Side, Step, downtime, roles};
 use crate::activity::Activity;
 pub use crate::drbd::node_move::MOVING_NODE;
@@ -198,6 +199,11 @@ fn refuse(decision: &mut Decision, problem: &Problem) {
 
 fn begin(ctx: &RequestContext, decision: &mut Decision, plan: &Plan) {
     let Plan::Move(record) = plan else {
+        // First, because the annotation goes with the replica.
+        let discarded = marks::discard(ctx);
+        if !discarded.is_empty() {
+            return decision.steps.extend(discarded);
+        }
         return decision.steps.push(Step::Abandon {
             cluster: ctx.target.into(),
         });

@@ -9,7 +9,7 @@ use crate::activity::Activity;
 use crate::drbd::node_move::{NodeMove, Stage};
 use crate::protection::context::RequestContext;
 use crate::protection::pair::health::{self, Health};
-use crate::protection::pair::{backing, resource};
+use crate::protection::pair::{backing, marks, resource};
 use crate::protection::{Decision, Step, roles};
 
 /// Whether the VM can do without its standby.
@@ -56,7 +56,11 @@ pub(super) fn discard(
     if ctx.t.unknown().is_some() || is_suspended || !primary_has_the_data(ctx, epoch) {
         return "The move continues when both clusters are reachable, the primary is UpToDate and no failover runs".into();
     }
-    let mut steps = Vec::new();
+    let mut steps = marks::discard(ctx);
+    if !steps.is_empty() {
+        decision.steps.extend(steps);
+        return doing;
+    }
     if ctx.t.resource.is_absent() {
         let names = ctx.seen.request.all_volumes().map(|it| it.pvc.clone());
         let is_left = |name: &String| match ctx.t.pvcs.get(name) {

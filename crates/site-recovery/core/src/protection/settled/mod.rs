@@ -22,14 +22,14 @@ use super::manifest::{disk_io, disks};
 use super::pair::drbd_volumes;
 use super::pair::health::{self, Health};
 use super::pair::report;
-use super::pair::{backing, backup, block_tracking, disk_labels, resource, state, tls};
+use super::pair::{backing, backup, block_tracking, disk_labels, marks, resource, state, tls};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{Decision, MOVING, Side, Step, WAITING, replace_node, roles, standby};
 use crate::activity::Activity;
 use crate::drbd::restore::{Phase, Restore, STANDBY_PREDATES_RESTORE};
 use crate::placement::BYPASS_CLEARED;
-use crate::{refs, run_state};
+use crate::{binding, refs, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
 use serde_json::json;
 
@@ -353,18 +353,21 @@ fn replace_target(ctx: &RequestContext, decision: &mut Decision, health: &mut He
         return;
     }
     decision.steps.extend(namespace::follow(ctx));
-    if let Some(claim) = backing::stranger_on_standby(ctx) {
+    let discarded = marks::discard(ctx);
+    if !discarded.is_empty() && ctx.keeps().as_deref() == Some(ctx.source) {
+        return decision.steps.extend(discarded);
+    }
+    let mut volumes = ctx.seen.request.volumes().iter();
+    if let Some((refusal, claim)) = volumes.find_map(|it| marks::refusal(ctx, &it.pvc)) {
         let cause = format!(
-            "a new replica would overwrite PersistentVolumeClaim {claim} on {}, which this request did not create",
+            "a new replica would overwrite PersistentVolumeClaim {} on {}, which {refusal}",
+            farshore_common::object::path(&claim.metadata),
             ctx.target
         );
         health.trouble = Some(health::Degradation {
             reason: condition::RESOURCE_MISSING,
             cause: ctx.about_resource(ctx.target, cause),
-            advice: format!(
-                "Delete that claim if you do not need it. To overwrite it, annotate this request with {}=true",
-                annotations::REUSE_STANDBY
-            ),
+            advice: binding::advice(&refusal, &claim.metadata),
         });
         return;
     }

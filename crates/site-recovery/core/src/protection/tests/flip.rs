@@ -187,6 +187,10 @@ fn a_flip_whose_old_side_is_gone_goes_on_and_makes_it_anew() {
     world.side(EAST).vmi = Seen::Absent;
     world.settle();
     assert_eq!(world.role(WEST), Some(Role::Primary));
+    // Nothing shows any more that west has all of east's writes.
+    assert_eq!(world.role(EAST), None);
+    world.consent_to_overwrite(EAST);
+    world.settle();
     assert_eq!(world.role(EAST), Some(Role::Secondary));
     assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
 }

@@ -296,25 +296,3 @@ fn a_primary_leaves_a_failed_node_only_if_that_is_off_and_its_volumes_can_follow
     site(&mut world, EAST).claims.insert(metadata, local);
     assert_eq!(begins(&world), None);
 }
-
-#[test]
-fn a_standby_is_recreated_on_the_vms_original_claim_and_not_on_a_later_one() {
-    for (year, is_original) in [(2000, true), (2100, false)] {
-        let (mut world, _) = settled();
-        for (cluster, year) in [(EAST, 2001), (WEST, year)] {
-            let mut found = claim("db01-root", "Block");
-            found["metadata"]["creationTimestamp"] = json!(format!("{year}-01-01T00:00:00Z"));
-            let found = Seen::Present(from_value(found).unwrap());
-            world.side(cluster).pvcs.insert("db01-root".into(), found);
-        }
-        world.side(WEST).resource = Seen::Absent;
-        world.reconcile();
-        assert_eq!(world.resource(WEST).is_some(), is_original);
-        let (_, _, message) = world.says("Protected").unwrap();
-        assert_eq!(
-            message.contains("would overwrite"),
-            !is_original,
-            "{message}"
-        );
-    }
-}

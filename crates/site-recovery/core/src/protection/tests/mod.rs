@@ -10,6 +10,7 @@ mod join;
 mod lost_node;
 mod lost_site;
 mod lvms;
+mod marks;
 mod networks;
 mod restored;
 mod safety;

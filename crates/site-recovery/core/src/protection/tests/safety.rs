@@ -197,6 +197,11 @@ proptest! {
         if [EAST, WEST].iter().all(|c| world.resource(c).is_none()) {
             return Ok(());
         }
+        // The VM's own claims are on east, and may have writes that west lacks.
+        if world.says("Protected").is_some_and(|it| it.2.contains("would overwrite")) {
+            world.consent_to_overwrite(EAST);
+            world.settle();
+        }
         prop_assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
         prop_assert!(!world.reconcile(), "a settled world is written");
     }

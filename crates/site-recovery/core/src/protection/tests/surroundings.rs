@@ -182,7 +182,10 @@ fn a_dry_run_says_how_much_storage_quota_both_sites_need() {
             json!({"metadata": {"name": "team", "namespace": "shop"}, "spec": {"hard": hard}});
         let quotas = [
             (EAST.into(), Seen::Absent),
-            (WEST.into(), Seen::Present(vec![quota])),
+            (
+                WEST.into(),
+                Seen::Present(vec![serde_json::from_value(quota).unwrap()]),
+            ),
         ];
         quota::warning(
             &seen,

@@ -243,6 +243,21 @@ impl World {
         ))
     }
 
+    /// A user lets a new replica overwrite the claims of a cluster.
+    pub fn consent_to_overwrite(&mut self, cluster: &str) {
+        for (name, claim) in &mut self.side(cluster).pvcs {
+            if let Seen::Present(claim) = claim {
+                let uid = claim
+                    .metadata
+                    .uid
+                    .get_or_insert_with(|| name.clone())
+                    .clone();
+                let all = claim.metadata.annotations.get_or_insert_default();
+                all.insert(farshore_common::storage::mark::OVERWRITE.into(), uid);
+            }
+        }
+    }
+
     /// Asks for the end of the protection.
     pub fn delete(&mut self) {
         self.seen.request.metadata.deletion_timestamp = Some(Time(self.now));

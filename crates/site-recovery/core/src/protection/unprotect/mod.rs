@@ -4,6 +4,7 @@
 //!
 //! Both sides are checked before the VM stops. The source alone then gets it running again, and the standby is removed last.
 
+mod last_copy;
 pub mod own_disks;
 pub(super) mod source_first;
 
@@ -12,7 +13,6 @@ use farshore_common::{Cause, Note, ObjectRef, Problem, Seen};
 use farshore_site_recovery_api::conditions::{
     request as condition, resource as resource_condition,
 };
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::{
     ProtectedVolume, ProtectionPhase, ProtectionRequestStatus,
@@ -23,14 +23,15 @@ use serde_json::Value;
 use super::context::RequestContext;
 use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
 use super::manifest::{disks, volumes};
-use super::pair::{backing, backup, disk_labels, health, report, resource, state};
+use super::pair::{backing, backup, disk_labels, health, marks, report, resource, state};
 use super::protect::rollback;
 use super::replace_node::{self, MOVING_NODE};
 use super::standby::lost_site;
-use super::{Decision, DryRun, MOVING, Observed, Side, Step, roles, settled, standby};
+use super::{Decision, DryRun, MOVING, Observed, Step, roles, settled, standby};
 use crate::activity::{Activity, Running, Standing};
 use crate::drbd::node::was_up_to_date;
 use crate::{refs, run_state, vm};
+use last_copy::{is_split, not_current};
 use own_disks::restore;
 use source_first::needs_only_source;
 
@@ -331,10 +332,6 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
     ))
 }
 
-fn is_split(ctx: &RequestContext) -> bool {
-    ctx.s.is_split() || ctx.t.is_split()
-}
-
 /// What the other conditions say stays true while the pair is taken apart.
 fn keep_current(ctx: &RequestContext, decision: &mut Decision) {
     let epoch = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
@@ -479,8 +476,9 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
         .volumes
         .iter()
         .filter(|volume| !(is_ending && is_spare(ctx, volume)));
-    let gone = lost(needed, ctx.s, ctx.t).filter(|_| !ctx.discards_replica() && has_replica(ctx));
-    if let Some(gone) = gone {
+    if has_replica(ctx)
+        && let Some(gone) = last_copy::only_on_standby(ctx, needed)
+    {
         return blocked(
             ctx.about_resource(
                 target,
@@ -516,7 +514,7 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     if let Some(steps) = release_standby_vm(ctx)? {
         return Ok(steps);
     }
-    tear_down(ctx)
+    tear_down(ctx, decision)
 }
 
 /// The whole removal on the source alone. Nothing is seen of the standby, so no step goes there.
@@ -529,7 +527,7 @@ fn without_standby(ctx: &RequestContext, decision: &mut Decision) -> Next {
         None => Vec::new(),
     };
     if steps.is_empty() {
-        steps = tear_down(ctx)?;
+        steps = tear_down(ctx, decision)?;
     }
     if steps.contains(&Step::RemoveFinalizer) {
         decision.notes.push(lost_site::note(ctx));
@@ -644,96 +642,6 @@ fn is_spare(ctx: &RequestContext, volume: &ProtectedVolume) -> bool {
     ctx.s.vm.present().is_some_and(is_copy)
 }
 
-/// Which disk this side has lost, or is about to, while the other still has its copy.
-fn lost<'a>(
-    volumes: impl IntoIterator<Item = &'a ProtectedVolume>,
-    side: &Side,
-    other: &Side,
-) -> Option<String> {
-    let status = side.status();
-    let up = conditions::get(side.conditions(), resource_condition::UP);
-    if up.is_some_and(|c| c.reason == resource_condition::DISK_IMAGE_LOST) {
-        return Some("a disk.img is gone".into());
-    }
-    volumes.into_iter().find_map(|volume| {
-        let name = &volume.pvc;
-        let copy = other.pvcs.get(name)?.present()?;
-        if copy.metadata.deletion_timestamp.is_some() {
-            return None;
-        }
-        let held = status.and_then(|s| s.backing_uids.get(name));
-        let how = match side.pvcs.get(name)? {
-            Seen::Absent => "gone",
-            Seen::Present(own) if own.metadata.deletion_timestamp.is_some() => "being deleted",
-            Seen::Present(own) if held.is_some() && own.metadata.uid.as_ref() != held => {
-                "not the one that held the data"
-            }
-            Seen::Present(_) | Seen::Unknown(_) => return None,
-        };
-        Some(format!("PersistentVolumeClaim {name} is {how}"))
-    })
-}
-
-/// What the source's disks are when they do not hold the newest data, or may not, while the other side has a copy. A
-/// DRBDResource that is gone says nothing of the volumes behind it.
-fn not_current(ctx: &RequestContext, decision: &Decision) -> Option<String> {
-    let other = ctx.t.resource.present();
-    let stays = other.filter(|r| r.metadata.deletion_timestamp.is_none());
-    // A drained primary reports Secondary.
-    let written_there = stays.is_some_and(|r| {
-        r.status.as_ref().and_then(|s| s.role) == Some(Role::Primary)
-            || crate::drbd::released(r).is_some()
-    });
-    let cut_off = || {
-        let told = format!("disconnected from {}, which is Primary", ctx.target);
-        written_there.then_some(told)
-    };
-    // With no copy on the other side, or none that anybody wants, this is the newest that there is.
-    let alone = ctx.discards_replica() || lost(&decision.status.volumes, ctx.t, ctx.s).is_some();
-    if is_split(ctx) && !alone {
-        return Some("in split brain".into());
-    }
-    // `restart` removes the source's first, and only a primary with the newest data. A dead standby may still report Primary.
-    let is_removed = ctx.s.resource.present().is_none_or(|r| {
-        let state = r.status.as_ref().and_then(|s| s.disk_state);
-        r.metadata.deletion_timestamp.is_some()
-            && r.spec.role == Role::Primary
-            && state.is_none_or(|state| state >= DiskState::Consistent)
-    });
-    if is_removed
-        && ctx.s.vm.present().is_some_and(disks::is_restored)
-        && stays.is_some_and(|r| r.spec.role == Role::Secondary)
-    {
-        return None;
-    }
-    let Some(own) = ctx.s.resource.present() else {
-        return cut_off().filter(|_| !alone);
-    };
-    let status = own.status.as_ref()?;
-    let Some(state) = status.disk_state else {
-        // DRBD is down, as on a drained node. Only the roles show which side has written last.
-        let is_newest = crate::drbd::is_promoted(own)
-            && stays.is_none_or(|r| r.spec.role_epoch <= own.spec.role_epoch);
-        return cut_off().filter(|_| !alone && !is_newest);
-    };
-    // Otherwise the target's goes first: without it, this was found right before.
-    let decided = own.metadata.deletion_timestamp.is_some() && stays.is_none();
-    if (alone || decided) && state >= DiskState::Outdated {
-        return None;
-    }
-    if state < DiskState::Consistent {
-        return Some(state.to_string());
-    }
-    // A Primary serves its VM from wherever the newest data is.
-    if status.role == Some(Role::Primary) {
-        return None;
-    }
-    if state != DiskState::UpToDate {
-        return Some(state.to_string());
-    }
-    cut_off().filter(|_| status.connection_state != Some(ConnectionState::Connected))
-}
-
 /// Deletes the standby VM if the product made it; else gives it back its own disks.
 fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wait>> {
     let Seen::Present(standby) = &ctx.t.vm else {
@@ -767,7 +675,7 @@ fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wai
 }
 
 /// Removes the pair, then what stood behind it, then starts the VM and lets the request go.
-fn tear_down(ctx: &RequestContext) -> Next {
+fn tear_down(ctx: &RequestContext, decision: &mut Decision) -> Next {
     let mut steps = Vec::new();
     let mut left = Vec::new();
     // The target's first: `not_current` goes by that.
@@ -804,6 +712,10 @@ fn tear_down(ctx: &RequestContext) -> Next {
     }
     if !ctx.keeps_standby() {
         for name in ctx.t.pvcs.keys() {
+            if let Some(note) = last_copy::kept(ctx, name) {
+                decision.notes.push(note);
+                continue;
+            }
             // The owner's VM on this side has a use for its copy of a claim that is gone.
             let named = ctx.t.vm.present().is_some_and(|vm| {
                 volumes::plan(vm)
@@ -815,6 +727,7 @@ fn tear_down(ctx: &RequestContext) -> Next {
     }
     steps.extend(disk_labels::forget(ctx, &steps));
     steps.extend(backup::remove(ctx, &steps));
+    steps.extend(marks::release_all(ctx, &steps));
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
         if side.secret.present().is_some() {
             steps.push(Step::DeleteSecret {

@@ -7,12 +7,14 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use farshore_apiserver::{ApiServer, ApiService, LogEntry, Options as ServerOptions};
+use farshore_common::storage::mark;
 use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
 use farshore_runtime::{Clock, Connector, Process};
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
+use farshore_site_recovery_core::binding;
 use farshore_site_recovery_core::drbd::options::Options as ResourceOptions;
 use farshore_site_recovery_lab::drbd::{Device, Drbd, Options};
 use farshore_site_recovery_lab::guest::{self, Disk, Ledger};
@@ -235,6 +237,7 @@ impl Pair {
     async fn place(&self, side: usize, mode: &str, staged: Option<&Value>) {
         let cluster = CLUSTERS[side];
         let meta = names::metadata_pvc(&self.name, 0);
+        let mark = binding::mark(&self.name, mark::Role::Standby).annotations();
         let overhead = if mode == "Block" { 0 } else { 16 << 20 };
         for (pvc, size) in [
             ("db01-root", BYTES),
@@ -247,7 +250,7 @@ impl Pair {
             self.create(
                 side,
                 self.namespaced::<PersistentVolumeClaim>(side),
-                json!({"metadata": {"name": pvc}, "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": mode, "volumeName": pv, "resources": {"requests": {"storage": size.to_string()}}}}),
+                json!({"metadata": {"name": pvc, "annotations": mark}, "spec": {"accessModes": ["ReadWriteOnce"], "volumeMode": mode, "volumeName": pv, "resources": {"requests": {"storage": size.to_string()}}}}),
             )
             .await;
         }
