@@ -208,8 +208,8 @@ fn describe(permission: &Permission, own_resource: &str) -> String {
     let place = match permission.namespace {
         Namespace::Own => String::new(),
         Namespace::Value => " in the namespace that it names".into(),
-        Namespace::Release => format!(" in namespace {RELEASE}"),
-        Namespace::RamenOps => format!(" in namespace {RAMEN_OPS}"),
+        Namespace::Release => format!(" in namespace \"{RELEASE}\""),
+        Namespace::RamenOps => format!(" in namespace \"{RAMEN_OPS}\""),
         Namespace::All => " in all namespaces".into(),
     };
     format!("the verb {} on {objects}{place}", permission.verb)
