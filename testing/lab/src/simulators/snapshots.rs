@@ -98,6 +98,14 @@ async fn snapshot(sim: Arc<Sim>, snapshot: Arc<DynamicObject>) -> Requeue {
         return Ok(None);
     }
     let (spec, status) = (&live["spec"], &live["status"]);
+    let class = text(&spec["volumeSnapshotClassName"]);
+    if !["", CLASS].contains(&class) {
+        // Ramen's array is another driver, with a controller of its own.
+        let class = sim.objects("VolumeSnapshotClass", "").get(class).await?;
+        if class.is_object() && class["driver"] != PROVISIONER {
+            return Ok(None);
+        }
+    }
     if is_deleting(&live) {
         let claims = sim.objects("PersistentVolumeClaim", &namespace);
         let is_restoring = |claim: &Value| {

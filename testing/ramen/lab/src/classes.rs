@@ -104,6 +104,16 @@ pub fn manifests(site: &str, class: &str) -> Vec<Value> {
     all
 }
 
+/// A VolumeSnapshotClass for each of the array's drivers, with the driver's name. Without a storage ID, VolSync takes none.
+pub(super) fn general_snapshot_classes() -> [Value; 2] {
+    [PROVISIONER, CEPH_PROVISIONER].map(|driver| {
+        json!({
+            "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshotClass", "metadata": { "name": driver },
+            "driver": driver, "deletionPolicy": "Delete",
+        })
+    })
+}
+
 /// A VolumeSnapshotClass with the name of a StorageClass, for that class's volumes.
 pub fn snapshot_class(site: &str, class: &str) -> Value {
     json!({

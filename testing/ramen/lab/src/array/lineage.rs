@@ -1,7 +1,7 @@
 //! Data that is copied between volumes: by a snapshot, or by a transfer of VolSync. All volumes that hold one application's
 //! data form a lineage, which numbers the records and knows what the application may expect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -29,6 +29,8 @@ pub(super) struct Copying {
     /// How often the link or a site has failed. No connection survives that.
     pub outages: u64,
     torn_uses: Vec<String>,
+    /// The handles of the volumes that belong to somebody else.
+    foreign: BTreeSet<String>,
 }
 
 struct Lineage {
@@ -271,6 +273,10 @@ impl Array {
             let how = format!("a transfer tore the volume {handle} under an application on {site}");
             state.copying.torn_uses.push(how);
         }
+        if state.copying.foreign.contains(handle) {
+            let how = format!("a transfer overwrote the foreign volume {handle} on {site}");
+            state.copying.torn_uses.push(how);
+        }
         let outages = state.copying.outages;
         Some(Connection { pod, outages })
     }
@@ -292,13 +298,48 @@ impl Array {
         }
     }
 
+    /// Makes a volume of somebody else, to which no transfer may write.
+    pub(crate) fn create_foreign(&self, site: &'static str, handle: &str) {
+        self.create(site, handle, false);
+        self.state().copying.foreign.insert(handle.into());
+    }
+
+    /// Each complete volume and snapshot with the data that began on this volume: its site, and its records.
+    fn copies(&self, origin: &str) -> Vec<(&'static str, Records)> {
+        let (state, mut all) = (self.state(), Vec::new());
+        for (handle, volume) in &state.volumes {
+            if volume.origin.as_ref().unwrap_or(handle) == origin && !volume.is_torn {
+                let copies = volume.copies.iter();
+                all.extend(copies.map(|(site, copy)| (*site, copy.records.clone())));
+            }
+        }
+        for ((site, _), contents) in &state.copying.snapshots {
+            if contents.origin == origin && !contents.is_deleted {
+                all.push((*site, contents.records.clone()));
+            }
+        }
+        all
+    }
+
+    /// Whether a site has a volume or a snapshot with data that began on this volume.
+    pub fn has_copy(&self, site: &str, origin: &str) -> bool {
+        let mut copies = self.copies(origin).into_iter();
+        copies.any(|(on, records)| on == site && records.count() > 0)
+    }
+
+    /// Whether any volume or snapshot has all of these records of the data that began on this volume.
+    pub fn keeps(&self, origin: &str, records: &Records) -> bool {
+        let mut copies = self.copies(origin).into_iter();
+        copies.any(|(_, copy)| records.missing_in(&copy) == 0)
+    }
+
     /// Whether a transfer into a volume on this site is running, or was interrupted.
     pub fn has_torn_volume(&self, site: &str) -> bool {
         let is_it = |volume: &Volume| volume.is_torn && volume.copy(site).is_some();
         self.state().volumes.values().any(is_it)
     }
 
-    /// What was done with torn volumes since the last call, a sentence each.
+    /// What was done with torn or foreign volumes since the last call, a sentence each.
     pub(crate) fn take_torn_uses(&self) -> Vec<String> {
         std::mem::take(&mut self.state().copying.torn_uses)
     }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Kubelets, Options, Ramen, hub, programs_with};
 use crate::knobs::Setting;
 use crate::simulators::Site;
-use crate::{Array, BUCKET, NAMESPACE, Oracle, SITES, Transport, classes, crds};
+use crate::{Array, BUCKET, NAMESPACE, Oracle, SITES, Transport, classes, crds, volsync_crds};
 
 const AGENTS: &str = "open-cluster-management-agent";
 const WORKER: &str = "klusterlet-work-sa";
@@ -69,7 +69,8 @@ impl Ramen {
             let manifests = Vec::from_iter(
                 names
                     .iter()
-                    .flat_map(|class| classes::manifests(name, class)),
+                    .flat_map(|class| classes::manifests(name, class))
+                    .chain(classes::general_snapshot_classes()),
             );
             lab.apply_each(name, &manifests).await?;
             site(lab, name).start_storage();
@@ -146,7 +147,12 @@ async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
             "hub" => (crds::hub(options.transport), &*HUB_CRDS),
             // A site can become the hub.
             _ => (
-                [crds::site(), crds::hub(Transport::Direct)].concat(),
+                [
+                    crds::site(),
+                    volsync_crds::snapshots().into(),
+                    crds::hub(Transport::Direct),
+                ]
+                .concat(),
                 &*SITE_CRDS,
             ),
         };

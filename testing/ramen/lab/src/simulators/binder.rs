@@ -1,7 +1,7 @@
 //! Kubernetes' volume controller, the protection of claims and volumes, and the array's provisioner. Ramen restores
 //! and releases volumes by their rules, so these are followed more closely than in the other labs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use farshore_lab::objects::{annotation, is_deleting, label, name_of, namespace_of, text};
@@ -24,6 +24,7 @@ pub(super) fn start(site: &Site) {
     let binder = Binder {
         site: site.clone(),
         reserved: BTreeMap::new(),
+        spare: BTreeSet::new(),
     };
     site.run(
         binder,
@@ -35,6 +36,8 @@ struct Binder {
     site: Site,
     /// The last volume that was seen to wait for each claim.
     reserved: BTreeMap<Key, String>,
+    /// The volumes that were seen without a claim.
+    spare: BTreeSet<String>,
 }
 
 impl Simulator for Binder {
@@ -55,6 +58,8 @@ impl Simulator for Binder {
                         self.reserved.insert(claim.clone(), name_of(object).into());
                     }
                     queue.now(claim);
+                } else {
+                    self.spare.insert(name_of(object).into());
                 }
             }
             _ => {
@@ -114,7 +119,7 @@ impl Binder {
         Ok(Some(RETRY))
     }
 
-    /// The volume that a claim names, one that waits for it, or a new one; `null` if there is none.
+    /// The volume that a claim names, one that waits for it, a spare one, or a new one; `null` if there is none.
     async fn volume_for(&self, key: &Key, claim: &Value) -> Result<Value> {
         let (volumes, spec) = (self.site.objects(PV, ""), &claim["spec"]);
         if !text(&spec["volumeName"]).is_empty() {
@@ -138,6 +143,16 @@ impl Binder {
             return Ok(Value::Null);
         }
         let uid = text(&claim["metadata"]["uid"]);
+        for name in &self.spare {
+            let volume = volumes.get(name).await?;
+            let owner = &volume["spec"]["claimRef"];
+            let is_free = owner.is_null() && !is_deleting(&volume);
+            if volume["spec"]["storageClassName"] == name_of(&class)
+                && (is_free || owner["uid"] == uid)
+            {
+                return Ok(volume);
+            }
+        }
         let handle = format!("{}-{uid}", self.site.name);
         let stretched = class["parameters"][STRETCHED] == "true";
         if spec["dataSource"]["kind"] != SNAPSHOT {

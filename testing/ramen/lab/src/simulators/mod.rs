@@ -64,10 +64,6 @@ impl Site {
         attacher::start(self);
         vendor::start(self);
         fence::start(self);
-    }
-
-    /// Starts the snapshot controller on east or west.
-    pub fn start_snapshots(&self) {
         snapshots::start(self);
     }
 

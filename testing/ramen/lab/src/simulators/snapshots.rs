@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Result;
-use farshore_lab::objects::{is_deleting, name_of, namespace_of, text, uid_of};
+use farshore_lab::objects::{is_deleting, label, name_of, namespace_of, text, uid_of};
 use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use super::{
     Again, Change, Key, Queue, RETRY, Seen, Simulator, Site, bytes, ensure, key, set_finalizer,
 };
-use crate::classes::PROVISIONER;
-use crate::{PV, PVC, SNAPSHOT, SNAPSHOT_CONTENT as CONTENT};
+use crate::classes::{CEPH_PROVISIONER, PROVISIONER};
+use crate::{PV, PVC, SNAPSHOT, SNAPSHOT_CONTENT as CONTENT, TEST_LABEL};
 
 const SOURCE_PROTECTION: &str = "snapshot.storage.kubernetes.io/pvc-as-source-protection";
 const BOUND_PROTECTION: &str =
@@ -42,6 +42,9 @@ struct Controller {
 
 impl Simulator for Controller {
     fn changed(&mut self, change: &Change<'_>, queue: &mut Queue) {
+        if self.site.shared && !is_of_array(change.key.0, change.object) {
+            return;
+        }
         queue.now(change.key.clone());
         if change.key.0 == SNAPSHOT {
             queue.now(key(PVC, &change.key.1, claim_of(change.object)));
@@ -250,6 +253,16 @@ impl Controller {
         self.cuts.insert(uid.into(), (Instant::now(), size));
         Ok(Ok(()))
     }
+}
+
+/// Whether a snapshot or a content is the array's. Those of other engines have the lab's own controller.
+fn is_of_array(kind: &str, object: &Value) -> bool {
+    let drivers = [PROVISIONER, CEPH_PROVISIONER];
+    if kind == CONTENT {
+        return drivers.contains(&text(&object["spec"]["driver"]));
+    }
+    let class = text(&object["spec"]["volumeSnapshotClassName"]);
+    drivers.contains(&class) || class.starts_with("sc-") || !label(object, TEST_LABEL).is_empty()
 }
 
 fn claim_of(snapshot: &Value) -> &str {

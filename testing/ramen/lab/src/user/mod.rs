@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::classes::{SNAPSHOTS, SNAPSHOTS_LOCAL};
+use super::classes::{PROVISIONER, SNAPSHOTS, SNAPSHOTS_LOCAL};
 use super::simulators::gitops::SPARE_CLAIMS;
 use super::{App, DRPC, Options, Ramen, Removal};
 
@@ -125,7 +125,7 @@ impl User {
         Ok(())
     }
 
-    /// Installs snapshots on both sites and VolSync on these, and waits until `policy-5m` has the new classes.
+    /// Creates VolSync's classes on both sites, installs it on these, and waits until `policy-5m` has the new classes.
     pub async fn add_volsync(&self, sites: &[&'static str]) -> Result<()> {
         for site in super::SITES {
             self.ramen.install_snapshots(&self.lab, site).await?;
@@ -142,6 +142,22 @@ impl User {
         self.until(policies, "policy-5m", has_classes)
             .await
             .map(drop)
+    }
+
+    /// Creates an available PV with the data of somebody else. Its name is also its handle.
+    pub async fn add_foreign_volume(
+        &self,
+        site: &'static str,
+        name: &str,
+        class: &str,
+    ) -> Result<()> {
+        self.ramen.array.create_foreign(site, name);
+        let spec = json!({
+            "storageClassName": class, "capacity": { "storage": "1Gi" }, "accessModes": ["ReadWriteOnce"],
+            "persistentVolumeReclaimPolicy": "Delete", "csi": { "driver": PROVISIONER, "volumeHandle": name },
+        });
+        let volume = json!({ "apiVersion": "v1", "kind": super::PV, "metadata": { "name": name }, "spec": spec });
+        self.apply(site, &volume).await
     }
 
     /// Creates an application's placement. Unless `scheduled`, it runs nowhere before its DRPC decides.
