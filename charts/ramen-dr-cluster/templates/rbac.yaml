@@ -21,9 +21,10 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "watch", "create", "patch", "delete"]
+  # It deletes only a second PV that it has created to take a snapshot of a former primary's volume.
   - apiGroups: [""]
     resources: ["persistentvolumes"]
-    verbs: ["get", "list", "watch", "create", "patch"]
+    verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["pods"]
     verbs: ["list", "watch"]

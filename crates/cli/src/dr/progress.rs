@@ -227,10 +227,29 @@ fn of_drpc(drpc: DRPlacementControl) -> Standing {
     }
 }
 
-/// Of an object that is being deleted, only its end is waited for.
+/// The cluster to which a DRPC fails over although it is being deleted. It does that while its primary is lost.
+fn failover_before_deletion(drpc: &Value) -> Option<&str> {
+    let (spec, status) = (&drpc["spec"], &drpc["status"]);
+    let is_asked = spec["action"] == "Failover"
+        && status["phase"] == "Deleting"
+        && status["preferredDecision"]["clusterName"] != spec["failoverCluster"];
+    is_asked.then(|| text(&spec["failoverCluster"]))
+}
+
+/// Of an object that is being deleted, only its end is waited for, or a failover that comes first.
 fn look(name: &str, before: &Value, now: Option<&Value>) -> anyhow::Result<(Line, Option<bool>)> {
     let standing = match (object::is_deleted(before), now) {
         (true, None) => Standing::new("Deleted", None, Some(true)),
+        (true, Some(now))
+            if failover_before_deletion(before).is_some_and(|target| {
+                let status = &now["status"];
+                status["preferredDecision"]["clusterName"] == target
+                    && status["phase"] != "FailingOver"
+            }) =>
+        {
+            let message = "The application is placed, and the deletion continues.";
+            Standing::new("FailedOver", Some(message.into()), Some(true))
+        }
         (true, Some(now)) => Standing::new("Deleting", standing(now)?.message, None),
         (false, None) => Standing::new("Deleted during the wait", None, Some(false)),
         (false, Some(now)) if now["kind"] == "DRTest" => of_test(rest::typed(now.clone())?, before),
@@ -305,6 +324,20 @@ mod tests {
 
         drpc["metadata"]["generation"] = json!(2);
         assert_eq!(standing(&drpc).unwrap().end, None);
+    }
+
+    #[test]
+    fn a_failover_of_a_drpc_that_is_being_deleted_ends_when_it_is_placed() {
+        let mut before = drpc("pay");
+        before["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+        before["spec"]["action"] = json!("Failover");
+        before["spec"]["failoverCluster"] = json!("west");
+        before["status"]["phase"] = json!("Deleting");
+        let mut now = before.clone();
+        assert_eq!(look("pay", &before, Some(&now)).unwrap().1, None);
+        now["status"]["preferredDecision"] = json!({"clusterName": "west"});
+        assert_eq!(look("pay", &before, Some(&now)).unwrap().1, Some(true));
+        assert_eq!(look("pay", &now, Some(&now)).unwrap().1, None);
     }
 
     #[test]

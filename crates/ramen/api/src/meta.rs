@@ -37,6 +37,8 @@ pub mod labels {
     pub const OWNER_NAME: &str = "ramendr.openshift.io/owner-name";
     /// "true" on what Ramen made.
     pub const CREATED_BY_RAMEN: &str = "ramendr.openshift.io/created-by-ramen";
+    /// On a VolumeSnapshot of a former primary's volume, and on the PVC and PV that it is taken through: the VRG's name.
+    pub const UNREPLICATED_DATA: &str = "ramendr.openshift.io/unreplicated-data";
     /// On a PVC: its VolumeGroupReplication.
     pub const VGR_OWNER: &str = "volumegroupreplication-owner";
     /// "true" on a Secret of the hub that holds the kubeconfig of the cluster that it is named after.
@@ -69,6 +71,10 @@ pub mod annotations {
     /// On a DRPC, naming a cluster: fail over to it although its copy is old or lacks PVCs. Removed once it has been used.
     /// The hub repeats it on the VRG that it promotes.
     pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
+    /// On a DRPC that is being deleted, naming a cluster: discard its copy although the other cluster cannot be read.
+    pub const DISCARD_LAST_COPY: &str = "ramendr.openshift.io/discard-last-copy";
+    /// "true" on a VolumeSnapshot of a former primary's volume: a pod has used the volume since.
+    pub const OUTDATED: &str = "ramendr.openshift.io/outdated";
     /// On a secondary VRG: the PVs in `status.leftOutPVCs` of the primary, with commas between them.
     pub const LEFT_OUT_VOLUMES: &str = "ramendr.openshift.io/left-out-volumes";
     /// On a DRPC, a duration such as `45m`: how long a relocation may keep the application stopped before it rolls back.

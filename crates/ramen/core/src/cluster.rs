@@ -60,10 +60,7 @@ fn credential_problem(o: &Observed, now: Timestamp) -> Option<(&'static str, Str
     if let Some(why) = failure
         && let Some(reason) = credential::rejection(why)
     {
-        let cause = format!(
-            "{why}. If applications have failed over from it, first copy what you need: the hub will overwrite their volumes there"
-        );
-        return Some((reason, credential.rejected(reason, cause)));
+        return Some((reason, credential.rejected(reason, why.to_string())));
     }
     credential.problem(None, access.expires, now)
 }

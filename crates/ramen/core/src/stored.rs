@@ -5,6 +5,7 @@ use farshore_common::Seen;
 use farshore_common::meta::annotation;
 use farshore_common::object::{WithJson, items, name, namespace, text};
 use farshore_common::projection::Claim;
+use farshore_common::storage::{Volume, mark};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::annotations;
@@ -34,6 +35,8 @@ const LOCAL: [&str; 7] = [
 
 /// A PVC. It is stored and restored with all its fields.
 pub type Pvc = WithJson<Claim>;
+/// A PV, likewise.
+pub type Pv = WithJson<Volume>;
 
 /// The contents of one prefix.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -196,7 +199,8 @@ pub fn portable(kind: Kind, object: &Value) -> Value {
         );
     }
     if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
-        annotations.retain(|key, _| !LOCAL.contains(&key.as_str()));
+        let is_local = |key: &str| LOCAL.contains(&key) || mark::ANNOTATIONS.contains(&key);
+        annotations.retain(|key, _| !is_local(key));
     }
     json!({"apiVersion": kind.api_version, "kind": kind.kind, "metadata": metadata, "spec": object["spec"]})
 }

@@ -39,6 +39,7 @@ mod syncing;
 #[cfg(test)]
 mod tests;
 mod underway;
+mod unreplicated;
 mod volsync;
 mod vrg_namespace;
 
@@ -202,6 +203,11 @@ impl Observed {
         self.status().is_some_and(|status| is_recent(status, now))
     }
 
+    /// Whether it is being deleted, and has no failover to carry out first. The sites must be read.
+    pub fn is_being_unprotected(&self) -> bool {
+        self.drpc.metadata.deletion_timestamp.is_some() && !delete::fails_over_first(self)
+    }
+
     /// The global group that it is a member of.
     pub fn group(&self) -> Option<&str> {
         self.drpc.global_group()
@@ -212,6 +218,7 @@ impl Observed {
         match self.group() {
             None => deploy::expected_group(self),
             Some(group) => (recover::is_needed(self)
+                || self.drpc.metadata.deletion_timestamp.is_some()
                 || underway::is_under_way(&self.drpc)
                 || self
                     .primary()
@@ -459,7 +466,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     last_action::update(&mut pass);
     start_clock(&mut pass);
     consensus::forget_old(&mut pass);
-    let outcome = if o.drpc.metadata.deletion_timestamp.is_some() {
+    let outcome = if o.is_being_unprotected() {
         delete::run(&mut pass)
     } else {
         run(&mut pass)

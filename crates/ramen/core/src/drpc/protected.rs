@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use farshore_common::Problem;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::meta::{self, path};
+use farshore_common::problem::split_command;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
@@ -21,6 +22,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use super::vrg_namespace::NO_PVCS;
 use super::{
     Observed, Pass, Site, checks, converge, gaps, ignored, left_out, objects, recoverable, syncing,
+    unreplicated,
 };
 
 /// The conditions of a primary that must hold, and what each is about.
@@ -86,6 +88,7 @@ pub(super) fn report(pass: &mut Pass) {
     pass.report.set(PROTECTED, truth, reason, message);
     recoverable::report(pass, home, peer);
     left_out::report(pass, home, peer);
+    unreplicated::report(pass, home, peer);
 }
 
 /// A target that is demoted again before it got the application knows only what it could restore.
@@ -204,6 +207,10 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
             home.unready(),
         ));
     };
+    // It explains what the primary reports of its replication.
+    if let Some(said) = unreplicated::asks_consent(peer) {
+        return (Truth::False, "Error", said.message.clone());
+    }
     let subject = |site: &Site| {
         format!(
             "VolumeReplicationGroup ({}) on cluster {}",
@@ -314,6 +321,7 @@ fn unmet(subject: &str, site: &Site, said: &Condition, about: &str) -> Verdict {
             let message = match &*said.type_ {
                 // Its message ends in the command that resolves the conflict.
                 NO_CLUSTER_DATA_CONFLICT => format!("{fact}. {}", said.message),
+                VOLSYNC_READY if split_command(&said.message).1.is_some() => said.message.clone(),
                 _ => Problem::new(fact, &*said.message)
                     .run(site.object().describe_command())
                     .into(),

@@ -4,6 +4,7 @@ use farshore_ramen_api::meta::labels;
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use serde_json::json;
 
+mod deletion;
 mod protection;
 mod relocation;
 mod volsync;

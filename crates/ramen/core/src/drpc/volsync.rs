@@ -19,7 +19,7 @@ use serde_json::json;
 
 use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step};
-use crate::epoch;
+use crate::{epoch, stored};
 
 /// VolSync's source sleeps for this long between a transfer of files and the end of its sync.
 const PAUSE_AFTER_TRANSFER: SignedDuration = SignedDuration::from_secs(5);
@@ -148,6 +148,26 @@ fn to_receive(home: &Site, want: &DesiredState) -> Option<Vec<Endpoint>> {
         entry
     };
     is_running.then(|| sources(home).iter().map(endpoint).collect())
+}
+
+fn lists_replicas(vrg: &VolumeReplicationGroup) -> bool {
+    let spec = VolSyncSpec::read(vrg.spec.vol_sync.as_ref()).unwrap_or_default();
+    is_enabled_on(vrg) && spec.rd_spec.is_some_and(|all| !all.is_empty())
+}
+
+/// Whether a site's VRG has PVCs to receive. A VRG that is deleted like that keeps their replicas.
+pub(super) fn has_replicas(site: &Site) -> bool {
+    let mut vrgs = site.sent.present().into_iter().chain(site.view.present());
+    vrgs.any(lists_replicas)
+}
+
+/// Tells a site to delete its replicas, unless it was told.
+pub(super) fn release_replicas(site: &Site) -> Option<Step> {
+    let sent = site.sent.present().filter(|vrg| lists_replicas(vrg))?;
+    let mut vrg = stored::portable_vrg(sent);
+    let settings = vrg.spec.vol_sync.as_mut()?;
+    settings.0.insert("rdSpec".into(), json!([]));
+    Some(Step::Send(site.name.clone(), Box::new(vrg)))
 }
 
 fn sources(site: &Site) -> &[Source] {

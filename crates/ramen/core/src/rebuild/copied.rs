@@ -137,7 +137,7 @@ fn application(
     {
         plan.stops = true;
         plan.warnings.push(format!(
-            "DRPC {own} has failed over, and will be removed from {site}. Its volumes there will be overwritten: copy what you need from them first."
+            "DRPC {own} has failed over, and will be removed from {site}. What it has written there since is kept in snapshots."
         ));
     }
     if typed.spec.action.is_some() && typed.spec.target() != primary.cluster {

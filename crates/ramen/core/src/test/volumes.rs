@@ -1,14 +1,12 @@
 //! The PVCs of a copy: clones of the newest received snapshots. A label on each snapshot records the choice, and keeps it.
 
 use farshore_common::converge::{Decided, Pending, Reads, Write, after, together};
-use farshore_common::object::{
-    annotation, find, is_deleted, label, name, namespace, path, phase, text,
-};
+use farshore_common::object::{annotation, find, is_deleted, label, name, namespace, path, phase};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::quantity;
 use farshore_common::snapshot::{self, MANAGED_BY, SELECTED_NODE, SNAPSHOT, SNAPSHOT_CONTENT};
+use farshore_common::storage::{Content, Snapshot, Volume};
 use farshore_ramen_api::test::HOLD_PREFIX;
-use k8s_openapi::api::core::v1::PersistentVolume;
 use serde_json::{Value, json};
 
 use super::namespaces;
@@ -18,7 +16,7 @@ use crate::kinds::{
 };
 use crate::stored::Pvc;
 use crate::vrg;
-use crate::vrg::volsync::{Received, Snapshot};
+use crate::vrg::volsync::Received;
 
 fn hold(o: &Observed) -> String {
     format!("{HOLD_PREFIX}{}", o.id())
@@ -81,18 +79,19 @@ fn clone(o: &Observed, reads: &Reads, pvc: &Received, source: &Snapshot) -> Deci
     }
     let snapshots = reads.list::<Snapshot>(SNAPSHOT, within, &o.selector())?;
     let Some(imported) = find(&snapshots, within, &import) else {
-        let content = reads.get::<Value>(SNAPSHOT_CONTENT, "", source.content_name())?;
+        let content = reads.get::<Content>(SNAPSHOT_CONTENT, "", source.content_name())?;
         let content = content.unwrap_or_default();
-        let handle = text(&content["status"]["snapshotHandle"]);
+        let handle = &content.status.snapshot_handle;
         if handle.is_empty() {
             let why = format!("VolumeSnapshot {} has no content", path(source));
             return Err(Pending::Failed(why));
         }
+        let managed_by = label(&content, MANAGED_BY);
         let original = snapshot::Import {
-            driver: text(&content["spec"]["driver"]),
+            driver: &content.spec.driver,
             handle,
-            class: content["spec"]["volumeSnapshotClassName"].as_str(),
-            managed_by: content["metadata"]["labels"][MANAGED_BY].as_str(),
+            class: content.spec.volume_snapshot_class_name.as_deref(),
+            managed_by: (!managed_by.is_empty()).then_some(managed_by),
             volume_mode: pvc.volume_mode(),
         };
         let (metadata, classes) = (
@@ -146,13 +145,11 @@ fn node(reads: &Reads, pvc: &Received) -> Decided<Option<String>> {
 
 fn bound(o: &Observed, reads: &Reads, claim: &Claim) -> Decided<()> {
     match volume(reads, claim)? {
-        Some(volume) if !snapshot::is_clone(&volume.metadata, &claim.metadata) => {
-            Err(Pending::Failed(format!(
-                "PVC {} is bound to PersistentVolume {}, which was not provisioned from the snapshot. Reserve the unused volumes of its StorageClass with a claimRef",
-                path(claim),
-                claim.spec.volume_name
-            )))
-        }
+        Some(volume) if !volume.is_provisioned_for(claim) => Err(Pending::Failed(format!(
+            "PVC {} is bound to PersistentVolume {}, which was not provisioned from the snapshot. Reserve the unused volumes of its StorageClass with a claimRef",
+            path(claim),
+            claim.spec.volume_name
+        ))),
         Some(_) if phase(claim) == "Bound" => Ok(()),
         _ => Err(Pending::Waiting(format!(
             "PVC {} is not bound. Run: {}",
@@ -162,7 +159,7 @@ fn bound(o: &Observed, reads: &Reads, claim: &Claim) -> Decided<()> {
     }
 }
 
-fn volume(reads: &Reads, claim: &Claim) -> Decided<Option<PersistentVolume>> {
+fn volume(reads: &Reads, claim: &Claim) -> Decided<Option<Volume>> {
     reads.get(PERSISTENT_VOLUME, "", &claim.spec.volume_name)
 }
 
@@ -174,16 +171,15 @@ pub(super) fn set_reclaim_policies(o: &Observed, reads: &Reads) -> Decided<()> {
             let Some(volume) = volume(reads, &claim)? else {
                 continue;
             };
-            let spec = volume.spec.unwrap_or_default();
             // A claim can name any volume.
-            if spec.claim_ref.and_then(|it| it.uid) != claim.metadata.uid {
+            if !volume.is_held_by(&claim) {
                 continue;
             }
-            let wanted = match snapshot::is_clone(&volume.metadata, &claim.metadata) {
+            let wanted = match volume.is_provisioned_for(&claim) {
                 true => "Delete",
                 false => "Retain",
             };
-            if spec.persistent_volume_reclaim_policy.as_deref() != Some(wanted) {
+            if volume.spec.persistent_volume_reclaim_policy != wanted {
                 let patch = json!({"spec": {"persistentVolumeReclaimPolicy": wanted}});
                 due.push(Write::patch(PERSISTENT_VOLUME, &volume.metadata, patch));
             }

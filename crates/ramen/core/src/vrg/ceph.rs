@@ -3,6 +3,8 @@
 use farshore_common::object::{items, text};
 use serde_json::Value;
 
+use crate::stored::Pv;
+
 /// For a forced promotion that does not end.
 pub(super) const STOP_MIRROR: &str = "Ceph's forced promotion hangs if the other site was lost during a transfer. It discards the newest sync, so a PVC that has synced only once comes up empty. To keep that sync, first copy each incomplete mirror snapshot. Stop rbd-mirror on this site, and start it again when the volumes are primary";
 
@@ -14,8 +16,8 @@ pub(super) const FLATTEN: &str = "Ceph mirrors a cloned or restored volume only 
 pub(super) const RETAIN_VOLUME: &str = "ceph-csi deletes the PV of a replica only while the other site is primary. If this lasts, stop its provisioner, set the PV's reclaim policy to Retain, and start the provisioner again";
 
 /// Whether a PV is an image of Ceph RBD. Rook puts its namespace in front of the driver's name.
-pub(super) fn is_rbd(volume: &Value) -> bool {
-    text(&volume["spec"]["csi"]["driver"]).ends_with("rbd.csi.ceph.com")
+pub(super) fn is_rbd(volume: &Pv) -> bool {
+    volume.spec.csi.driver.ends_with("rbd.csi.ceph.com")
 }
 
 fn mentions(replication: &Value, phrases: &[&str]) -> bool {

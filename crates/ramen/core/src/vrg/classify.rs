@@ -124,9 +124,10 @@ pub(super) fn one<'a>(o: &'a Observed, claim: &'a Pvc) -> Result<ClassifiedPvc<'
         return Ok(plain);
     };
     // A PV that was made by hand may name any class.
-    if let Some(volume) = o.volume(claim).filter(|volume| {
-        !o.holds(claim) && volume["spec"]["csi"]["driver"] != storage["provisioner"]
-    }) {
+    if let Some(volume) = o
+        .volume(claim)
+        .filter(|volume| !o.holds(claim) && storage["provisioner"] != volume.spec.csi.driver)
+    {
         return Err(format!(
             "PV {} is not a volume of the CSI driver {}, which StorageClass {class_name} names",
             name(volume),

@@ -15,7 +15,7 @@ use super::pvc::{self, Volume};
 use super::replication::{self, ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
-use super::{POLL, Pass, Step, global, left_out, upload, volsync};
+use super::{POLL, Pass, Step, global, left_out, snapshot_source, upload, volsync};
 use crate::kinds::VGR_CONTENT;
 use crate::stored::Pvc;
 use crate::{Write, epoch, stored};
@@ -45,6 +45,9 @@ fn release(pass: &mut Pass, within_timeout: bool) -> bool {
     let o = pass.o;
     let (mut lines, mut needed) = (Vec::new(), Vec::new());
     let mut others = volsync::remove(pass);
+    if !snapshot_source::prune(pass) {
+        others.push("its temporary PVCs are being deleted".into());
+    }
     // RamenDR labels the PVCs that it restores, and those of VolSync, without this finalizer.
     let labelled = |claim: &Pvc| o.owns(claim) && !label(claim, OWNER_NAME).is_empty();
     for claim in o
@@ -71,8 +74,8 @@ fn release(pass: &mut Pass, within_timeout: bool) -> bool {
                 "PVC is being released".into()
             }
             _ => {
-                // In the middle of a move the PVC is deleted by GitOps, and this may be the only whole copy.
-                let volume = if o.is_home() {
+                // GitOps deletes the PVC of a cluster that the application leaves, and this may be the only copy of some writes.
+                let volume = if o.is_home() && upload::superseded(o).is_none() {
                     Volume::AsBefore
                 } else {
                     Volume::Kept

@@ -32,7 +32,7 @@ pub(super) fn handle<'a>(o: &'a Observed, claim: &Pvc) -> Result<Option<&'a str>
     let content = content_of(o, found);
     let status = content.map_or(&Value::Null, |content| &content["status"]);
     let mapping = items(&status["persistentVolumeMappingList"])
-        .find(|mapping| mapping["volumeHandle"] == volume["spec"]["csi"]["volumeHandle"]);
+        .find(|mapping| mapping["volumeHandle"] == volume.spec.csi.volume_handle);
     let there = match mapping {
         _ if unit.kind == VR => text(&found["status"]["destinationVolumeID"]),
         Some(mapping) => text(&mapping["destinationVolumeHandle"]),

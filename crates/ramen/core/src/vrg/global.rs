@@ -89,7 +89,7 @@ pub(super) fn unused(o: &Observed) -> Result<(), String> {
         .collect();
     if !busy.is_empty() {
         return Err(format!(
-            "the PVCs of VRG {} in the same group are still in use",
+            "the PVCs of VRG {} in the same group are still in use, or not saved yet",
             list(&busy)
         ));
     }

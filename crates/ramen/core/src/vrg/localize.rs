@@ -1,6 +1,6 @@
 //! Stored objects as this cluster needs them: with its own handles, classes and Secrets.
 
-use farshore_common::object::{annotation, find, name, text};
+use farshore_common::object::{Object, annotation, find, name, text};
 use farshore_ramen_api::meta::{annotations, finalizers};
 use farshore_ramen_api::vrg::Role;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::classify::ClassifiedPvc;
 use super::{Observed, pvc};
 use crate::kinds::PERSISTENT_VOLUME;
-use crate::stored::{self, Stored};
+use crate::stored::{self, Pv, Stored};
 
 /// A PV's references to Secrets, and what a StorageClass calls each.
 const SECRETS: [(&str, &str); 5] = [
@@ -47,8 +47,8 @@ fn handle(o: &Observed, copy: &Stored, volume: &Value) -> Value {
 }
 
 /// Whether a PV of this cluster leads to other storage than the stored PV of its name.
-pub(super) fn is_other_storage(o: &Observed, copy: &Stored, stored: &Value, live: &Value) -> bool {
-    let has = |volume: &Value, key: &str| !annotation(volume, key).is_empty();
+pub(super) fn is_other_storage(o: &Observed, copy: &Stored, stored: &Value, live: &Pv) -> bool {
+    let has = |volume: &dyn Object, key: &str| !annotation(volume, key).is_empty();
     // Handles can differ between the sites. If the store lacks this site's, a PV that Ramen has protected here is adopted.
     let is_known = o.has_written(copy) || has(stored, annotations::DESTINATION_HANDLE);
     let was_protected = [
@@ -58,7 +58,7 @@ pub(super) fn is_other_storage(o: &Observed, copy: &Stored, stored: &Value, live
     ]
     .iter()
     .any(|key| has(live, key));
-    live["spec"]["csi"]["volumeHandle"] != handle(o, copy, stored) && (is_known || !was_protected)
+    text(&handle(o, copy, stored)) != live.spec.csi.volume_handle && (is_known || !was_protected)
 }
 
 pub(super) fn claim(stored: &Value) -> Value {

@@ -1,8 +1,9 @@
 //! Brings the PVCs of one application into the state that its VRG asks for.
 //!
 //! As primary: `restore` PVs and PVCs from the store, `classify` them by how they are replicated, mark and promote them
-//! (`primary`), and `upload` them. As `secondary`: wait until nothing uses them, demote, and let them go. `global` has the
-//! rules for a VolumeGroupReplication that many VRGs share, and `volsync` those for PVCs that the storage does not mirror.
+//! (`primary`), and `upload` them. As `secondary`: wait until nothing uses them, save their `unreplicated` writes, demote, and
+//! let them go. `global` has the rules for a VolumeGroupReplication that many VRGs share, and `volsync` those for PVCs that
+//! the storage does not mirror.
 //!
 //! The status says what was observed, and is written before the steps. What these bring about is seen by the next decision.
 
@@ -28,9 +29,11 @@ pub mod relocation;
 mod replication;
 mod restore;
 mod secondary;
+mod snapshot_source;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod unreplicated;
 mod upload;
 mod verdict;
 pub mod volsync;
@@ -43,6 +46,8 @@ use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::meta::{self, annotation, label};
 use farshore_common::object::Object;
 use farshore_common::projection::Pod;
+use farshore_common::storage::Snapshot;
+use farshore_common::storage::mark::Engine;
 use farshore_common::text::shell;
 
 use farshore_common::{Cause, Note, Problem, object, status_differs};
@@ -63,7 +68,7 @@ use serde_json::Value;
 use super::peer_classes::Classes;
 use super::permission::{self, Permission};
 use super::report::{Report, holds, is_error, with_last_error};
-use super::stored::{Pvc, Stored, Stores};
+use super::stored::{Pv, Pvc, Stored, Stores};
 use super::{Write, epoch};
 
 /// Time between two looks at a VRG that waits for nothing: a store may have lost what it held.
@@ -91,7 +96,7 @@ pub struct Observed {
     /// The stores of [`Self::former_profiles`].
     pub former_stores: Stores,
     /// The PVs of [`Self::volume_names`] that exist.
-    pub volumes: Vec<Value>,
+    pub volumes: Vec<Pv>,
     /// The VolumeReplications and VolumeGroupReplications in the namespaces that it has or had, and the shared one.
     pub replications: Vec<Value>,
     /// The VolumeGroupReplicationContents of those.
@@ -120,6 +125,8 @@ pub struct Observed {
     pub inventory: inventory::Check,
     /// VolSync's objects, if [`Self::reads_volsync`].
     pub volsync: volsync::Objects,
+    /// The snapshots of its unreplicated data in [`Self::unreplicated_namespaces`].
+    pub unreplicated: Vec<Snapshot>,
 }
 
 /// How much of the stores a decision needs.
@@ -198,6 +205,7 @@ impl Observed {
             kube_objects: Default::default(),
             needs: Default::default(),
             inventory: Default::default(),
+            unreplicated: Vec::new(),
         }
     }
 
@@ -293,6 +301,7 @@ impl Observed {
             .into_iter()
             .flat_map(|stored| stored.claims().map(|(_, volume)| volume));
         self.members()
+            .chain(self.snapshot_sources())
             .map(pvc::volume_name)
             .chain(stored)
             .chain(self.volsync_volumes())
@@ -302,6 +311,11 @@ impl Observed {
     }
 
     fn selects(&self, claim: &Pvc) -> bool {
+        self.matches(claim) && other_engine(claim).is_none()
+    }
+
+    /// Whether its spec asks for a PVC, whichever engine protects that.
+    fn matches(&self, claim: &Pvc) -> bool {
         self.namespaces().contains(&object::namespace(claim))
             && self.has_volume(claim)
             && !pvc::is_ephemeral(claim)
@@ -374,7 +388,7 @@ impl Observed {
         )
     }
 
-    fn volume(&self, claim: &Pvc) -> Option<&Value> {
+    fn volume(&self, claim: &Pvc) -> Option<&Pv> {
         object::find(&self.volumes, "", pvc::volume_name(claim))
     }
 
@@ -407,6 +421,14 @@ impl Observed {
     }
 }
 
+/// Another engine that protects a PVC. One that Ramen already protects stays protected.
+fn other_engine(claim: &Pvc) -> Option<Engine> {
+    if pvc::is_protected(claim) {
+        return None;
+    }
+    Engine::Ramen.other_than(claim)
+}
+
 /// One reconcile of a VRG.
 struct Pass<'a> {
     o: &'a Observed,
@@ -418,6 +440,12 @@ struct Pass<'a> {
     requeue: Duration,
     /// What keeps VolSync from working.
     volsync_problems: Vec<volsync::Obstacle>,
+    /// Why VolSync does not write to a replica.
+    refused_replica: Option<Problem>,
+    /// The PVCs whose resync waits for a snapshot.
+    unsaved: Vec<unreplicated::Unsaved>,
+    /// The PVCs through which those snapshots are taken, as `namespace/name`.
+    snapshot_sources: Vec<String>,
 }
 
 impl Pass<'_> {
@@ -463,6 +491,9 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         notes: Vec::new(),
         requeue: IDLE_INTERVAL,
         volsync_problems: Vec::new(),
+        refused_replica: None,
+        unsaved: Vec::new(),
+        snapshot_sources: Vec::new(),
     };
     for type_ in [
         DATA_READY,
@@ -514,6 +545,8 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             pass.added.rbd_syncs.clear();
             secondary::run(&mut pass)
         }
+        snapshot_source::prune(&mut pass);
+        unreplicated::report(&mut pass);
         volsync::report(&mut pass);
         kube_objects::run(&mut pass);
         needs::run(&mut pass);

@@ -20,8 +20,8 @@ use super::replication::{self, ReplicationRef, group_of, has_left};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{
-    Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, rbd_syncs,
-    relocation, restore, upload, volsync,
+    Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, other_engine,
+    rbd_syncs, relocation, restore, upload, volsync,
 };
 use crate::Write;
 use crate::kinds::{VGR, VR};
@@ -118,6 +118,12 @@ fn replicate<'a>(
             .iter()
             .map(|claim| ReplicationRef::of_held(o, claim)),
     );
+    for claim in o.claims.iter().filter(|claim| o.matches(claim)) {
+        if let Some(engine) = other_engine(claim) {
+            let verdict = Verdict::Unreplicated(format!("it is protected by {engine}"));
+            lines.push(PvcState::held(pass, claim, verdict));
+        }
+    }
     for (claim, why) in unfit {
         let verdict = if o.holds(claim) {
             needed.push(ReplicationRef::of_held(o, claim));

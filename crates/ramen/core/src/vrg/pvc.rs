@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Observed;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
-use crate::stored::Pvc;
+use crate::stored::{Pv, Pvc};
 use crate::{Write, write};
 
 /// Prefix of csi-addons' finalizers and annotations on a PVC.
@@ -94,12 +94,12 @@ pub(super) fn rejoin(group: &Value, claim: &Pvc) -> Option<Write> {
 }
 
 /// Keeps a volume beyond its PVC, unless it is kept already.
-pub(super) fn retain(volume: &Value) -> Option<Write> {
+pub(super) fn retain(volume: &Pv) -> Option<Write> {
     is_reclaimed(volume).then(|| Write::patch(PERSISTENT_VOLUME, volume, retention()))
 }
 
 /// Keeps a volume, and forgets the reclaim policy that it had.
-pub(super) fn retain_for_good(volume: &Value) -> Option<Write> {
+pub(super) fn retain_for_good(volume: &Pv) -> Option<Write> {
     let mut patch = retention();
     patch["metadata"]["annotations"][annotations::RETAINED] = Value::Null;
     (is_reclaimed(volume) || !annotation(volume, annotations::RETAINED).is_empty())
@@ -112,8 +112,8 @@ fn retention() -> Value {
 
 /// Retains a volume, and keeps it for the next PVC of the same name. This must precede the end of the old PVC: GitOps may
 /// create the next at once, which would otherwise get an empty volume.
-pub(super) fn reserve(volume: &Value) -> Option<Write> {
-    let is_bound = volume["spec"]["claimRef"]["uid"].is_string();
+pub(super) fn reserve(volume: &Pv) -> Option<Write> {
+    let is_bound = !volume.spec.claim_ref.uid.is_empty();
     let mut patch = match is_reclaimed(volume) {
         true => retention(),
         false => Value::Null,
@@ -123,7 +123,7 @@ pub(super) fn reserve(volume: &Value) -> Option<Write> {
 }
 
 /// Retains a volume, and gives it to the PVC of this name in the same namespace. Without a UID, that is the next one.
-pub(super) fn redirect(volume: &Value, name: &str, uid: Option<&str>) -> Write {
+pub(super) fn redirect(volume: &Pv, name: &str, uid: Option<&str>) -> Write {
     let mut patch = match is_reclaimed(volume) {
         true => retention(),
         false => Value::Null,
@@ -138,8 +138,8 @@ pub(super) fn is_in_use(claim: &Pvc) -> bool {
 }
 
 /// Whether the volume is deleted with its PVC.
-pub(super) fn is_reclaimed(volume: &Value) -> bool {
-    volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+pub(super) fn is_reclaimed(volume: &Pv) -> bool {
+    volume.spec.persistent_volume_reclaim_policy == "Delete"
 }
 
 /// What becomes of the volume of a PVC that is let go.
@@ -171,7 +171,7 @@ pub(super) fn release(o: &Observed, claim: &Pvc, volume: Volume) -> Vec<Write> {
 }
 
 /// Gives a volume the reclaim policy that it had.
-pub(super) fn unmark(volume: &Value) -> Option<Write> {
+pub(super) fn unmark(volume: &Pv) -> Option<Write> {
     let has = |key: &&str| !annotation(volume, key).is_empty();
     let marks = [
         annotations::RETAINED,

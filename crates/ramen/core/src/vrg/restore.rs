@@ -1,10 +1,10 @@
 //! Restores PVs and PVCs from the S3 store before a cluster becomes primary, so that the application finds its volumes and is
 //! not given empty ones.
 //!
-//! If the cluster refuses a PVC, its restored PV stays: Ramen never deletes a PV.
+//! If the cluster refuses a PVC, its restored PV stays: Ramen never deletes an application's PV.
 
 use farshore_common::object::{
-    deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, text, uid,
+    deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, phase, text,
 };
 use farshore_common::words::list;
 use farshore_common::{Note, Problem, conditions};
@@ -21,7 +21,7 @@ use super::replication::{ReplicationRef, group_of};
 use super::{Observed, POLL, Pass, ceph, classify, first_sync, left_out, localize, pvc, volsync};
 use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
-use crate::stored::{self, Pvc, Stored};
+use crate::stored::{self, Pv, Pvc, Stored};
 
 /// A PVC that is deleted within this time after a move is restored again: GitOps may be late in removing an application
 /// whose relocation was called off.
@@ -159,8 +159,8 @@ pub(super) fn run(pass: &mut Pass) -> bool {
 }
 
 /// Whether a PV has lost its PVC, and its provisioner has yet to delete it.
-fn awaits_provisioner(volume: &Value) -> bool {
-    volume["status"]["phase"] == "Released" && pvc::is_reclaimed(volume) && !is_deleted(volume)
+fn awaits_provisioner(volume: &Pv) -> bool {
+    phase(volume) == "Released" && pvc::is_reclaimed(volume) && !is_deleted(volume)
 }
 
 fn fail(pass: &mut Pass, by: String, next: &str) -> bool {
@@ -210,9 +210,9 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Pvc) -> Result<(), NotRestored>
             localize::volume(o, stored, wanted),
         )]),
         Some(volume) => {
-            let bound = &volume["spec"]["claimRef"];
-            if (text(&bound["namespace"]), text(&bound["name"])) != (namespace(claim), name(claim))
-                || volume["spec"]["csi"]["driver"] != wanted["spec"]["csi"]["driver"]
+            let bound = &volume.spec.claim_ref;
+            if !bound.names(namespace(claim), name(claim))
+                || volume.spec.csi.driver != text(&wanted["spec"]["csi"]["driver"])
             {
                 return Err(NotRestored::Conflict(format!(
                     "PV {pv} exists but does not belong to PVC {pvc}"
@@ -222,13 +222,13 @@ fn one(pass: &mut Pass, stored: &Stored, claim: &Pvc) -> Result<(), NotRestored>
             let is_adopted = o.vrg.spec.action.is_none() && live.is_some();
             if !is_adopted && localize::is_other_storage(o, stored, wanted, volume) {
                 return Err(NotRestored::Conflict(format!(
-                    "PV {pv} exists, but its volume {} is not known as the replica of PVC {pvc} (if you prepared it because the driver reports no destination handle, annotate it with {}=True)",
-                    volume["spec"]["csi"]["volumeHandle"],
+                    "PV {pv} exists, but its volume {:?} is not known as the replica of PVC {pvc} (if you prepared it because the driver reports no destination handle, annotate it with {}=True)",
+                    volume.spec.csi.volume_handle,
                     annotations::RESTORED
                 )));
             }
             let orphaned =
-                bound["uid"].is_string() && live.is_none_or(|live| uid(live) != bound["uid"]);
+                !bound.uid.is_empty() && live.is_none_or(|live| !volume.is_held_by(live));
             if (is_deleted(volume) && live.is_none_or(is_deleted))
                 || (orphaned && pvc::is_reclaimed(volume))
             {

@@ -20,7 +20,8 @@ use super::replication::{ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{
-    Observed, POLL, Pass, Step, ceph, cleanup, foreign, global, left_out, relocation, volsync,
+    Observed, POLL, Pass, Step, ceph, cleanup, foreign, global, left_out, relocation, unreplicated,
+    volsync,
 };
 use crate::stored::Pvc;
 use crate::{Write, stored};
@@ -213,6 +214,8 @@ fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Pvc]) -> Verdict {
             Verdict::Synced
         };
     }
+    let resyncs = o.vrg.spec.action == Some(Action::Failover);
+    let is_saved = !resyncs || unreplicated::save(pass, unit, found, claims);
     if let Some(claim) = claims.iter().find(|claim| busy(o, claim).is_some()) {
         return Verdict::Waiting(format!(
             "PVC {} of the same {} is still in use",
@@ -220,16 +223,15 @@ fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Pvc]) -> Verdict {
             unit.kind.kind
         ));
     }
+    if !is_saved {
+        return Verdict::Waiting(unreplicated::WAITING.into());
+    }
     let verdict = unit.verdict(o, found, Role::Secondary);
     let has_snapshot =
         verdict == Verdict::Replicating && is_resyncing(unit.inner(o, found).unwrap_or(found));
     match verdict.is_protected() || (ends_by_deletion && has_snapshot) {
         true => pass.write([Write::delete(unit.kind, found)]),
-        false => pass.write(unit.request_role(
-            found,
-            Role::Secondary,
-            o.vrg.spec.action == Some(Action::Failover),
-        )),
+        false => pass.write(unit.request_role(found, Role::Secondary, resyncs)),
     }
     verdict
 }
@@ -238,8 +240,16 @@ fn demote(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Pvc]) -> Verdict {
 fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Pvc]) -> Verdict {
     let o = pass.o;
     let agreed = global::agree(pass, Role::Secondary);
+    // Another member may ask for the resync as soon as this one reports that its PVCs are not in use.
+    let resyncs = o.vrg.spec.action == Some(Action::Failover) || global::resyncs(o);
+    let held = Vec::from_iter(o.mirrored());
+    let is_saved = match unit.find(o) {
+        Some(found) if resyncs => unreplicated::save(pass, unit, found, &held),
+        _ => true,
+    };
     let mut claims = o.members().filter(|claim| !foreign.contains(claim));
     let own = match claims.find(|claim| busy(o, claim).is_some()) {
+        None if !is_saved => Err(unreplicated::WAITING.to_owned()),
         None => Ok(()),
         Some(claim) => Err(format!("PVC {} is still in use", path(claim))),
     };

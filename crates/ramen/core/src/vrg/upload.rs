@@ -138,13 +138,13 @@ pub(super) fn contents(pass: &Pass) -> Stored {
         let group = replication
             .filter(|found| found["kind"] == kinds::VGR.kind && found["spec"]["external"] != true);
         let content = group.and_then(|vgr| super::destination::content_of(o, vgr));
-        let mut pv = portable(kinds::PERSISTENT_VOLUME, volume);
+        let mut pv = portable(kinds::PERSISTENT_VOLUME, &volume.json());
         pv["spec"]["claimRef"] = json!({"namespace": namespace(claim), "name": name(claim)});
         if let Ok(Some(there)) = super::destination::handle(o, claim) {
             pv["metadata"]["annotations"][annotations::DESTINATION_HANDLE] = json!(there);
         }
         let mut pvc = portable(kinds::PERSISTENT_VOLUME_CLAIM, &claim.json());
-        let has = &volume["spec"]["capacity"]["storage"];
+        let has = &pv["spec"]["capacity"]["storage"];
         // In the middle of a resize the PVC would not bind to its own volume.
         if quantity::bytes(claim.request()) > quantity::bytes(text(has)) {
             pvc["spec"]["resources"]["requests"]["storage"] = has.clone();

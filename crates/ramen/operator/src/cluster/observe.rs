@@ -7,11 +7,13 @@ use std::time::Duration;
 use farshore_common::meta::path;
 use farshore_common::object::{self, namespace};
 use farshore_common::projection::Pod;
+use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::storage::Snapshot;
 use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::kinds::{self, Kind};
-use farshore_ramen_core::stored::Pvc;
+use farshore_ramen_core::stored::{Pv, Pvc};
 use farshore_ramen_core::vrg::{self, Observed, Reading};
 use farshore_runtime::frame::{Frame, Index};
 use serde_json::Value;
@@ -79,7 +81,7 @@ pub(super) async fn vrg(
     for name in o.volume_names() {
         o.volumes.extend(
             frame
-                .local::<Value>(kinds::PERSISTENT_VOLUME, "")
+                .local::<Pv>(kinds::PERSISTENT_VOLUME, "")
                 .get(&name)
                 .await?,
         );
@@ -107,8 +109,32 @@ pub(super) async fn vrg(
     } else if !o.is_primary() && o.members().next().is_some() {
         users(frame, &mut o).await?;
     }
+    Box::pin(unreplicated(frame, &mut o)).await?;
     Box::pin(super::relocation::observe(frame, &mut o)).await?;
     Ok(o)
+}
+
+/// Reads the snapshots of a former primary's volumes, and the classes for new ones.
+async fn unreplicated(frame: &Frame, o: &mut Observed) -> Result<()> {
+    let cached = frame.cached();
+    if o.may_resync() {
+        o.classes.storage = cached.local(kinds::STORAGE_CLASS, "").list("").await?;
+        o.classes.snapshot = config::classes_of(&cached, kinds::SNAPSHOT_CLASS).await?;
+    }
+    o.unreplicated = saved_snapshots(&cached, o).await?;
+    if o.resync_rests_on_snapshots() {
+        o.unreplicated = saved_snapshots(frame, o).await?;
+    }
+    Ok(())
+}
+
+async fn saved_snapshots(frame: &Frame, o: &Observed) -> Result<Vec<Snapshot>> {
+    let (selector, mut all) = (o.unreplicated_selector(), Vec::new());
+    for namespace in o.unreplicated_namespaces() {
+        let snapshots = frame.local::<Snapshot>(SNAPSHOT, &namespace);
+        all.extend(snapshots.list_if_served(&selector).await?);
+    }
+    Ok(all)
 }
 
 /// The namespaces in which the VRG has marked or made objects of these kinds, whatever its spec says now.

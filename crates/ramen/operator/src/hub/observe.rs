@@ -81,7 +81,7 @@ pub(super) async fn drpc(
     if o.reads_neighbours() {
         o.neighbours = neighbours(cx, namespace, &o.config.ramen_ops_namespace).await?;
     }
-    if o.drpc.metadata.deletion_timestamp.is_none() {
+    if !o.is_being_unprotected() {
         Box::pin(namespaces(cx, &mut o)).await;
     }
     if let Some(group) = o.group() {

@@ -6,6 +6,7 @@ mod apps;
 mod benchmark;
 pub mod ceph;
 mod comparison;
+mod consent;
 mod exec_hook;
 mod fence;
 mod products;

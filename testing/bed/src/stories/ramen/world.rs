@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::app::App;
+use super::consent;
 use crate::api::{Api, CORE, RAMEN, condition, is_deleted, namespace, text, uid};
 use crate::layout::Cluster;
 use crate::shell::{progress, until_every};
@@ -208,6 +209,7 @@ impl World {
                     gitops::undeploy(self.api(old), &app.name).await?;
                 }
             }
+            self.consent_to_resync(drpc, old).await?;
             let mut all = self.progressions.borrow_mut();
             let seen = all.entry(app.name.clone()).or_default();
             if !now.is_empty() && seen.last().is_none_or(|last| last != now) {
@@ -215,6 +217,31 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Does what the DRPC's command would. A process of kubectl for each PVC would distort the benchmark.
+    async fn consent_to_resync(&self, drpc: &Value, old: Cluster) -> anyhow::Result<()> {
+        let Some(command) = consent::command(drpc) else {
+            return Ok(());
+        };
+        let words = Vec::from_iter(command.split([' ', '=']));
+        let [
+            ..,
+            "-n",
+            namespace,
+            "annotate",
+            "--overwrite",
+            "pvc",
+            name,
+            key,
+            uid,
+        ] = words[..]
+        else {
+            anyhow::bail!("the DRPC asks for an unknown command: {command}");
+        };
+        let path = format!("{CORE}/namespaces/{namespace}/persistentvolumeclaims/{name}");
+        let patch = json!({"metadata": {"annotations": {key: uid}}});
+        self.api(old).patch(&path, patch).await.map(drop)
     }
 
     pub fn print_progressions(&self) {

@@ -16,7 +16,7 @@ fn sent(env: &mut DrpcEnv, cluster: &str) -> Value {
 }
 
 /// East has synced from minute 0 to 1, and from 5 to 6. West has published a snapshot at this minute.
-fn replicating(published: Option<u8>) -> DrpcEnv {
+pub(super) fn replicating(published: Option<u8>) -> DrpcEnv {
     let mut env = DrpcEnv::deployed();
     let syncs = [(0, 1), (5, 6)].map(|(a, b)| json!({"startTime": at(a), "endTime": at(b)}));
     let key = json!({"keyNamespace": "ramen-system", "keyID": "1"});

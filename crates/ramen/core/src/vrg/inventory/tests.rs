@@ -132,6 +132,9 @@ fn look(o: &mut Observed, objects: &[Value]) {
         notes: Vec::new(),
         requeue: POLL,
         volsync_problems: Vec::new(),
+        refused_replica: None,
+        unsaved: Vec::new(),
+        snapshot_sources: Vec::new(),
     };
     run(&mut pass, &[]);
     o.added = pass.added;
@@ -635,6 +638,9 @@ fn a_slow_inventory_leaves_the_last_verdict_and_is_asked_for_again() {
         notes: Vec::new(),
         requeue: POLL * 10,
         volsync_problems: Vec::new(),
+        refused_replica: None,
+        unsaved: Vec::new(),
+        snapshot_sources: Vec::new(),
     };
     assert!(run(&mut pass, &[]).is_empty());
     assert_eq!(pass.added.comparison, o.added.comparison);

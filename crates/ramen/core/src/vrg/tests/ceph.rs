@@ -158,7 +158,9 @@ fn a_demoted_image_without_a_snapshot_time_is_waited_for_and_never_taken_for_a_r
         (Action::Relocate, "permission denied", "False Error"),
     ] {
         let mut o = demoted(action);
-        o.volumes[0]["spec"]["csi"]["driver"] = json!("rbd.csi.ceph.com");
+        edit(&mut o.volumes[0], |it| {
+            it["spec"]["csi"]["driver"] = json!("rbd.csi.ceph.com")
+        });
         fail(&mut o.replications[0], "FailedToResync", message);
         let decision = decide(&o, now());
         assert_says(&decision, DATA_PROTECTED, expected, &[]);
@@ -174,7 +176,9 @@ fn a_missing_image_is_waited_for_only_after_a_demotion_that_resyncs() {
         (Action::Relocate, "Secondary", "False Error"),
     ] {
         let mut o = demoted(action);
-        o.volumes[0]["spec"]["csi"]["driver"] = json!("rbd.csi.ceph.com");
+        edit(&mut o.volumes[0], |it| {
+            it["spec"]["csi"]["driver"] = json!("rbd.csi.ceph.com")
+        });
         o.replications[0]["status"]["state"] = json!(state);
         let message = "volume 0001 not found: image not found";
         fail(&mut o.replications[0], "FailedToDemote", message);
@@ -285,7 +289,9 @@ fn minute(number: u64) -> Timestamp {
 fn on_rbd(grouped: bool) -> Observed {
     let mut o = running(grouped);
     o.vrg.status.as_mut().unwrap().protected_pvcs[0].last_sync_time = None;
-    o.volumes[0]["spec"]["csi"]["driver"] = json!("rook-ceph.rbd.csi.ceph.com");
+    edit(&mut o.volumes[0], |it| {
+        it["spec"]["csi"]["driver"] = json!("rook-ceph.rbd.csi.ceph.com")
+    });
     o
 }
 

@@ -277,7 +277,9 @@ fn a_group_is_stored_once_its_content_is_complete_and_restored_with_this_cluster
         let mut target = failed_over(&o, cluster);
         // A leftover, which csi-addons would not find.
         (target.claims, target.volumes) = (o.claims.clone(), o.volumes.clone());
-        target.volumes[0]["spec"]["csi"]["volumeHandle"] = json!(handle);
+        edit(&mut target.volumes[0], |it| {
+            it["spec"]["csi"]["volumeHandle"] = json!(handle)
+        });
         edit(&mut target.claims[0], |claim| {
             claim["metadata"] = json!({"namespace": "ns", "name": "data", "uid": "1"})
         });
@@ -397,7 +399,9 @@ fn the_replication_of_ceph_is_deleted_once_it_reports_a_resync() {
         steps.any(|step| matches!(step, Step::Write(Write::Delete(kinds::VR, _))))
     };
     assert!(!deletes(&o));
-    o.volumes[0]["spec"]["csi"]["driver"] = json!("openshift-storage.rbd.csi.ceph.com");
+    edit(&mut o.volumes[0], |it| {
+        it["spec"]["csi"]["driver"] = json!("openshift-storage.rbd.csi.ceph.com")
+    });
     assert!(deletes(&o));
     o.replications[0]["metadata"]["deletionTimestamp"] = json!(now());
     assert_says(&decide(&o, now()), DATA_PROTECTED, "False", &[]);

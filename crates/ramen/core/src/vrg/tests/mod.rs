@@ -12,6 +12,7 @@ mod ceph;
 mod csi_addons;
 mod ownership;
 mod relocating;
+mod unreplicated;
 mod volsync;
 
 const GROUP: &str = "global-g";
@@ -20,10 +21,13 @@ pub(super) fn typed<T: serde::de::DeserializeOwned>(object: Value) -> T {
     serde_json::from_value(object).unwrap()
 }
 
-fn edit(claim: &mut Pvc, change: impl FnOnce(&mut Value)) {
-    let mut json = claim.json();
+fn edit<T: serde::de::DeserializeOwned>(
+    object: &mut object::WithJson<T>,
+    change: impl FnOnce(&mut Value),
+) {
+    let mut json = object.json();
     change(&mut json);
-    *claim = typed(json);
+    *object = typed(json);
 }
 
 fn now() -> Timestamp {
@@ -54,10 +58,10 @@ fn member(role: Role, action: Option<Action>) -> Observed {
         "metadata": {"name": "data", "namespace": "ns", "uid": "1", "labels": marks, "finalizers": [finalizers::PVC]},
         "spec": {"storageClassName": "sc", "volumeName": "pv"}, "status": {"phase": "Bound"},
     }))];
-    o.volumes = vec![json!({
+    o.volumes = vec![typed(json!({
         "metadata": {"name": "pv", "annotations": {annotations::RETAINED: "retained"}},
         "spec": {"storageClassName": "sc", "persistentVolumeReclaimPolicy": "Retain", "csi": {"driver": "csi", "volumeHandle": "here"}, "claimRef": {"namespace": "ns", "name": "data", "uid": "1"}},
-    })];
+    }))];
     o.replications = vec![json!({
         "kind": kinds::VGR.kind, "metadata": {"name": GROUP, "namespace": "ramen-system", "generation": 3},
         "spec": {"replicationState": "primary", "external": true}, "status": {"state": "Primary"},
@@ -84,7 +88,7 @@ fn stored(o: &Observed, epoch: i64) -> Stored {
         whole: true,
         vrg: Some(vrg),
         objects: vec![
-            portable(kinds::PERSISTENT_VOLUME, &o.volumes[0]),
+            portable(kinds::PERSISTENT_VOLUME, &o.volumes[0].json()),
             portable(kinds::PERSISTENT_VOLUME_CLAIM, &o.claims[0].json()),
         ],
     }
@@ -276,11 +280,17 @@ fn a_restore_overwrites_nothing_and_stays_in_its_namespaces() {
         claim["spec"]["volumeName"] = json!("empty")
     });
     let mut other_claim = o.clone();
-    other_claim.volumes[0]["spec"]["claimRef"]["name"] = json!("foreign");
+    edit(&mut other_claim.volumes[0], |it| {
+        it["spec"]["claimRef"]["name"] = json!("foreign")
+    });
     let mut other_storage = o.clone();
-    other_storage.volumes[0]["spec"]["csi"]["volumeHandle"] = json!("other");
+    edit(&mut other_storage.volumes[0], |it| {
+        it["spec"]["csi"]["volumeHandle"] = json!("other")
+    });
     assert!(!says(&decide(&other_storage, now()), CLUSTER_DATA_READY).starts_with("False Error"));
-    other_storage.volumes[0]["metadata"]["annotations"] = json!({});
+    edit(&mut other_storage.volumes[0], |it| {
+        it["metadata"]["annotations"] = json!({})
+    });
     for o in [other_volume, other_claim, other_storage] {
         let decision = decide(&o, now());
         assert!(says(&decision, CLUSTER_DATA_READY).starts_with("False Error"));
@@ -485,7 +495,9 @@ fn a_deleted_pvc_that_csi_addons_holds_makes_way_for_its_restore() {
     edit(&mut o.claims[0], |claim| {
         claim["metadata"]["uid"] = json!("old")
     });
-    o.volumes[0]["spec"]["claimRef"]["uid"] = json!("old");
+    edit(&mut o.volumes[0], |it| {
+        it["spec"]["claimRef"]["uid"] = json!("old")
+    });
     let held = [
         finalizers::PVC,
         "replication.storage.openshift.io/pvc-protection",

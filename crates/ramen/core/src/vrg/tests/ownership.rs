@@ -14,7 +14,7 @@ fn add_claim(o: &mut Observed, name: &str, class: &str, created: Timestamp) {
         "metadata": {"name": name, "namespace": "ns", "creationTimestamp": created},
         "spec": {"storageClassName": class, "volumeName": volume}, "status": {"phase": "Bound"},
     })));
-    o.volumes.push(json!({"metadata": {"name": volume}, "spec": {"csi": {"driver": "csi"}, "persistentVolumeReclaimPolicy": "Delete"}}));
+    o.volumes.push(typed(json!({"metadata": {"name": volume}, "spec": {"csi": {"driver": "csi"}, "persistentVolumeReclaimPolicy": "Delete"}})));
 }
 
 fn touches(decision: &Decision, name: &str) -> bool {
@@ -164,6 +164,30 @@ fn a_pvc_that_nothing_replicates_is_named_and_the_others_are_stored() {
 }
 
 #[test]
+fn a_pvc_that_another_engine_protects_is_named_and_left_alone() {
+    for marks in [
+        json!({"labels": {"siterecovery.trilio.io/protection-request": "db"}}),
+        json!({"annotations": {"farshore.io/owner": "testudo/shop"}}),
+    ] {
+        let source = running(false);
+        let [primary, secondary] = [source.clone(), standby(&source)].map(|mut o| {
+            add_claim(&mut o, "theirs", "sc", now());
+            edit(o.claims.last_mut().unwrap(), |claim| {
+                let fields = marks.as_object().unwrap().clone();
+                claim["metadata"].as_object_mut().unwrap().extend(fields);
+            });
+            decide(&o, now())
+        });
+        let mut steps = primary.steps.iter();
+        assert!(!steps.any(|step| matches!(step, Step::Write(_))));
+        let parts = ["PVC ns/theirs: it is protected by"];
+        assert_says(&primary, DATA_PROTECTED, "False", &parts);
+        assert_eq!(primary.status.state, Some(State::Primary));
+        assert!(!has(&secondary, FOREIGN_PVCS));
+    }
+}
+
+#[test]
 fn a_replication_outlives_a_change_of_its_classes_and_of_the_selectors_validity() {
     for grouped in [true, false] {
         let mut o = running(grouped);
@@ -252,7 +276,9 @@ fn what_ramendr_has_marked_is_adopted_unchanged_and_released_completely() {
         annotations::DESTINATION_HANDLE,
     ];
     for key in marks {
-        o.volumes[0]["metadata"]["annotations"][key] = json!("1");
+        edit(&mut o.volumes[0], |it| {
+            it["metadata"]["annotations"][key] = json!("1")
+        });
     }
     let decision = decide(&o, now());
     assert_eq!(decision.steps, []);
@@ -267,7 +293,7 @@ fn what_ramendr_has_marked_is_adopted_unchanged_and_released_completely() {
     let decision = decide(&o, now());
     for (kind, before) in [
         (CLAIM, &o.claims[0].json()),
-        (kinds::PERSISTENT_VOLUME, &o.volumes[0]),
+        (kinds::PERSISTENT_VOLUME, &o.volumes[0].json()),
     ] {
         let patch = &written(&decision, kind).unwrap()["metadata"];
         for part in ["labels", "annotations"] {

@@ -56,7 +56,11 @@ fn a_pvc_is_deleted_only_where_that_is_safe() {
         |o| o.stateful_sets = Some(vec![stateful_set()]),
         |o| o.pods.push(pod(&["data-db-0"])),
         |o| o.vrg.spec.action = Some(Action::Failover),
-        |o| o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete"),
+        |o| {
+            edit(&mut o.volumes[0], |it| {
+                it["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete")
+            })
+        },
         |o| {
             edit(&mut o.claims[0], |it| {
                 it["metadata"]["annotations"] = json!({})

@@ -1,4 +1,5 @@
 use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::storage::mark;
 use farshore_ramen_api::conditions::{REPLICAS_MISSING, REPLICAS_RETAINED, VOLSYNC_READY};
 use farshore_ramen_api::volsync::{ENABLE, SUBMARINER};
 
@@ -30,13 +31,16 @@ fn site(role: Role, action: Option<Action>, primary: &str, settings: Value) -> O
     o.classes.storage = vec![json!({"metadata": metadata, "provisioner": "csi"})];
     o.classes.snapshot = vec![json!({"metadata": metadata, "driver": "csi"})];
     o.volsync.key = Key::new("hunter22");
+    let mut replica = ours("data-vs-replica");
+    replica["annotations"] =
+        json!({mark::OWNER: "ramen/ns/app", mark::ROLE: "standby", mark::VOLUME: "v1"});
     o.claims = vec![typed(
-        json!({"metadata": ours("data-vs-replica"), "spec": {"volumeName": "pv", "resources": data()["resources"]}, "status": {"phase": "Bound"}}),
+        json!({"metadata": replica, "spec": {"volumeName": "pv", "resources": data()["resources"]}, "status": {"phase": "Bound"}}),
     )];
     let bound = json!({"namespace": "ns", "name": "data-vs-replica", "uid": "data-vs-replica"});
-    o.volumes = vec![
-        json!({"metadata": {"name": "pv"}, "spec": {"claimRef": bound, "capacity": {"storage": "1Gi"}}}),
-    ];
+    o.volumes = vec![typed(
+        json!({"metadata": {"name": "pv", "uid": "v1"}, "spec": {"claimRef": bound, "capacity": {"storage": "1Gi"}}}),
+    )];
     o.added.rd_info = vec![typed(json!({"protectedPVC": data()}))];
     o
 }
@@ -203,7 +207,11 @@ fn a_relocation_takes_no_volume_that_is_empty_in_use_or_anothers() {
                 it["metadata"]["creationTimestamp"] = json!(later())
             })
         },
-        |o| o.volumes[0]["spec"]["claimRef"]["namespace"] = json!("other"),
+        |o| {
+            edit(&mut o.volumes[0], |it| {
+                it["spec"]["claimRef"]["namespace"] = json!("other")
+            })
+        },
         |o| o.volsync.destinations = vec![typed(json!({"metadata": ours("data")}))],
         |o| {
             let volumes = json!([{"persistentVolumeClaim": {"claimName": "data-vs-replica"}}]);
@@ -274,7 +282,9 @@ fn a_volume_that_the_new_primary_does_not_know_is_retained() {
     let settings = json!({"rdSpec": []});
     let mut o = site(Role::Secondary, Some(Action::Failover), "west", settings);
     make_original(&mut o);
-    o.volumes[0]["metadata"]["annotations"] = json!({annotations::RETAINED: "retained"});
+    edit(&mut o.volumes[0], |it| {
+        it["metadata"]["annotations"] = json!({annotations::RETAINED: "retained"})
+    });
     let decision = decide(&o, now());
     let patch = written(&decision, kinds::PERSISTENT_VOLUME).unwrap();
     assert_eq!(patch["spec"]["persistentVolumeReclaimPolicy"], "Retain");
@@ -300,13 +310,137 @@ fn a_rollback_finds_the_volume_although_its_replica_was_deleted_unless_that_has_
 }
 
 #[test]
-fn a_deletion_keeps_the_snapshots_that_a_failover_has_not_restored_yet() {
-    for (role, expected) in [(Role::Primary, 0), (Role::Secondary, 1)] {
-        let mut o = site(role, Some(Action::Failover), "east", json!({}));
+fn a_deletion_keeps_the_snapshots_unless_they_are_restored_or_the_hub_has_released_them() {
+    for (role, settings, expected) in [
+        (Role::Primary, json!({}), 0),
+        (Role::Secondary, json!({}), 0),
+        (
+            Role::Secondary,
+            json!({"rdSpec": [{"protectedPVC": data()}]}),
+            0,
+        ),
+        (Role::Secondary, json!({"rdSpec": []}), 1),
+    ] {
+        let mut o = site(role, Some(Action::Failover), "east", settings);
         o.vrg.metadata.deletion_timestamp = Some(Time(now()));
         receive(&mut o, &[true]);
         assert_eq!(deleted(&decide(&o, now()), SNAPSHOT).len(), expected);
     }
+}
+
+#[test]
+fn a_namespace_that_leaves_the_spec_keeps_its_replica_until_the_primary_has_released_it() {
+    let mut o = standby();
+    o.config.ramen_ops_namespace = "ns".into();
+    o.vrg.spec.protected_namespaces = vec!["other".into()];
+    receive(&mut o, &[true]);
+    assert_eq!(deleted(&decide(&o, later()), SNAPSHOT), [""; 0]);
+}
+
+#[test]
+fn the_snapshot_of_unreplicated_writes_outlives_the_resync_and_serves_no_later_failover() {
+    for (action, is_kept) in [(Action::Failover, true), (Action::Relocate, false)] {
+        let mut o = standby();
+        o.vrg.spec.action = Some(action);
+        let replica = o.claims[0].clone();
+        make_original(&mut o);
+        let mut snapshot = written(&decide(&o, now()), SNAPSHOT).unwrap().clone();
+        snapshot["status"] = json!({"readyToUse": true, "boundVolumeSnapshotContentName": "c"});
+        (o.claims[0], o.volsync.snapshots) = (replica, vec![typed(snapshot)]);
+        receive(&mut o, &[true]);
+        let decision = decide(&o, later());
+        assert_eq!(deleted(&decision, SNAPSHOT).is_empty(), is_kept);
+        let labels = written(&decision, SNAPSHOT).map(|it| &it["metadata"]["labels"]);
+        let disowned = json!({labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null});
+        assert_eq!(labels == Some(&disowned), is_kept);
+    }
+}
+
+#[test]
+fn volsync_receives_only_into_a_volume_that_is_proved_to_be_the_replicas() {
+    let marked = |owner: &str, role: &str, volume: &str| json!({mark::OWNER: owner, mark::ROLE: role, mark::VOLUME: volume});
+    let mut consent = marked("ramen/ns/app", "standby", "");
+    consent[mark::OVERWRITE] = json!("data-vs-replica");
+    for (annotations, has_synced, refusal) in [
+        (marked("ramen/ns/app", "standby", "v1"), false, None),
+        (
+            marked("ramen/ns/app", "standby", ""),
+            true,
+            Some("is bound to PV pv"),
+        ),
+        (
+            marked("ramen/ns/app", "primary", "v1"),
+            true,
+            Some("was last a primary"),
+        ),
+        (
+            marked("ramen/ops/app", "standby", "v1"),
+            true,
+            Some("belongs to"),
+        ),
+        (
+            marked("testudo/app", "standby", "v1"),
+            true,
+            Some("is protected by Testudo"),
+        ),
+        (consent, false, None),
+        // Of an earlier release.
+        (json!({}), true, None),
+        (json!({}), false, Some("is bound to PV pv")),
+    ] {
+        let mut o = standby();
+        edit(&mut o.claims[0], |it| {
+            it["metadata"]["annotations"] = annotations.clone()
+        });
+        if has_synced {
+            receive(&mut o, &[true]);
+        }
+        let decision = decide(&o, later());
+        let receives = written(&decision, REPLICATION_DESTINATION).is_some();
+        assert_eq!(receives, refusal.is_none(), "{annotations}");
+        if let Some(cause) = refusal {
+            assert!(
+                says(&decision, VOLSYNC_READY).contains(cause),
+                "{annotations}"
+            );
+            continue;
+        }
+        let patch = written(&decision, PERSISTENT_VOLUME_CLAIM);
+        let recorded = patch.map_or(&annotations, |it| &it["metadata"]["annotations"]);
+        assert_eq!(recorded[mark::VOLUME], "v1", "{annotations}");
+    }
+}
+
+#[test]
+fn a_destination_that_only_gets_its_replica_bound_has_a_key_that_no_source_has() {
+    let keys = [true, false].map(|is_bound| {
+        let mut o = standby();
+        o.classes.storage[0]["volumeBindingMode"] = json!("WaitForFirstConsumer");
+        if !is_bound {
+            o.volumes.clear();
+        }
+        let decision = decide(&o, now());
+        let destination = written(&decision, REPLICATION_DESTINATION).unwrap();
+        o.volsync.destinations = vec![typed(destination.clone())];
+        let decision = decide(&o, now());
+        let secret = written(&decision, kinds::SECRET).unwrap();
+        (
+            object::name(secret).to_owned(),
+            secret["stringData"].clone(),
+        )
+    });
+    assert!(keys[0].0 != keys[1].0 && keys[0].1 != keys[1].1);
+}
+
+#[test]
+fn a_destination_stops_when_another_pvc_has_the_name_of_its_replica() {
+    let mut o = standby();
+    edit(&mut o.claims[0], |it| it["metadata"]["labels"] = json!({}));
+    o.volsync.destinations = vec![typed(json!({"metadata": ours("data")}))];
+    assert_eq!(
+        deleted(&decide(&o, now()), REPLICATION_DESTINATION),
+        ["data"]
+    );
 }
 
 #[test]
@@ -357,7 +491,7 @@ fn a_failover_does_not_start_on_a_volume_that_is_no_clone_of_the_snapshot() {
         o.claims.push(typed(claim));
         let bound = json!({"namespace": "ns", "name": "data", "uid": "restored"});
         let spec = json!({"claimRef": bound, "capacity": {"storage": "1Gi"}});
-        (o.volumes).push(json!({"metadata": {"name": volume}, "spec": spec}));
+        (o.volumes).push(typed(json!({"metadata": {"name": volume}, "spec": spec})));
         let decision = decide(&o, now());
         let is_named = json!(decision.status)
             .to_string()
@@ -374,7 +508,9 @@ fn a_failover_does_not_start_on_a_volume_that_is_no_clone_of_the_snapshot() {
 fn without_snapshot() -> Observed {
     let mut o = site(Role::Primary, Some(Action::Failover), "east", json!({}));
     o.added.rd_info[0].pvc.volume_name = "pv-on-west".into();
-    o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete");
+    edit(&mut o.volumes[0], |it| {
+        it["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete")
+    });
     o
 }
 
@@ -420,7 +556,9 @@ fn the_replica_of_a_pvc_that_is_left_out_is_deleted_only_once_its_volume_is_reta
         assert_ne!(decision.status.state, Some(State::Primary));
     }
 
-    o.volumes[0]["spec"]["persistentVolumeReclaimPolicy"] = json!("Retain");
+    edit(&mut o.volumes[0], |it| {
+        it["spec"]["persistentVolumeReclaimPolicy"] = json!("Retain")
+    });
     let decision = decide(&o, now());
     assert_eq!(decision.status.state, Some(State::Primary));
     (o.vrg.status, o.added) = (Some(decision.status), decision.added);

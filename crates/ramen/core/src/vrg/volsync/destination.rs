@@ -1,14 +1,16 @@
 //! VolSync on a secondary: a former primary hands its volume to the replica, sends the last writes of a relocation, and
 //! then receives.
 
+use farshore_common::last_copy::{Discard, OtherCopy, may_discard};
 use farshore_common::object::{annotation, find, is_deleted, name};
-use farshore_common::{Note, meta};
+use farshore_common::storage::mark::{Refusal, Role};
+use farshore_common::{Note, Seen, meta};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::meta::annotations::{DESTINATION, ORIGINAL_VOLUME, PRIMARY_CLUSTER};
 use farshore_ramen_api::volsync::{Endpoint, RsyncTls, Source};
 use serde_json::json;
 
-use super::movers::{self, FINAL_SYNC, STOP_SCHEDULE};
+use super::movers::{self, FINAL_SYNC, STOP_SCHEDULE, Side};
 use super::parts::{Parts, replica_name};
 use super::{replica, snapshots};
 use crate::Write;
@@ -131,12 +133,10 @@ fn hand_over(pass: &mut Pass, parts: &Parts, claim: &Pvc, is_sending: bool) -> V
             replica::delete(pass, old)
         }
         Some(same) if parts.original().is_none() => {
-            pass.write([replica::mark_original(same, true)])
+            pass.write([replica::set_role(parts, same, Role::Primary)])
         }
         live => {
-            let mut manifest = replica::manifest(parts);
-            manifest["metadata"]["annotations"] = json!({ORIGINAL_VOLUME: "true"});
-            manifest["spec"]["accessModes"] = json!(parts.pvc.access_modes);
+            let manifest = replica::original_manifest(parts, volume);
             if replica::bind(pass, volume, live, manifest) {
                 pass.write(pvc::release(o, claim, Volume::Kept));
             }
@@ -169,12 +169,26 @@ fn final_sync(pass: &mut Pass, parts: &Parts) -> Verdict {
     }
 }
 
+/// Whether a standby may delete what it has received. Only the hub can tell that the primary is not lost.
+fn may_discard_replica(parts: &Parts) -> bool {
+    let other = if parts.o.is_replica_released(&parts.pvc) {
+        Seen::Present(OtherCopy::Complete)
+    } else {
+        Seen::Unknown("the hub has not confirmed its copy".into())
+    };
+    let discard = Discard {
+        other_cluster: meta::annotation(&parts.o.vrg.metadata, PRIMARY_CLUSTER),
+        other: &other,
+        has_point: false,
+        has_consent: false,
+    };
+    may_discard(&discard).is_ok()
+}
+
 /// Receives a PVC, or removes its replica, as the hub says. Returns its entry for as long as this cluster has anything of it.
 fn follow(pass: &mut Pass, parts: &Parts) -> Option<Endpoint> {
     let (o, pvc) = (pass.o, &parts.pvc);
-    let wanted = o.wanted_replicas();
-    let is_wanted = wanted.map(|all| all.iter().any(|it| it.is(&pvc.namespace, &pvc.name)));
-    if is_wanted == Some(false) {
+    if may_discard_replica(parts) {
         // The other cluster may never have heard of a PVC that was new at the failover.
         let is_gone = !retain_original(pass, parts)
             && replica::discard(pass, parts)
@@ -186,7 +200,8 @@ fn follow(pass: &mut Pass, parts: &Parts) -> Option<Endpoint> {
     let published = parts.snapshots.iter().map(|it| snapshots::received(it));
     endpoint.last_transfer_time = published.max().flatten();
     snapshots::pin(pass, parts);
-    if is_wanted == Some(true) {
+    let wanted = o.wanted_replicas().unwrap_or_default();
+    if wanted.iter().any(|it| it.is(&pvc.namespace, &pvc.name)) {
         endpoint.rsync_tls = listen(pass, parts).map(|address| {
             let mut listener = RsyncTls::default();
             listener.address = address;
@@ -199,6 +214,10 @@ fn follow(pass: &mut Pass, parts: &Parts) -> Option<Endpoint> {
 /// Returns the address at which the PVC is received.
 fn listen(pass: &mut Pass, parts: &Parts) -> Option<String> {
     let o = pass.o;
+    // A destination writes to whichever PVC has the replica's name.
+    if parts.replica.is_none() && !snapshots::stop_receiving(pass, parts) {
+        return None;
+    }
     let class = (parts.snapshot_class())
         .inspect_err(|why| pass.volsync_fails(why.clone()))
         .ok()?;
@@ -219,7 +238,7 @@ fn listen(pass: &mut Pass, parts: &Parts) -> Option<String> {
     }
     if parts.original().is_some() {
         if parts.source.is_none() && snapshots::keep_original(pass, parts, replica, class) {
-            pass.write([replica::mark_original(replica, false)]);
+            pass.write([replica::set_role(parts, replica, Role::Standby)]);
         }
         return None;
     }
@@ -229,10 +248,56 @@ fn listen(pass: &mut Pass, parts: &Parts) -> Option<String> {
         pass.write([Write::patch(PERSISTENT_VOLUME_CLAIM, replica, patch)]);
         return None;
     }
+    let proof = match replica::may_receive(parts, replica) {
+        Ok(proof) => proof,
+        Err(refusal) => {
+            refuse(pass, parts, replica, class, &refusal);
+            return None;
+        }
+    };
+    let is_recorded = proof.is_none();
+    pass.write(proof);
+    if parts.destination.is_some_and(movers::is_locked) {
+        snapshots::stop_receiving(pass, parts);
+        return None;
+    }
     snapshots::prune(pass, parts);
-    let address = movers::ensure_destination(pass, parts, class);
-    pass.write(replica::grow(parts, replica));
+    let address = movers::ensure_destination(pass, parts, class, Side::Destination);
+    if is_recorded {
+        pass.write(replica::grow(parts, replica));
+    }
     address
+}
+
+/// Keeps VolSync from writing to a replica whose volume is not known to be its own.
+fn refuse(pass: &mut Pass, parts: &Parts, replica: &Pvc, class: &str, refusal: &Refusal) {
+    let (o, own) = (pass.o, parts.pvc.path());
+    if *refusal == Refusal::Unbound {
+        pass.volsync_waits(format!("PVC {own}-vs-replica is not bound"));
+        let storage = parts.storage_class();
+        let needs_pod = storage.is_some_and(|it| it["volumeBindingMode"] == "WaitForFirstConsumer");
+        if needs_pod && parts.destination.is_none_or(movers::is_locked) {
+            movers::ensure_destination(pass, parts, class, Side::LockedDestination);
+        } else {
+            snapshots::stop_receiving(pass, parts);
+        }
+        return;
+    }
+    snapshots::stop_receiving(pass, parts);
+    if matches!(
+        refusal,
+        Refusal::UnprovenVolume(_) | Refusal::SharesStorage(_)
+    ) {
+        // Its data would otherwise be deleted with the replica.
+        pass.write(o.volume(replica).and_then(pvc::retain_for_good));
+    }
+    let cluster = meta::annotation(&o.vrg.metadata, DESTINATION);
+    let problem = refusal.problem(
+        format!("VolSync does not receive PVC {own}"),
+        cluster,
+        replica,
+    );
+    pass.refused_replica.get_or_insert(problem);
 }
 
 /// Ends VolSync's work for a VRG that is being deleted. Returns a clause for each PVC that it is not done with.
@@ -246,10 +311,19 @@ pub(in crate::vrg) fn remove(pass: &mut Pass) -> Vec<String> {
             Some(live) => !pvc::volume_name(live).is_empty(),
             None => !o.awaits_application(),
         };
-        let is_done = if o.is_primary() && !is_restored && parts.replica.is_some() {
-            // The other cluster may be lost.
+        let is_kept = if o.is_primary() {
+            !is_restored && parts.replica.is_some()
+        } else {
+            // The volume of a former primary is retained instead.
+            let is_bound = |claim: &Pvc| !pvc::volume_name(claim).is_empty();
+            let was_sent = parts.original().is_some() || parts.claim.is_some_and(is_bound);
+            let has_data =
+                parts.replica.is_some_and(|it| !is_deleted(it)) || !parts.snapshots.is_empty();
+            has_data && !was_sent && !may_discard_replica(&parts)
+        };
+        let is_done = if is_kept {
             let message = format!(
-                "PVC {} and its snapshots are kept because PVC {own} was not restored yet. Delete them when you no longer need their data.",
+                "PVC {} and its snapshots are kept because they may be the only copy of PVC {own}. Delete them when you no longer need their data.",
                 replica_name(&parts.pvc)
             );
             pass.notes.push(Note::warning("VolumeRetained", message));

@@ -28,7 +28,7 @@ use farshore_ramen_api::conditions::{REPLICAS_RETAINED, VOLSYNC_READY};
 use jiff::SignedDuration;
 
 pub(super) use destination::{receive, remove};
-pub use objects::{Key, Mover, Objects, Snapshot};
+pub use objects::{Key, Mover, Objects};
 pub(super) use parts::Obstacle;
 pub(crate) use received::Received;
 pub(super) use restore::restore;
@@ -53,6 +53,9 @@ pub(super) fn report(pass: &mut Pass) {
     let status = pass.added.vol_sync.get_or_insert_default();
     status.key_namespace.clone_from(&o.operator_namespace);
     status.key_id = o.volsync.key.as_ref().map(Key::id).unwrap_or_default();
+    if let Some(problem) = pass.refused_replica.take() {
+        return pass.report.set(VOLSYNC_READY, false, "Error", problem);
+    }
     let all = std::mem::take(&mut pass.volsync_problems);
     if all.is_empty() {
         return pass.report.remove(VOLSYNC_READY);

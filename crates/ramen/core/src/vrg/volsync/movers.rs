@@ -19,6 +19,15 @@ pub(super) const STOP_SCHEDULE: &str = "PREPARE-FOR-FINAL-SYNC-STOP-SCHEDULING";
 /// And the one that sends the last writes.
 pub(super) const FINAL_SYNC: &str = "vrg-final-sync";
 
+/// What a mover is for.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Side {
+    Source,
+    Destination,
+    /// A destination with a key that no source has. Its pod gets the replica bound, and nothing is written.
+    LockedDestination,
+}
+
 /// A cron schedule that runs at least once in each interval. An error is a clause.
 pub(super) fn schedule(o: &Observed) -> Result<String, String> {
     let mut specs = o.vrg.spec.async_.iter();
@@ -65,26 +74,37 @@ pub(super) fn ensure_source(pass: &mut Pass, parts: &Parts, class: &str, trigger
     if driver.ends_with("cephfs.csi.ceph.com") {
         spec["rsyncTLS"]["accessModes"] = json!(["ReadOnlyMany"]);
     }
-    ensure(pass, parts, REPLICATION_SOURCE, class, spec);
+    ensure(pass, parts, Side::Source, class, spec);
+}
+
+/// Whether a destination is a [`Side::LockedDestination`].
+pub(super) fn is_locked(destination: &Mover) -> bool {
+    text(&destination.spec["rsyncTLS"]["keySecret"]).contains("-vs-secret-lock-")
 }
 
 /// Keeps the destination as it should be. Returns its address.
-pub(super) fn ensure_destination(pass: &mut Pass, parts: &Parts, class: &str) -> Option<String> {
+pub(super) fn ensure_destination(
+    pass: &mut Pass,
+    parts: &Parts,
+    class: &str,
+    side: Side,
+) -> Option<String> {
     let (path, exported) = (parts.pvc.path(), uses_submariner(pass.o));
+    let is_locked = side == Side::LockedDestination;
     if exported && service_name(parts).len() > 63 {
         pass.volsync_fails(format!(
             "with Submariner, the name of PVC {path} may have 41 characters, or 34 with a dot"
         ));
         return None;
     }
-    let type_ = if exported {
+    let type_ = if exported || is_locked {
         "ClusterIP"
     } else {
         "LoadBalancer"
     };
     let spec =
         json!({"rsyncTLS": {"destinationPVC": replica_name(&parts.pvc), "serviceType": type_}});
-    ensure(pass, parts, REPLICATION_DESTINATION, class, spec);
+    ensure(pass, parts, side, class, spec);
     let destination = parts.destination.filter(|it| !is_deleted(*it))?;
     if let Some(why) = destination.error() {
         pass.volsync_waits(format!("ReplicationDestination {path} reports \"{why}\""));
@@ -103,18 +123,20 @@ pub(super) fn ensure_destination(pass: &mut Pass, parts: &Parts, class: &str) ->
     })
 }
 
-fn ensure(pass: &mut Pass, parts: &Parts, kind: Kind, class: &str, mut spec: Value) {
+fn ensure(pass: &mut Pass, parts: &Parts, side: Side, class: &str, mut spec: Value) {
     let (o, pvc) = (pass.o, &parts.pvc);
     let Some(key) = &o.volsync.key else {
         let within = &o.operator_namespace;
         return pass.volsync_waits(format!("the hub has not sent Secret {within}/{KEY_SECRET}"));
     };
-    let (all, side) = match kind {
-        REPLICATION_SOURCE => (&o.volsync.sources, "src"),
-        _ => (&o.volsync.destinations, "dst"),
+    let (sources, destinations) = (&o.volsync.sources, &o.volsync.destinations);
+    let (kind, all, infix, key_suffix) = match side {
+        Side::Source => (REPLICATION_SOURCE, sources, "src", ""),
+        Side::Destination => (REPLICATION_DESTINATION, destinations, "dst", ""),
+        Side::LockedDestination => (REPLICATION_DESTINATION, destinations, "lock", "/locked"),
     };
     // A new name makes VolSync restart its pod, which reads the key only once.
-    let secret = format!("{}-vs-secret-{side}-{}", pvc.name, key.id());
+    let secret = format!("{}-vs-secret-{infix}-{}", pvc.name, key.id());
     let mut configs = o.volsync.spec.iter().flat_map(|it| &it.mover_config);
     let config = configs.find(|it| pvc.is(&it.pvc_namespace, &it.pvc_name));
     let mover = &mut spec["rsyncTLS"];
@@ -138,9 +160,9 @@ fn ensure(pass: &mut Pass, parts: &Parts, kind: Kind, class: &str, mut spec: Val
     };
     let context = &mut spec["rsyncTLS"]["moverSecurityContext"];
     remove_others(context, &found.spec["rsyncTLS"]["moverSecurityContext"]);
-    let content = json!({"stringData": {"psk.txt": key.for_pvc(&pvc.path())}});
+    let content = json!({"stringData": {"psk.txt": key.for_pvc(&(pvc.path() + key_suffix))}});
     let mut dependents = vec![(SECRET, secret, content)];
-    if kind == REPLICATION_DESTINATION && uses_submariner(o) {
+    if side == Side::Destination && uses_submariner(o) {
         dependents.push((SERVICE_EXPORT, service_name(parts), json!({})));
     }
     // The operator may not read Secrets, so it records what it has created. VolSync reports one that was deleted.

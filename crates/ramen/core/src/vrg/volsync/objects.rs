@@ -4,7 +4,8 @@ use std::fmt;
 
 use farshore_common::digest;
 use farshore_common::meta::annotation;
-use farshore_common::object::{Metadata, Object, is_deleted, text};
+use farshore_common::object::{Metadata, Object, text};
+use farshore_common::storage::Snapshot;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::volsync::{CompletedSync, ENABLE, VolSyncSpec};
 use jiff::SignedDuration;
@@ -118,7 +119,7 @@ struct MoverResult {
     logs: String,
 }
 
-/// A condition, or the error of a snapshot.
+/// A condition.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Remark {
@@ -170,69 +171,6 @@ fn cause_in(log: &str) -> &str {
 }
 
 impl Object for Mover {
-    fn metadata(&self) -> Metadata<'_> {
-        Metadata::Typed(&self.metadata)
-    }
-
-    fn phase(&self) -> &str {
-        ""
-    }
-}
-
-/// A VolumeSnapshot.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Snapshot {
-    metadata: ObjectMeta,
-    spec: SnapshotSpec,
-    status: Option<SnapshotStatus>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct SnapshotSpec {
-    source: SnapshotSource,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct SnapshotSource {
-    persistent_volume_claim_name: String,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct SnapshotStatus {
-    bound_volume_snapshot_content_name: String,
-    ready_to_use: Option<bool>,
-    restore_size: Value,
-    error: Option<Remark>,
-}
-
-impl Snapshot {
-    pub(super) fn claim_name(&self) -> &str {
-        &self.spec.source.persistent_volume_claim_name
-    }
-
-    pub(crate) fn is_ready(&self) -> bool {
-        !is_deleted(self) && self.status.iter().any(|it| it.ready_to_use == Some(true))
-    }
-
-    pub(super) fn restore_size(&self) -> &str {
-        self.status.as_ref().map_or("", |it| text(&it.restore_size))
-    }
-
-    pub(crate) fn content_name(&self) -> &str {
-        let status = self.status.as_ref();
-        status.map_or("", |it| &it.bound_volume_snapshot_content_name)
-    }
-
-    pub(crate) fn error(&self) -> Option<&str> {
-        Some(&self.status.as_ref()?.error.as_ref()?.message)
-    }
-}
-
-impl Object for Snapshot {
     fn metadata(&self) -> Metadata<'_> {
         Metadata::Typed(&self.metadata)
     }

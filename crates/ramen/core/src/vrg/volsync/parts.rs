@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::object::{
     self, annotation, creation_time, find, has_finalizer, label, name, namespace, text,
 };
+use farshore_common::storage::Snapshot;
 use farshore_common::{digest, meta, snapshot};
 use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::extension::VrgStatusExtension;
@@ -12,7 +13,7 @@ use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use farshore_ramen_api::volsync::{Endpoint, FOR_ALL_PVCS, Source, VolSyncPvc};
 use serde_json::{Value, json};
 
-use super::objects::{Mover, Snapshot};
+use super::objects::Mover;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::peer_classes::same_storage;
 use crate::stored::{self, Pvc};
@@ -94,7 +95,10 @@ impl Observed {
 
     fn replicas(&self) -> impl Iterator<Item = &Pvc> {
         self.claims.iter().filter(|claim| {
-            self.may_use_volsync() && pvc::is_for_replication(claim) && self.owns(claim)
+            self.may_use_volsync()
+                && pvc::is_for_replication(claim)
+                && self.owns(claim)
+                && label(*claim, labels::UNREPLICATED_DATA).is_empty()
         })
     }
 
@@ -107,6 +111,16 @@ impl Observed {
             pvcs.filter(|it| allowed.contains(&&*it.namespace))
                 .collect(),
         )
+    }
+
+    /// Whether the hub has taken a PVC off that list. It does so only once the primary has reported that it no longer sends it.
+    pub(super) fn is_replica_released(&self, pvc: &VolSyncPvc) -> bool {
+        let listed = self
+            .volsync
+            .spec
+            .as_ref()
+            .and_then(|it| it.rd_spec.as_ref());
+        listed.is_some_and(|all| !all.iter().any(|it| it.pvc.is(&pvc.namespace, &pvc.name)))
     }
 
     /// The PVCs in its spec and status. Of two entries for one PVC, the later is the newer.

@@ -1,9 +1,9 @@
 //! What a standby has received, for a test.
 
+use farshore_common::storage::Snapshot;
 use farshore_ramen_api::volsync::VolSyncPvc;
 use serde_json::Value;
 
-use super::objects::Snapshot;
 use super::parts::Parts;
 use super::{replica, restore, snapshots};
 use crate::stored::Pvc;

@@ -1,7 +1,10 @@
 //! The PVC that receives, and how a volume passes between it and the application's PVC.
 
 use farshore_common::object::{is_deleted, name, phase, text, uid};
-use farshore_common::{Note, quantity};
+use farshore_common::projection::Claim;
+use farshore_common::storage::Volume;
+use farshore_common::storage::mark::{self, Engine, Mark, Owner, Refusal, Role};
+use farshore_common::{Note, meta, quantity};
 use farshore_ramen_api::meta::annotations::ORIGINAL_VOLUME;
 use farshore_ramen_api::volsync::VolSyncPvc;
 use serde_json::{Value, json};
@@ -10,7 +13,7 @@ use super::parts::{Parts, replica_name};
 use super::snapshots;
 use crate::Write;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
-use crate::stored::Pvc;
+use crate::stored::{Pv, Pvc};
 use crate::vrg::{Pass, pvc};
 
 pub(super) fn request(pvc: &VolSyncPvc) -> &str {
@@ -34,7 +37,70 @@ pub(super) fn manifest(parts: &Parts) -> Value {
     if parts.pvc.access_modes == ["ReadOnlyMany"] {
         spec["accessModes"] = json!(["ReadWriteOnce"]);
     }
-    json!({"metadata": parts.metadata(&replica_name(&parts.pvc)), "spec": spec})
+    let mut metadata = parts.metadata(&replica_name(&parts.pvc));
+    metadata["annotations"] = mark_annotations(parts, Role::Standby, None);
+    json!({"metadata": metadata, "spec": spec})
+}
+
+/// The manifest of a replica that takes over the application's volume.
+pub(super) fn original_manifest(parts: &Parts, volume: &Pv) -> Value {
+    let mut manifest = manifest(parts);
+    manifest["metadata"]["annotations"] = mark_annotations(parts, Role::Primary, Some(volume));
+    manifest["spec"]["accessModes"] = json!(parts.pvc.access_modes);
+    manifest
+}
+
+/// The VRG's namespace and name are the same on a rebuilt hub.
+fn owner(identity: &str) -> Owner<'_> {
+    Owner {
+        engine: Engine::Ramen,
+        identity,
+    }
+}
+
+fn mark_annotations(parts: &Parts, role: Role, volume: Option<&Pv>) -> Value {
+    let identity = meta::path(&parts.o.vrg.metadata);
+    let mark = Mark {
+        owner: owner(&identity),
+        role,
+        volume: volume.map(uid),
+    };
+    let mut all = json!(mark.annotations());
+    if role == Role::Primary {
+        all[ORIGINAL_VOLUME] = json!("true");
+    }
+    all
+}
+
+/// Whether VolSync may write to the replica, and the write that records the proof.
+pub(super) fn may_receive(parts: &Parts, replica: &Pvc) -> Result<Option<Write>, Refusal> {
+    let (o, identity) = (parts.o, meta::path(&parts.o.vrg.metadata));
+    let (owner, mut claim) = (owner(&identity), Claim::clone(replica));
+    // Earlier releases have given a replica only the labels of its VRG. Its syncs show which volume is its own.
+    let is_unmarked = Mark::read(replica).is_none();
+    let has_synced = !parts.snapshots.is_empty()
+        || (parts.destination).is_some_and(|it| it.status.last_sync_time.is_some());
+    if is_unmarked {
+        let mark = Mark {
+            owner,
+            role: Role::Standby,
+            volume: None,
+        };
+        let annotations = claim.metadata.annotations.get_or_insert_default();
+        annotations.extend(mark.annotations());
+    }
+    let bound = |claim: &Pvc| o.volume(claim).filter(|it| it.is_bound_to(claim));
+    let production = Vec::from_iter(o.members().filter_map(bound).map(|it| Volume::clone(it)));
+    let mark = mark::may_write(&mark::Write {
+        owner,
+        claim: &claim,
+        volume: o.volume(replica).map(|it| &**it),
+        is_volume_intended: is_unmarked && has_synced,
+        production: &production,
+        is_same_cluster: true,
+    })?;
+    let patch = mark.patch(replica);
+    Ok(patch.map(|patch| Write::patch(PERSISTENT_VOLUME_CLAIM, replica, patch)))
 }
 
 /// Gives the replica the size of the primary's PVC.
@@ -45,43 +111,39 @@ pub(super) fn grow(parts: &Parts, replica: &Pvc) -> Option<Write> {
         .then(|| Write::patch(PERSISTENT_VOLUME_CLAIM, replica, patch))
 }
 
-pub(super) fn mark_original(replica: &Pvc, is_original: bool) -> Write {
-    let marks = json!({ORIGINAL_VOLUME: is_original.then_some("true")});
+/// Records whether the replica's volume is as the application has left it, or may be overwritten. That uses up a consent.
+pub(super) fn set_role(parts: &Parts, replica: &Pvc, role: Role) -> Write {
+    let mut marks = mark_annotations(parts, role, parts.o.volume(replica));
+    marks[ORIGINAL_VOLUME] = json!((role == Role::Primary).then_some("true"));
+    marks[mark::OVERWRITE] = Value::Null;
     let patch = json!({"metadata": {"annotations": marks}});
     Write::patch(PERSISTENT_VOLUME_CLAIM, replica, patch)
 }
 
 /// Whether a volume is reserved for the application's PVC or its replica. A PVC can name any volume, so that is no proof.
-pub(super) fn is_own(parts: &Parts, volume: &Value) -> bool {
-    let bound = &volume["spec"]["claimRef"];
-    bound["namespace"] == parts.pvc.namespace
-        && (bound["name"] == parts.pvc.name || bound["name"] == replica_name(&parts.pvc))
+pub(super) fn is_own(parts: &Parts, volume: &Pv) -> bool {
+    let (bound, within) = (&volume.spec.claim_ref, &parts.pvc.namespace);
+    bound.names(within, &parts.pvc.name) || bound.names(within, &replica_name(&parts.pvc))
 }
 
 /// Binds one of the two PVCs to a volume that [`is_own`], and creates it from `manifest` unless it is `live`. Returns
 /// whether it is bound.
-pub(super) fn bind(
-    pass: &mut Pass,
-    volume: &Value,
-    live: Option<&Pvc>,
-    mut manifest: Value,
-) -> bool {
+pub(super) fn bind(pass: &mut Pass, volume: &Pv, live: Option<&Pvc>, mut manifest: Value) -> bool {
     let wanted = text(&manifest["metadata"]["name"]).to_owned();
-    let bound = &volume["spec"]["claimRef"];
-    let (to, holder) = (live.map(uid), text(&bound["uid"]));
+    let bound = &volume.spec.claim_ref;
+    let (to, holder) = (live.map(uid), bound.uid.as_str());
     // Kubernetes completes a reservation by itself, except for a PVC that has lost its volume.
     let is_reserved = holder.is_empty() && live.is_none_or(|it| phase(it) != "Lost");
-    if bound["name"] != wanted || !(is_reserved || to == Some(holder)) {
+    if bound.name != wanted || !(is_reserved || to == Some(holder)) {
         pass.write([pvc::redirect(volume, &wanted, to)]);
     }
     let Some(live) = live else {
-        let capacity = &volume["spec"]["capacity"]["storage"];
         let spec = &mut manifest["spec"];
         spec["volumeName"] = json!(name(volume));
         // In the middle of a resize the PVC would not bind to its own volume.
         let request = &mut spec["resources"]["requests"]["storage"];
-        if quantity::bytes(text(request)) > quantity::bytes(text(capacity)) {
-            *request = capacity.clone();
+        if quantity::bytes(text(request)) > Some(volume.bytes()) {
+            *request = json!(volume.spec.capacity.get("storage"));
         }
         pass.write([Write::create(PERSISTENT_VOLUME_CLAIM, manifest)]);
         return false;
@@ -95,13 +157,13 @@ pub(super) fn delete(pass: &mut Pass, replica: &Pvc) {
         return;
     }
     let volume = pass.o.volume(replica);
-    let volume = volume.filter(|it| it["spec"]["claimRef"]["uid"] == uid(replica));
+    let volume = volume.filter(|it| it.is_held_by(replica));
     pass.write(volume.and_then(pvc::unmark));
     pass.write([Write::delete(PERSISTENT_VOLUME_CLAIM, replica)]);
 }
 
 /// The volume of the replica. It has all that this cluster has received.
-pub(super) fn volume<'a>(parts: &Parts<'a>) -> Option<&'a Value> {
+pub(super) fn volume<'a>(parts: &Parts<'a>) -> Option<&'a Pv> {
     let volume = parts.o.volume(parts.replica?)?;
     is_own(parts, volume).then_some(volume)
 }

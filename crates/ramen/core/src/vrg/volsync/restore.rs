@@ -2,6 +2,7 @@
 
 use farshore_common::object::{creation_time, find, is_deleted, name, path};
 use farshore_common::snapshot::data_source;
+use farshore_common::storage::Snapshot;
 use farshore_common::words::list_by;
 use farshore_common::{meta, quantity};
 use farshore_ramen_api::Action;
@@ -11,13 +12,12 @@ use farshore_ramen_api::volsync::VolSyncPvc;
 use jiff::SignedDuration;
 use serde_json::{Value, json};
 
-use super::objects::Snapshot;
 use super::parts::Parts;
 use super::{replica, snapshots};
 use crate::Write;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
-use crate::stored::Pvc;
-use crate::vrg::{Observed, Pass, left_out, pvc};
+use crate::stored::{Pv, Pvc};
+use crate::vrg::{Observed, Pass, left_out, other_engine, pvc};
 
 /// How long a failover waits for a snapshot that is newer than the last ready one.
 const SNAPSHOT_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
@@ -110,11 +110,15 @@ fn one(pass: &mut Pass, parts: &Parts) -> Outcome {
     if let Some(old) = live.filter(|it| is_deleted(*it)) {
         if parts.claim.is_some() && !pvc::is_in_use(old) {
             let volume = o.volume(old);
-            let volume = volume.filter(|it| it["spec"]["claimRef"]["name"] == name(old));
+            let volume =
+                volume.filter(|it| it.spec.claim_ref.names(&parts.pvc.namespace, name(old)));
             pass.write(volume.and_then(pvc::reserve));
             pass.write(pvc::make_way(old));
         }
         return Outcome::Coming(format!("the old PVC {own} is still being deleted"));
+    }
+    if let Some(engine) = live.and_then(other_engine) {
+        return Outcome::Conflict(format!("PVC {own} exists, and is protected by {engine}"));
     }
     match (complete_volume(parts), live) {
         (Some(volume), _) => take_volume(pass, parts, volume, live),
@@ -132,7 +136,7 @@ fn one(pass: &mut Pass, parts: &Parts) -> Outcome {
 }
 
 /// The volume of this cluster that has all of the application's data, and so needs no copy.
-fn complete_volume<'a>(parts: &Parts<'a>) -> Option<&'a Value> {
+fn complete_volume<'a>(parts: &Parts<'a>) -> Option<&'a Pv> {
     let o = parts.o;
     // The final sync of a relocation is the last transfer. A replica that was recreated since has no snapshot of its own.
     let has_final_sync = |replica: &&Pvc| {
@@ -154,7 +158,7 @@ fn complete_volume<'a>(parts: &Parts<'a>) -> Option<&'a Value> {
     volume.filter(|it| replica::is_own(parts, it))
 }
 
-fn take_volume(pass: &mut Pass, parts: &Parts, volume: &Value, live: Option<&Pvc>) -> Outcome {
+fn take_volume(pass: &mut Pass, parts: &Parts, volume: &Pv, live: Option<&Pvc>) -> Outcome {
     let (own, wanted) = (parts.pvc.path(), name(volume));
     if let Some(other) = (live.map(pvc::volume_name)).filter(|it| !["", wanted].contains(it)) {
         return Outcome::Conflict(format!(

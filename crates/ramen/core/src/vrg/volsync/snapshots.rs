@@ -1,19 +1,23 @@
 //! The snapshots of a replica. The replica itself is inconsistent during each transfer, so they are what a failover uses.
 
-use farshore_common::object::{annotation, find, is_deleted, labels, name, path, uid};
+use farshore_common::meta;
+use farshore_common::object::{annotation, find, is_deleted, label, labels, name, path, uid};
 use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::storage::Snapshot;
+use farshore_ramen_api::Action;
 use farshore_ramen_api::meta::annotations::RECEIVED;
+use farshore_ramen_api::meta::labels::{OWNER_NAME, OWNER_NAMESPACE, UNREPLICATED_DATA};
 use farshore_ramen_api::test::HOLD_PREFIX;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::movers;
-use super::objects::Snapshot;
 use super::parts::{Parts, replica_name};
-use crate::Write;
 use crate::kinds::REPLICATION_DESTINATION;
 use crate::stored::Pvc;
 use crate::vrg::Pass;
+use crate::vrg::unreplicated::{self, Unsaved};
+use crate::{Write, epoch};
 
 /// VolSync leaves a snapshot with this label alone.
 const DO_NOT_DELETE: &str = "volsync.backube/do-not-delete";
@@ -75,10 +79,16 @@ pub(super) fn prune(pass: &mut Pass, parts: &Parts) {
     }
 }
 
+/// Deletes a snapshot. One with unreplicated writes only stops being the VRG's, so that no later failover starts from it.
 pub(super) fn delete(pass: &mut Pass, snapshot: &Snapshot) {
-    if !is_deleted(snapshot) {
-        pass.write([Write::delete(SNAPSHOT, snapshot)]);
+    if is_deleted(snapshot) {
+        return;
     }
+    if label(snapshot, UNREPLICATED_DATA).is_empty() || snapshot.content_name().is_empty() {
+        return pass.write([Write::delete(SNAPSHOT, snapshot)]);
+    }
+    let patch = json!({"metadata": {"labels": {OWNER_NAMESPACE: null, OWNER_NAME: null}}});
+    pass.write([Write::patch(SNAPSHOT, snapshot, patch)]);
 }
 
 fn report_error(pass: &mut Pass, snapshot: &Snapshot) {
@@ -89,18 +99,39 @@ fn report_error(pass: &mut Pass, snapshot: &Snapshot) {
     }
 }
 
-/// Takes a snapshot of a former primary's volume, before the first transfer overwrites it. Returns whether that is ready.
+/// Takes a snapshot of a former primary's volume. Returns whether the first transfer may overwrite that.
 pub(super) fn keep_original(pass: &mut Pass, parts: &Parts, replica: &Pvc, class: &str) -> bool {
-    let own = format!("{}-{}", name(replica), uid(replica));
-    let Some(found) = parts.snapshots.iter().find(|it| name(**it) == own) else {
+    let o = pass.o;
+    // After a relocation the other cluster has every write, and the snapshot only serves a failover until the first sync.
+    let is_unreplicated = o.vrg.spec.action != Some(Action::Relocate);
+    let own = format!(
+        "{}-{:.8}-{}",
+        name(replica),
+        uid(replica),
+        epoch(&o.vrg.metadata)
+    );
+    let found = parts.snapshots.iter().copied().find(|it| name(*it) == own);
+    if unreplicated::may_overwrite(o, replica, found) {
+        return true;
+    }
+    if let Some(found) = found {
+        report_error(pass, found);
+    } else {
+        let mut metadata = parts.metadata(&own);
+        if is_unreplicated {
+            metadata["labels"][UNREPLICATED_DATA] = json!(meta::name(&o.vrg.metadata));
+        }
         let source = json!({"persistentVolumeClaimName": name(replica)});
         let spec = json!({"volumeSnapshotClassName": class, "source": source});
-        let manifest = json!({"metadata": parts.metadata(&own), "spec": spec});
+        let manifest = json!({"metadata": metadata, "spec": spec});
         pass.write([Write::create(SNAPSHOT, manifest)]);
-        return false;
-    };
-    if !found.is_ready() {
-        report_error(pass, found);
     }
-    found.is_ready()
+    if is_unreplicated {
+        pass.unsaved.push(Unsaved {
+            claim: replica.clone(),
+            cause: unreplicated::progress(&parts.pvc.namespace, &own, found),
+            is_passing: true,
+        });
+    }
+    false
 }

@@ -2,13 +2,11 @@
 
 use farshore_common::Problem;
 use farshore_common::object::{annotation, creation_time, is_deleted, name, phase, text};
-use farshore_common::snapshot::{SELECTED_NODE, is_clone};
+use farshore_common::snapshot::SELECTED_NODE;
 use farshore_common::words::list;
 use farshore_ramen_api::conditions::FINAL_SYNC_PREPARED;
 use farshore_ramen_api::volsync::{CompletedSync, Source};
 use jiff::SignedDuration;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
 use serde_json::json;
 
 use super::movers::{self, STOP_SCHEDULE};
@@ -50,7 +48,10 @@ pub(in crate::vrg) fn send(
         if !is_sent {
             movers::delete(pass, REPLICATION_SOURCE, parts.source);
         }
-        let is_spent = if left_out::has_pvc(o, &parts.pvc.namespace, &parts.pvc.name) {
+        // A failover restores no PVC of a namespace that was removed from the spec.
+        let is_left_out = left_out::has_pvc(o, &parts.pvc.namespace, &parts.pvc.name)
+            || !o.namespaces().contains(&&*parts.pvc.namespace);
+        let is_spent = if is_left_out {
             o.is_home() && !replica::retain_left_out(pass, &parts)
         } else {
             // A clone can depend on its snapshot for a while, and until the first sync the other cluster has nothing newer.
@@ -119,11 +120,11 @@ fn wrong_volume(parts: &Parts, claim: &Pvc) -> Option<String> {
     }
     let source = claim.json()["spec"]["dataSource"]["name"].take();
     let snapshot = parts.snapshots.iter().find(|it| source == name(**it))?;
-    let volume = ObjectMeta::deserialize(&parts.o.volume(claim)?["metadata"]).ok()?;
-    (!is_clone(&volume, &claim.metadata)).then(|| {
+    let volume = parts.o.volume(claim)?;
+    (!volume.is_provisioned_for(claim)).then(|| {
         format!(
             "it is bound to PV {}, which was not provisioned from VolumeSnapshot {} and lacks its data",
-            name(&volume),
+            name(volume),
             name(*snapshot)
         )
     })

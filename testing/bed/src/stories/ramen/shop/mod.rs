@@ -8,6 +8,7 @@ use anyhow::ensure;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
+use super::consent;
 use crate::api::{Api, RAMEN, condition, holds, text, time};
 use crate::images::REGISTRY;
 use crate::layout::Cluster::{self, East, West};
@@ -61,6 +62,9 @@ pub async fn drpc() -> anyhow::Result<Value> {
 async fn protected(since: Timestamp) -> anyhow::Result<()> {
     let point = until("a sync", async || {
         let drpc = drpc().await?;
+        if let Some(line) = consent::command(&drpc) {
+            command(line).await?;
+        }
         for kind in ["Protected", "PeerReady"] {
             ensure!(
                 holds(&drpc, kind),

@@ -13,6 +13,7 @@ mod fencing;
 mod group_content;
 mod hub_copy;
 mod hub_loss;
+mod last_copy;
 mod mirroring;
 mod moving;
 mod needs;

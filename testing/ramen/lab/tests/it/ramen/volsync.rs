@@ -25,6 +25,7 @@ const ACCEPT: &str = "ramendr.openshift.io/accept-data-loss";
 const ENABLE: &str = "ramendr.openshift.io/enable-volsync";
 const FORCE: &str = "drplacementcontrol.ramendr.openshift.io/use-volsync-for-pvc-protection";
 const FINALIZER: &str = "volumereplicationgroups.ramendr.openshift.io/pvc-volsync-protection";
+const UNREPLICATED: &str = "ramendr.openshift.io/unreplicated-data";
 const KEY: &str = "ramen-volsync-key";
 
 pub(super) async fn with_volsync(transport: Transport) -> Result<CheckedUser> {
@@ -72,7 +73,7 @@ impl CheckedUser {
                 && !label(image, "volsync.backube/do-not-delete").is_empty()
         };
         eventually("one pinned snapshot", || async {
-            let all = images.list("").await?;
+            let all = images.list(&format!("!{UNREPLICATED}")).await?;
             Ok((all.len() == 1 && is_kept(&all[0])).then_some(()))
         })
         .await?;
@@ -235,6 +236,13 @@ async fn a_mirrored_and_a_copied_pvc_move_together_and_are_released_in_virtual_t
     assert!(!keys.iter().any(|key| visible.contains(key)));
 
     user.disable(&apps).await?;
+    // What the failover has lost of each PVC is the user's to delete.
+    let snapshots = user.objects("west", SNAPSHOT, &app.namespace);
+    let saved = snapshots.list(UNREPLICATED).await?;
+    assert_eq!(saved.len(), 2);
+    for snapshot in &saved {
+        snapshots.delete(name_of(snapshot)).await?;
+    }
     pass(15).await;
     user.are_clean(&SITES).await?;
     user.are_released(&apps, "east").await?;
