@@ -19,7 +19,7 @@ pub mod reason {
     pub const STORAGE_UNAVAILABLE: &str = "StorageUnavailable";
     pub const CLUSTER_UNREACHABLE: &str = "ClusterUnreachable";
     pub const BUILD_RESTORE_SPEC_FAILED: &str = "BuildRestoreSpecFailed";
-    /// The application runs on the target, or a pod there is in the way.
+    /// The application runs on the target, a pod there is in the way, or a volume there is not shown to be the restore's own.
     pub const TARGET_IN_USE: &str = "TargetInUse";
     pub const RESTORE_FAILED: &str = "RestoreFailed";
     pub const RESTORE_PARTIALLY_FAILED: &str = "RestorePartiallyFailed";
@@ -54,15 +54,13 @@ pub const OWNERS_PENDING: &str = "OwnersPending";
 /// Key of `status.differences`, and condition of a DataSync: a volume has a `.kopiaignore` or `CACHEDIR.TAG` that is not
 /// marked as accepted, or the search for them was incomplete. Only a sync from snapshots and a last sync search for the tag.
 pub const FILES_IGNORED: &str = "FilesIgnored";
-/// Key of `status.differences`, and condition of a ResourceSync: names the objects that are not restored, because their
-/// copies would run a workload twice or act on the original.
+/// Key of `status.differences`, and condition of a sync: names the objects that are not restored, because another engine
+/// protects them, or their copies would run a workload twice or act on the original.
 pub const OBJECTS_LEFT_OUT: &str = "ObjectsLeftOut";
 /// Key of `status.differences` in a drill: names the custom resources that named a protected namespace.
 pub const OBJECTS_REDIRECTED: &str = "ObjectsRedirected";
-/// Annotation of a PVC that is restored into: the name of the PV that may be overwritten, or `Provisioned` for a new one.
+/// Annotation of a PVC that a restore has created: the name of the PV that was prepared for it.
 pub const INTENDED_VOLUME: &str = "testudo.softcdata.com/intended-volume";
-/// Annotation of a PV, `true` if the same address or handle means other storage on the other cluster.
-pub const SEPARATE_STORAGE: &str = "testudo.softcdata.com/separate-storage";
 /// Start of the keys of `status.differences` that name an object to recreate.
 pub const RECREATED: &str = "Recreated/";
 /// Annotation of a Velero Backup that the operator imported from the object store: the number of its PodVolumeBackups.

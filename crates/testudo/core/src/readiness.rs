@@ -13,13 +13,19 @@ pub struct Fault {
     pub reason: &'static str,
     /// What is wrong.
     pub cause: Cause,
+    /// What to run, unless that is the command that describes the cause's object.
+    pub command: Option<String>,
 }
 
 impl Fault {
     /// A fault of this reason.
     pub fn new(reason: &'static str, cause: impl Into<Cause>) -> Self {
         let cause = cause.into();
-        Self { reason, cause }
+        Self {
+            reason,
+            cause,
+            command: None,
+        }
     }
 }
 

@@ -18,8 +18,9 @@ use farshore_testudo_core::application::{
 };
 use farshore_testudo_core::instance::overlap::Contents;
 use farshore_testudo_core::kinds::{self, AUTOSCALER, DEFINITION};
+use farshore_testudo_core::other_engines;
 use farshore_testudo_core::sync::last;
-use futures::future::{BoxFuture, join, join_all, try_join, try_join_all};
+use futures::future::{BoxFuture, join_all, try_join, try_join_all};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde::Deserialize;
@@ -91,17 +92,22 @@ async fn read(
             ),
             Depth::Standby | Depth::Pods => String::new(),
         };
-        let pods = remote.view(kinds::POD, namespace).list(&selector).await?;
+        let (pods, claims) = (remote.view(kinds::POD, namespace), async {
+            if depth != Depth::Pods {
+                return Ok(Vec::new());
+            }
+            let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+            claims.list("").await
+        });
+        let (mut pods, claims) = try_join(pods.list(&selector), claims).await?;
+        pods.retain(|pod| !other_engines::is_their_pod(pod, &claims));
+        application.add_claims(&claims);
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);
         if depth == Depth::Pods {
             let read = add_automation(cx, &remote, instance, &further, namespace, &mut application);
             let failure = Box::pin(read).await.err();
             application.automation_unread = application.automation_unread.take().or(failure);
-            let autoscalers = remote.json(AUTOSCALER, namespace);
-            let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
-            let (claims, autoscalers) = join(claims.list(""), autoscalers.look_all("")).await;
-            application.add_claims(&claims?);
-            match autoscalers {
+            match remote.json(AUTOSCALER, namespace).look_all("").await {
                 Seen::Present(autoscalers) => application.add_autoscalers(&autoscalers),
                 Seen::Unknown(why) if why.kind != CauseKind::Forbidden => return Err(why.into()),
                 Seen::Unknown(_) | Seen::Absent => application.autoscalers_unread = true,

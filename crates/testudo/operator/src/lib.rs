@@ -6,6 +6,7 @@
 mod app_backup;
 mod app_restore;
 mod application;
+mod claim_marks;
 mod cluster;
 mod config;
 mod context;

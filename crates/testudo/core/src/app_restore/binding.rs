@@ -1,39 +1,43 @@
-//! Which PersistentVolume a restored PVC gets. A restore overwrites and prunes that volume, and Kubernetes binds a PVC to any
-//! available PV that fits. So a new PVC gets a PV that was prepared for it, or a newly provisioned one, or is not created.
+//! Which PersistentVolume a restored PVC gets, and whether the one that it has may be written.
+//!
+//! Kubernetes binds a PVC to any available PV that fits. So a new PVC is pointed at a PV that was prepared for it, or left to
+//! a provisioner, or not created. That only avoids a wrong binding: the proof is [`mark::may_write`], on the bound volume.
 
 use std::collections::BTreeSet;
 
 use farshore_common::object::{
-    annotation, creation_time, find, is_deleted, items, label, matches, name, namespace, text, uid,
+    annotation, find, items, label, matches, name, namespace, phase, text, uid,
 };
 use farshore_common::projection::Claim;
-use farshore_common::{quantity, words};
+use farshore_common::quantity;
+use farshore_common::storage::mark::{self, Mark, Refusal, Role, Write};
+use farshore_common::storage::{Volume, address};
 use farshore_testudo_api::app_restore::{
-    AppRestoreSpec, INTENDED_VOLUME, Part, Volume, VolumeState, reason,
+    AppRestoreSpec, INTENDED_VOLUME, Part, Volume as Entry, VolumeState, reason,
 };
 use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
 use farshore_testudo_api::velero;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::left_out::other_engine;
 use super::plan::{last_patch, mapped, mapped_class, only_for};
-use super::{Observed, Plan, Target, storage};
-use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM};
+use super::proof::{self, Proof};
+use super::{Observed, Plan, Step, Target, binder};
+use crate::claim_marks::{ClaimPatch, FORMER_OWNER};
+use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use crate::modifiers::system::{annotate, patch, rule};
+use crate::other_engines::protector;
 use crate::readiness::Fault;
 use crate::volumes::{claim_name, entry};
 
 const VOLUME_NAME: &str = "/spec/volumeName";
-/// Value of [`INTENDED_VOLUME`] for a PVC that was left to a provisioner. No PV can have this name.
-const PROVISIONED: &str = "Provisioned";
 
 /// A PVC that a restore creates or writes to.
 struct Binding<'a> {
     spec: &'a AppRestoreSpec,
     plan: &'a Plan,
     target: &'a Target,
-    entry: &'a Volume,
+    entry: &'a Entry,
     /// The PVC in the backup.
     saved: &'a Value,
     /// The PVC on the target.
@@ -45,76 +49,154 @@ fn bindings<'a>(spec: &'a AppRestoreSpec, plan: &'a Plan, target: &'a Target) ->
         let there = mapped(&spec.template, namespace(saved));
         let entry = entry(&plan.volumes, there, name(saved))?;
         let live = find(&target.claims, there, name(saved));
-        let is_created = live.is_none() && spec.standby == Some(Part::Data);
-        (is_created || entry.state.is_carried()).then_some(Binding {
+        let binding = Binding {
             spec,
             plan,
             target,
             entry,
             saved,
             live,
-        })
+        };
+        let is_data = spec.standby == Some(Part::Data);
+        (entry.state.is_carried() || (is_data && (live.is_none() || binding.is_copy())))
+            .then_some(binding)
     });
     all.collect()
 }
 
-/// Whether a PVC has yet to bind, so that the target's PVs must be listed.
-pub fn has_unbound(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> bool {
-    (bindings(spec, plan, target).iter()).any(|it| it.bound().is_none())
+/// The PVCs that must be bound before anything is written, and are not.
+pub(super) fn unbound<'a>(
+    spec: &'a AppRestoreSpec,
+    plan: &'a Plan,
+    target: &'a Target,
+) -> Vec<&'a Entry> {
+    let is_unbound = |binding: &Binding| {
+        let is_used = binding.entry.pod.is_some() && binding.source().is_some();
+        (binding.entry.state.is_carried() || (binding.is_copy() && is_used))
+            && binding.live.is_none_or(|live| phase(live) != "Bound")
+    };
+    let all = bindings(spec, plan, target).into_iter();
+    all.filter(is_unbound).map(|it| it.entry).collect()
 }
 
-/// The PVs to read where they are not listed. There are none for dynamically provisioned disks.
+/// Whether a PVC has yet to bind, or to be compared with the target's other PVs.
+pub fn needs_all_volumes(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> bool {
+    (bindings(spec, plan, target).iter()).any(|it| it.bound().and_then(proved_volume).is_none())
+}
+
+/// The PVs to read where they are not listed: those of the PVCs that are written to, or that become a standby.
 pub fn volumes_to_read(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for binding in bindings(spec, plan, target) {
-        if binding.bound().is_some_and(|it| binding.has_own_disk(it)) {
-            continue;
-        }
         names.extend(binding.bound().map(|it| it.spec.volume_name.clone()));
         names.extend(binding.named().map(String::from));
+    }
+    for claim in &target.claims {
+        let is_listed = entry(&plan.volumes, namespace(claim), name(claim)).is_some();
+        let may_be_demoted = Mark::read(claim).map_or(is_listed, |it| it.role == Role::Primary);
+        if spec.standby == Some(Part::Data) && may_be_demoted && phase(claim) == "Bound" {
+            names.insert(claim.spec.volume_name.clone());
+        }
     }
     names
 }
 
-/// The rules that bind the new PVCs, or why a volume is not known to be the intended one.
-pub(super) fn rules(
-    observed: &Observed,
-    plan: &Plan,
-    target: &Target,
-) -> Result<Vec<ResourceModifierRule>, Fault> {
+/// What a restore does to the target's PVCs.
+#[derive(Debug)]
+pub(super) struct Claims {
+    /// The rules that bind and mark the new ones.
+    pub rules: Vec<ResourceModifierRule>,
+    /// The writes to those that exist, just before the data is restored.
+    pub steps: Vec<Step>,
+}
+
+/// Refuses unless each PVC that is written to is the restore's own, and has or will get its own volume.
+pub(super) fn judge(observed: &Observed, plan: &Plan, target: &Target) -> Result<Claims, Fault> {
     // Velero takes one ConfigMap of modifiers.
     let may_modify = observed.resource_modifier.is_none();
-    let mut rules = Vec::new();
-    for binding in bindings(&observed.restore.spec, plan, target) {
+    let mut claims = Claims {
+        rules: Vec::new(),
+        steps: Vec::new(),
+    };
+    if may_modify {
+        claims.rules.extend(mark_rule(observed, plan));
+    }
+    let all = bindings(&observed.restore.spec, plan, target);
+    for binding in &all {
         binding.check_engine()?;
-        if let Some(live) = binding.bound() {
-            binding.check_bound(live)?;
+        if let Some(live) = binding.live {
+            claims.steps.extend(binding.prove(observed, live)?);
+        }
+        if binding.bound().is_some() {
             continue;
         }
         let may_patch = may_modify && binding.live.is_none();
         let patches = binding.choose(may_patch)?;
         if may_patch && !patches.is_empty() {
-            rules.push(only_for(binding.saved, rule(CLAIM.plural, patches)));
+            let rule = only_for(binding.saved, rule(CLAIM.plural, patches));
+            claims.rules.push(rule);
         }
     }
-    Ok(rules)
+    for claim in &target.claims {
+        if !all.iter().any(|binding| binding.live == Some(claim)) {
+            claims.steps.extend(demotion(observed, target, claim));
+        }
+    }
+    Ok(claims)
 }
 
-fn is_static(volume: &Value) -> bool {
-    annotation(volume, "pv.kubernetes.io/provisioned-by").is_empty()
+/// The rule under which a new PVC has the mark of the restore's instance, if any, and none of the source's.
+fn mark_rule(observed: &Observed, plan: &Plan) -> Option<ResourceModifierRule> {
+    let mut patches = Vec::new();
+    for key in mark::ANNOTATIONS
+        .into_iter()
+        .chain([INTENDED_VOLUME, FORMER_OWNER])
+    {
+        if (plan.contents.of(CLAIM).iter()).any(|saved| !annotation(saved, key).is_empty()) {
+            patches.push(JsonPatch {
+                operation: "remove".into(),
+                value: None,
+                ..annotate(key, "")
+            });
+        }
+    }
+    if observed.record.is_some() {
+        let mark = Mark {
+            owner: proof::owner(observed),
+            role: Role::Standby,
+            volume: None,
+        };
+        patches.extend((mark.annotations().iter()).map(|(key, value)| annotate(key, value)));
+    }
+    (!patches.is_empty()).then(|| rule(CLAIM.plural, patches))
 }
 
-/// Provisioners name a volume after the UID of its PVC, with a prefix of their choice.
-fn is_provisioned_for(claim: &Claim) -> bool {
-    !uid(claim).is_empty() && claim.spec.volume_name.ends_with(uid(claim))
+/// Makes a PVC a standby although this backup has no data for it. The proof may be gone when a later one has.
+fn demotion(observed: &Observed, target: &Target, claim: &Claim) -> Option<Step> {
+    observed.record.as_ref()?;
+    let proof = proof::proof(observed, target, claim);
+    if proof != Proof::ClaimAndVolume || protector(claim).is_some() {
+        return None;
+    }
+    let mark = Mark {
+        owner: proof::owner(observed),
+        role: Role::Standby,
+        volume: find(&target.volumes, "", &claim.spec.volume_name).map(uid),
+    };
+    Some(Step::MarkClaim(ClaimPatch::new(claim, mark.patch(claim)?)))
 }
 
-fn is_available(volume: &Value) -> bool {
-    volume["spec"]["claimRef"].is_null() && !is_deleted(volume)
+/// The UID of the PV that an earlier restore has proved.
+fn proved_volume(claim: &Claim) -> Option<&str> {
+    Mark::read(claim)?.volume
 }
 
-fn bind_to(volume: &Value) -> Vec<JsonPatch> {
-    let class = json!(text(&volume["spec"]["storageClassName"])).to_string();
+fn is_retained(volume: &Volume) -> bool {
+    volume.spec.persistent_volume_reclaim_policy == "Retain"
+}
+
+fn bind_to(volume: &Volume) -> Vec<JsonPatch> {
+    let class = json!(volume.spec.storage_class_name).to_string();
     vec![
         patch("add", VOLUME_NAME, name(volume)),
         patch("add", "/spec/storageClassName", &class),
@@ -126,12 +208,12 @@ impl<'a> Binding<'a> {
         self.live.filter(|it| !it.spec.volume_name.is_empty())
     }
 
-    fn sources(&self) -> &'a [Value] {
-        self.plan.contents.of(PERSISTENT_VOLUME)
+    fn sources(&self) -> &'a [Volume] {
+        &self.plan.sources
     }
 
     /// Its PV in the backup.
-    fn source(&self) -> Option<&'a Value> {
+    fn source(&self) -> Option<&'a Volume> {
         find(self.sources(), "", text(&self.saved["spec"]["volumeName"]))
     }
 
@@ -155,10 +237,6 @@ impl<'a> Binding<'a> {
         self.entry.state.is_carried() || self.is_copy()
     }
 
-    fn has_own_disk(&self, live: &Claim) -> bool {
-        is_provisioned_for(live) && !self.source().is_some_and(storage::is_share)
-    }
-
     /// The PV that the user has named for it, in a rule or in the PVC. A name that Kubernetes or an earlier restore chose
     /// means nothing on another cluster.
     fn named(&self) -> Option<&'a str> {
@@ -166,7 +244,7 @@ impl<'a> Binding<'a> {
         if let Some(named) = by_rule.and_then(|patch| patch.value.as_deref()) {
             return Some(named.trim_matches('"')).filter(|it| !it.is_empty());
         }
-        let source = self.source().filter(|it| is_static(it))?;
+        let source = self.source().filter(|it| it.is_static())?;
         let is_chosen = ["pv.kubernetes.io/bound-by-controller", INTENDED_VOLUME]
             .iter()
             .any(|key| !annotation(self.saved, key).is_empty());
@@ -174,17 +252,14 @@ impl<'a> Binding<'a> {
     }
 
     /// That PV, if this PVC could bind it.
-    fn named_volume(&self) -> Option<&'a Value> {
+    fn named_volume(&self) -> Option<&'a Volume> {
         let volume = find(&self.target.volumes, "", self.named()?)?;
-        (is_available(volume) || self.is_reserved(volume)).then_some(volume)
+        (volume.is_available() || self.is_reserved(volume)).then_some(volume)
     }
 
-    fn is_reserved(&self, volume: &Value) -> bool {
-        let claim = &volume["spec"]["claimRef"];
-        claim["namespace"] == self.entry.namespace
-            && claim["name"] == self.entry.pvc
-            && ["", self.live.map_or("", uid)].contains(&text(&claim["uid"]))
-            && !is_deleted(volume)
+    fn is_reserved(&self, volume: &Volume) -> bool {
+        volume.is_reserved_for(&self.entry.namespace, &self.entry.pvc)
+            || self.live.is_some_and(|live| volume.is_held_by(live))
     }
 
     fn fault(&self, reason: &'static str, why: &str) -> Fault {
@@ -193,9 +268,9 @@ impl<'a> Binding<'a> {
 
     /// Two engines would overwrite each other's replica, and each could start the workload on another cluster.
     fn check_engine(&self) -> Result<(), Fault> {
-        let mut engine = self.live.and_then(|it| other_engine(it));
+        let mut engine = self.live.and_then(|it| protector(it));
         if self.spec.standby.is_some() && !self.is_in_place() {
-            engine = engine.or(other_engine(self.saved));
+            engine = engine.or(protector(self.saved));
         } else if self.spec.standby.is_none() && self.is_in_place() {
             return Ok(());
         }
@@ -206,11 +281,11 @@ impl<'a> Binding<'a> {
     }
 
     /// `what` names the volume.
-    fn check_storage(&self, volume: &Value, what: &str) -> Result<(), Fault> {
+    fn check_storage(&self, volume: &Volume, what: &str) -> Result<(), Fault> {
         if self.is_in_place() || !self.is_written() {
             return Ok(());
         }
-        let is_shared = |it: &&Value| storage::overlaps(it, volume, self.is_on_source_cluster());
+        let is_shared = |it: &&Volume| address::overlaps(it, volume, self.is_on_source_cluster());
         let Some(source) = self.sources().iter().find(is_shared) else {
             return Ok(());
         };
@@ -221,64 +296,100 @@ impl<'a> Binding<'a> {
         Err(self.fault(reason::TARGET_IN_USE, &why))
     }
 
-    /// A PVC that the user or an earlier release has bound is adopted, unless there is evidence against its volume.
-    fn check_bound(&self, live: &Claim) -> Result<(), Fault> {
+    /// Refuses a PVC or a volume that is not shown to be the restore's own. Returns the steps that record the proof.
+    fn prove(&self, observed: &Observed, live: &Claim) -> Result<Vec<Step>, Fault> {
         let bound = live.spec.volume_name.as_str();
-        if self.has_own_disk(live) {
-            return Ok(());
+        let volume = find(&self.target.volumes, "", bound);
+        let mut proof = proof::proof(observed, self.target, live);
+        // A restore by hand to where its backup was taken has no other purpose than to overwrite that PVC.
+        if observed.record.is_none() && self.is_in_place() && proof == Proof::None {
+            proof = Proof::Claim;
         }
-        let Some(volume) = find(&self.target.volumes, "", bound) else {
-            let why =
-                format!("names PV {bound}, which does not exist. Create the PV, or delete the PVC");
-            return Err(self.fault(reason::TARGET_PVC_NOT_READY, &why));
+        let owner = proof::owner(observed);
+        let mut claim = proof::marked(live, owner, proof);
+        if self.spec.standby.is_none() && self.is_in_place() {
+            // As in `check_engine`: such a restore belongs to no engine.
+            claim.metadata.labels = None;
+        }
+        let is_volume_intended = proof == Proof::ClaimAndVolume
+            || annotation(live, INTENDED_VOLUME) == bound
+            || if self.is_in_place() {
+                volume.is_some_and(|volume| self.is_source(volume))
+            } else {
+                self.named() == Some(bound)
+            };
+        let write = Write {
+            owner,
+            claim: &claim,
+            volume,
+            is_volume_intended,
+            production: if self.is_in_place() {
+                &[]
+            } else {
+                self.sources()
+            },
+            is_same_cluster: self.is_on_source_cluster(),
         };
-        self.check_storage(volume, &format!("PV {bound}"))?;
-        let intended = annotation(live, INTENDED_VOLUME);
-        if intended == bound || is_provisioned_for(live) {
-            return Ok(());
-        }
-        let is_restored = !label(live, velero::BACKUP_NAME).is_empty();
-        let is_new = !is_static(volume) && creation_time(volume) >= creation_time(live);
-        let evidence = if self.is_in_place() {
-            if is_new || self.is_source(volume) {
-                return Ok(());
+        let (mark, volume) = match (mark::may_write(&write), volume) {
+            (Ok(mark), Some(volume)) => (mark, volume),
+            (Err(Refusal::Unbound), None) if !bound.is_empty() && self.entry.state.is_carried() => {
+                let why = format!(
+                    "names PV {bound}, which does not exist. Create the PV, or delete the PVC"
+                );
+                return Err(self.fault(reason::TARGET_PVC_NOT_READY, &why));
             }
-            "the backup was taken of other storage".into()
-        } else if intended == PROVISIONED && !is_new {
-            "it was meant to get a new volume".into()
-        } else if !["", PROVISIONED].contains(&intended) {
-            format!("it was meant to get PV {intended}")
-        } else if is_restored
-            && let Some(named) = self.named_volume().filter(|it| name(*it) != bound)
-        {
-            format!("PV {} was prepared for it", name(named))
-        } else {
-            return Ok(());
+            (Err(Refusal::Unbound), _) if phase(live) != "Bound" => return Ok(Vec::new()),
+            (judged, _) => {
+                return Err(self.refusal(&judged.err().unwrap_or(Refusal::Unbound), live));
+            }
         };
-        let accept = format!(
-            "annotate --overwrite pvc {} {INTENDED_VOLUME}={bound}",
-            name(live)
-        );
-        let why = format!(
-            "is bound to PV {bound}, but {evidence}. Bind it to its own volume. Only if all files in {bound} may be erased, accept it ({})",
-            words::kubectl(&self.spec.cluster, namespace(live), &accept)
-        );
-        Err(self.fault(reason::TARGET_IN_USE, &why))
+        let is_new = proof != Proof::ClaimAndVolume && proved_volume(live) != mark.volume;
+        if is_new {
+            self.check_neighbors(volume, &format!("PV {bound}"))?;
+        }
+        if observed.record.is_none() {
+            return Ok(Vec::new());
+        }
+        let mut steps = Vec::new();
+        // Velero copies the source's policy only to a PV that is bound when the Restore of its PVC ends.
+        if is_new
+            && label(live, velero::RESTORE_NAME) == binder::name(name(&observed.restore.metadata))
+            && volume.is_provisioned_for(live)
+            && self.source().is_some_and(is_retained)
+            && !is_retained(volume)
+        {
+            steps.push(Step::RetainVolume(bound.into()));
+        }
+        let patch = mark.patch(live).map(|patch| ClaimPatch::new(live, patch));
+        steps.extend(patch.map(Step::MarkClaim));
+        Ok(steps)
+    }
+
+    fn refusal(&self, refusal: &Refusal, live: &Claim) -> Fault {
+        let problem = refusal.problem("", &self.spec.cluster, live);
+        let advice = problem.advice.unwrap_or_default();
+        Fault {
+            command: problem.command,
+            ..Fault::new(
+                reason::TARGET_IN_USE,
+                format!("{}. {advice}", problem.cause).trim_end(),
+            )
+        }
     }
 
     /// Whether a PV of the source's cluster is the one that was backed up, even if its object was recreated.
-    fn is_source(&self, volume: &Value) -> bool {
+    fn is_source(&self, volume: &Volume) -> bool {
         self.source().is_none_or(|source| {
             (!uid(source).is_empty() && uid(source) == uid(volume))
-                || (storage::contains(source, volume, true)
-                    && storage::contains(volume, source, true))
+                || (address::contains(source, volume, true)
+                    && address::contains(volume, source, true))
         })
     }
 
     /// The patches for a PVC that has no volume yet. Without `may_patch`, only a reservation directs its binding.
     fn choose(&self, may_patch: bool) -> Result<Vec<JsonPatch>, Fault> {
         let reserved = self.target.volumes.iter().find(|it| self.is_reserved(it));
-        let is_usable = |it: &&Value| may_patch && (!self.is_in_place() || self.is_source(it));
+        let is_usable = |it: &&Volume| may_patch && (!self.is_in_place() || self.is_source(it));
         if let Some(volume) = reserved.or(self.named_volume().filter(is_usable)) {
             let what = format!("PV {}", name(volume));
             self.check_storage(volume, &what)?;
@@ -291,39 +402,34 @@ impl<'a> Binding<'a> {
             }
             return Ok(patches);
         }
-        let mut patches = Vec::new();
-        match self.restored_source() {
-            Some(source) if is_static(source) => patches = bind_to(source),
-            Some(_) => {}
-            None => self.check_provisioning()?,
+        if let Some(source) = self.restored_source() {
+            return Ok(bind_to(source));
         }
-        if self.spec.standby.is_some() {
-            patches.push(annotate(INTENDED_VOLUME, PROVISIONED));
-        }
-        Ok(patches)
+        self.check_provisioning()?;
+        Ok(Vec::new())
     }
 
     /// Velero restores a retained PV without data as it is. That suits a share which both clusters mount and no sync copies.
-    fn restored_source(&self) -> Option<&'a Value> {
+    fn restored_source(&self) -> Option<&'a Volume> {
         let source = self.source()?;
         let is_restored = !self.is_written()
             && self.spec.template.include_cluster_resources != Some(false)
-            && source["spec"]["persistentVolumeReclaimPolicy"] != "Delete"
+            && source.spec.persistent_volume_reclaim_policy != "Delete"
             && find(&self.target.volumes, "", name(source)).is_none();
-        (is_restored && self.class() == text(&source["spec"]["storageClassName"])).then_some(source)
+        (is_restored && self.class() == source.spec.storage_class_name).then_some(source)
     }
 
     /// Pruning a volume would erase another PV inside it. A drill must not write into one either.
-    fn check_neighbors(&self, volume: &Value, what: &str) -> Result<(), Fault> {
+    fn check_neighbors(&self, volume: &Volume, what: &str) -> Result<(), Fault> {
         // A PVC without data in this backup may have some in the next.
         let stays_unwritten = !self.is_written() && self.entry.state == VolumeState::Excluded;
         if stays_unwritten || (self.is_in_place() && self.is_source(volume)) {
             return Ok(());
         }
-        let is_hit = |other: &&Value| {
+        let is_hit = |other: &&Volume| {
             name(*other) != name(volume)
-                && (storage::contains(volume, other, true)
-                    || (self.is_copy() && storage::contains(other, volume, true)))
+                && (address::contains(volume, other, true)
+                    || (self.is_copy() && address::contains(other, volume, true)))
                 && !self.shares_on_source(other)
         };
         let Some(other) = self.target.volumes.iter().find(is_hit) else {
@@ -337,17 +443,16 @@ impl<'a> Binding<'a> {
     }
 
     /// Whether another PV of the target stands for one with which this PVC shares its storage on the source too.
-    fn shares_on_source(&self, other: &Value) -> bool {
-        let user = &other["spec"]["claimRef"];
+    fn shares_on_source(&self, other: &Volume) -> bool {
+        let user = &other.spec.claim_ref;
         let counterpart = self.sources().iter().find(|source| {
-            if user.is_null() {
+            if user.name.is_empty() {
                 return !self.is_copy() && name(*source) == name(other);
             }
-            let claim = &source["spec"]["claimRef"];
-            user["name"] == claim["name"]
-                && user["namespace"] == mapped(&self.spec.template, text(&claim["namespace"]))
+            let claim = &source.spec.claim_ref;
+            user.names(mapped(&self.spec.template, &claim.namespace), &claim.name)
         });
-        (counterpart.zip(self.source())).is_some_and(|(it, own)| storage::overlaps(it, own, true))
+        (counterpart.zip(self.source())).is_some_and(|(it, own)| address::overlaps(it, own, true))
     }
 
     /// The name of its StorageClass on the target.
@@ -363,13 +468,13 @@ impl<'a> Binding<'a> {
     }
 
     /// Whether Kubernetes could bind it to this PV. It prefers that to provisioning a volume.
-    fn could_bind(&self, volume: &Value) -> bool {
-        let (asked, has) = (&self.saved["spec"], &volume["spec"]);
-        let size = |it: &Value| quantity::bytes(text(&it["storage"]));
-        let fits = size(&has["capacity"]) >= size(&asked["resources"]["requests"])
-            && (has["volumeMode"] == "Block") == (asked["volumeMode"] == "Block")
+    fn could_bind(&self, volume: &Volume) -> bool {
+        let (asked, has) = (&self.saved["spec"], &volume.spec);
+        let size = quantity::bytes(text(&asked["resources"]["requests"]["storage"]));
+        let fits = Some(volume.bytes()) >= size
+            && (has.volume_mode == "Block") == (asked["volumeMode"] == "Block")
             && items(&asked["accessModes"])
-                .all(|mode| items(&has["accessModes"]).any(|it| it == mode))
+                .all(|mode| has.access_modes.iter().any(|it| mode == it))
             && Deserialize::deserialize(&asked["selector"])
                 .ok()
                 .is_none_or(|it| matches(&it, volume));
@@ -378,9 +483,7 @@ impl<'a> Binding<'a> {
             || ["/spec/resources", "/spec/accessModes", "/spec/selector"]
                 .iter()
                 .any(|path| last_patch(self.spec, CLAIM.plural, self.saved, path).is_some());
-        is_available(volume)
-            && text(&has["storageClassName"]) == self.class()
-            && (fits || may_differ)
+        volume.is_available() && has.storage_class_name == self.class() && (fits || may_differ)
     }
 
     /// Checks that a PVC for which nothing is prepared gets a new volume.
@@ -392,7 +495,7 @@ impl<'a> Binding<'a> {
             // A class that the source provisions from may just not be installed yet. Its pending PVC reports that.
             None => self
                 .source()
-                .is_some_and(|it| is_static(it) || self.class().is_empty()),
+                .is_some_and(|it| it.is_static() || self.class().is_empty()),
         };
         let why = if let Some(other) = self.target.volumes.iter().find(|it| self.could_bind(it)) {
             self.check_storage(other, &format!("PV {}", name(other)))?;
@@ -403,7 +506,7 @@ impl<'a> Binding<'a> {
         } else if cannot_provision && self.is_written() {
             "has no PV that was prepared for it".into()
         } else {
-            if let Some(volume) = class.and_then(|it| storage::predicted(it, there, claim)) {
+            if let Some(volume) = class.and_then(|it| address::predicted(it, there, claim)) {
                 let what = format!("a folder of StorageClass {}", self.class());
                 self.check_storage(&volume, &what)?;
                 self.check_neighbors(&volume, &what)?;

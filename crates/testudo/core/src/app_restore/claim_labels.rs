@@ -23,7 +23,9 @@ impl Pass<'_> {
             let Some(claim) = find(&target.claims, there, name(saved)) else {
                 continue;
             };
-            if last_patch(spec, CLAIM.plural, saved, "/metadata/labels").is_some() {
+            if last_patch(spec, CLAIM.plural, saved, "/metadata/labels").is_some()
+                || self.is_foreign(claim, target)
+            {
                 continue;
             }
             let (wanted, has) = (labels(saved), labels(claim));

@@ -207,6 +207,7 @@ impl Pass<'_> {
             }
             let class = find(&target.storage_classes, "", claim.class());
             if !chosen
+                && !self.is_foreign(claim, target)
                 && is_less(claim.request())
                 && class.is_some_and(|class| class["allowVolumeExpansion"] == true)
             {

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use farshore_common::object::{is_deleted, name, path, phase, uid};
+use farshore_common::object::{is_deleted, label, name, path, phase, uid};
+use farshore_common::projection::Pod;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{RestorePhase, reason};
-use farshore_testudo_api::velero::{COMPLETED, has_ended};
+use farshore_testudo_api::velero::{COMPLETED, RESTORE_NAME, has_ended};
 use serde_json::Value;
 
-use super::{Pass, Step, Target, import, is_active, is_queued, queue};
+use super::{Pass, Step, Target, binder, import, is_active, is_queued, queue};
 use crate::app_backup::volumes;
 
 /// How long the clean-up may delay the end. It goes on afterwards.
@@ -28,6 +29,9 @@ impl Pass<'_> {
         let outcome = self.out.status.outcome.unwrap_or(RestorePhase::Failed);
         if left.is_empty() {
             (self.out.status.outcome, self.out.requeue) = (None, None);
+            if (observed.target.iter()).any(|target| target.binder.is_some()) {
+                self.out.steps.push(Step::DeleteBinder);
+            }
             let backup = observed.target.iter().find_map(|t| t.backup.as_ref());
             if backup.is_some_and(import::is_held) {
                 self.out.steps.push(Step::ReleaseBackup);
@@ -70,6 +74,14 @@ impl Pass<'_> {
     fn clean(&mut self, target: &Target) -> Vec<String> {
         self.note_writes(target);
         let mut left = Vec::new();
+        if let Some(binder) = &target.binder
+            && (is_queued(binder) || is_active(binder))
+        {
+            left.push(format!("Velero Restore {} is still running", name(binder)));
+            if is_queued(binder) && !is_deleted(binder) {
+                self.out.steps.push(Step::DeleteBinder);
+            }
+        }
         if let Some(restore) = target
             .restore
             .as_ref()
@@ -141,9 +153,10 @@ impl Pass<'_> {
                 || (status["startTimestamp"].is_string()
                     && (phase(copy) != "Canceled" || status["acceptedTimestamp"].is_string()))
         };
-        // The pod alone empties a volume.
-        let empties =
-            self.carried().any(|v| v.bytes == 0) && target.pods.iter().any(|pod| self.owns(pod));
+        // The pod alone empties a volume, unless it is the binder's.
+        let binder = binder::name(self.name());
+        let prunes = |pod: &Pod| self.owns(pod) && label(pod, RESTORE_NAME) != binder;
+        let empties = self.carried().any(|v| v.bytes == 0) && target.pods.iter().any(prunes);
         if empties || target.volume_restores.iter().any(began) {
             self.assume_written();
         }

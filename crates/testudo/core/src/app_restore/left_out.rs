@@ -13,6 +13,7 @@ use farshore_testudo_api::velero::RestoreSpec;
 use super::plan::{Contents, fits, is_drill, takes_resource};
 use crate::application::FurtherKinds;
 use crate::kinds::{AUTOSCALER, group_resource};
+use crate::other_engines::protector;
 use crate::selectors::require_in_restore;
 use crate::served::Table;
 
@@ -42,16 +43,6 @@ const PARTLY_DERIVED: [&str; 4] = [
 
 /// The label of the autoscalers that KEDA creates. Its webhook refuses a ScaledObject whose autoscaler has lost its owner.
 const OF_KEDA: (&str, &str) = ("app.kubernetes.io/managed-by", "keda-operator");
-
-/// The other engine that protects a PVC or a VM. The labels are spelled out because no engine depends on another.
-pub(super) fn other_engine(object: &dyn Object) -> Option<&'static str> {
-    let engines = [
-        ("Site Recovery", "siterecovery.trilio.io/protection-request"),
-        ("Ramen", "ramendr.openshift.io/owner-name"),
-    ];
-    let found = (engines.into_iter()).find(|(_, key)| !label(object, key).is_empty());
-    found.map(|(engine, _)| engine)
-}
 
 /// Whether a resource is restored only if `holdKinds` keeps it stopped.
 pub(crate) fn could_run_twice(resource: &str) -> bool {
@@ -93,7 +84,7 @@ pub(super) fn narrow(
         let mut objects =
             (contents.resource(resource).iter()).filter(|it| takes_resource(&asked, resource, it));
         let kind = (kinds.usable.iter()).find(|it| group_resource(it.api()) == resource);
-        kind.is_some_and(|kind| objects.all(|it| kind.holds(it) && other_engine(it).is_none()))
+        kind.is_some_and(|kind| objects.all(|it| kind.holds(it) && protector(it).is_none()))
     };
     let (mut twice, mut deployers, mut records) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (resource, objects) in &contents.others {

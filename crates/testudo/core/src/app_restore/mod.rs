@@ -1,10 +1,11 @@
 //! AppRestore: a Velero Restore whose result is verified.
 //!
 //! The [`Plan`] says what the stored backup holds. `prepare` waits until Velero on the target knows all of it and nothing
-//! there is in the way; `verify` compares each volume with the plan; `finish` stops Velero and removes the trafficless
+//! there is in the way; `binder` and `binding` prove each volume before it is written; `verify` compares each volume with the plan; `finish` stops Velero and removes the trafficless
 //! pods before the outcome becomes the phase.
 
 mod batch;
+pub mod binder;
 pub mod binding;
 mod claim_labels;
 pub mod clones;
@@ -18,16 +19,17 @@ pub mod import;
 mod in_use;
 pub(crate) mod left_out;
 mod monitor;
+mod other_engines;
 pub mod placement;
 mod plan;
 mod prepare;
+mod proof;
 pub mod prune;
 pub mod queue;
 pub mod recreate;
 mod redirect;
 pub(crate) mod scan;
 pub mod skeleton;
-mod storage;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -38,6 +40,7 @@ use std::time::Duration;
 
 use farshore_common::progress::Timeout;
 use farshore_common::projection::{Claim, Node, Pod};
+use farshore_common::storage::Volume;
 use farshore_common::{meta, words};
 use farshore_testudo_api::extension::RestoreStatusExtension;
 use farshore_velero::errors;
@@ -53,6 +56,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub(crate) use plan::fits;
 pub(crate) use plan::takes_kind;
 pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
+pub use proof::Record;
 use serde_json::Value;
 
 use super::copies::Backlog;
@@ -60,6 +64,7 @@ use super::kinds::Kind;
 use super::readiness::{Fault, unavailable};
 use super::settings::Settings;
 use crate::application::{FurtherKinds, TrafficlessPod};
+use crate::claim_marks::ClaimPatch;
 use crate::served::{Served, Table};
 
 /// The shortest and the longest time between looks while pods are waited for, which wake nobody.
@@ -84,6 +89,8 @@ pub struct Observed {
     pub velero_namespace: String,
     /// `spec.template.resourceModifier`. Read with the plan.
     pub resource_modifier: Option<Value>,
+    /// What its DataSync has recorded, if it has one. Read with the plan.
+    pub record: Option<Record>,
 }
 
 /// The cluster that is restored on. Read in the order of the fields, so that what an ended Restore made is seen.
@@ -91,6 +98,8 @@ pub struct Observed {
 pub struct Target {
     /// The Velero Restore of this name.
     pub restore: Option<Value>,
+    /// The Velero Restore that binds its new PVCs. Read before the other exists, and in the clean-up.
+    pub binder: Option<Value>,
     /// Its PodVolumeRestores.
     pub volume_restores: Vec<Value>,
     /// Its DataDownloads, if the backup is from Velero's data mover.
@@ -121,9 +130,9 @@ pub struct Target {
     pub owners: BTreeMap<String, Vec<Value>>,
     /// What earlier runs of the ResourceSync may have given an owner, as `resource/namespace/name`.
     pub linked: BTreeSet<String>,
-    /// All PersistentVolumes if [`binding::has_unbound`], else those of [`binding::volumes_to_read`] and
+    /// All PersistentVolumes if [`binding::needs_all_volumes`], else those of [`binding::volumes_to_read`] and
     /// [`placement::volumes_to_read`].
-    pub volumes: Vec<Value>,
+    pub volumes: Vec<Volume>,
     /// Whether the credential may not list them, as that of release 0.1.0.
     pub volume_list_forbidden: bool,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
@@ -167,6 +176,12 @@ pub enum Step {
     CreateRestore(Value),
     /// Deletes it.
     DeleteRestore,
+    /// Deletes the [`binder`] and its modifiers.
+    DeleteBinder,
+    /// Marks a PVC. The restore does not go on if that is refused.
+    MarkClaim(ClaimPatch),
+    /// Gives the PV of this name the reclaim policy `Retain`. The restore goes on if that is refused.
+    RetainVolume(String),
     /// Deletes the target's Backup object, not the backup: Velero then reads it from the store again.
     ForgetBackup,
     /// Creates the Backup unless it exists, and these of its PodVolumeBackups.
@@ -425,9 +440,10 @@ impl<'a> Pass<'a> {
             format!("Restore of backup {backup} on {cluster} {state}"),
             fault.cause,
         );
-        match problem.command {
-            Some(_) => problem,
-            None => problem.run(self.command(fault.reason)),
+        match (fault.command, &problem.command) {
+            (Some(command), _) => problem.run(command),
+            (None, Some(_)) => problem,
+            (None, None) => problem.run(self.command(fault.reason)),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Follows a running Velero Restore to its outcome.
 
-use farshore_common::object::{name, phase};
+use farshore_common::object::{creation_time, find, label, name, phase};
 use farshore_common::progress::Progress;
 use farshore_common::{Seen, words};
 use farshore_testudo_api::app_restore::{
@@ -50,6 +50,7 @@ impl Pass<'_> {
             .standby
             .and_then(|_| self.in_use(target))
             .or_else(|| self.terminating(target))
+            .or_else(|| self.replaced(restore, target))
         {
             return self.fail(fault);
         }
@@ -104,6 +105,19 @@ impl Pass<'_> {
             self.poll_pods();
         }
         self.wait(fault, self.last_progress(), max_wait);
+    }
+
+    /// A Restore can wait long in Velero's queue, and would write to whichever PVC has the name by then.
+    fn replaced(&self, restore: &Value, target: &Target) -> Option<Fault> {
+        let requested = creation_time(restore)?;
+        self.carried().find_map(|volume| {
+            let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
+            let is_replaced = self.is_data()
+                && creation_time(claim) > Some(requested)
+                && label(claim, velero::RESTORE_NAME) != name(restore);
+            let why = format!("{} was recreated during the restore", claim_name(volume));
+            is_replaced.then(|| Fault::new(reason::TARGET_IN_USE, why))
+        })
     }
 
     fn bytes_done(&self) -> i64 {

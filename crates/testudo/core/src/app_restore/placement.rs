@@ -9,7 +9,6 @@ use farshore_common::object::{
     self, annotation, find, is_owned_by, items, label, name, namespace, phase, text,
 };
 use farshore_common::projection::{Node, PodSpec};
-use farshore_common::scheduling;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, reason};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -62,7 +61,8 @@ pub(super) fn carriers<'a>(
         let restrictions: Vec<_> = (claims.iter())
             .filter_map(|claim| find(&target.claims, there, claim))
             .filter_map(|live| find(&target.volumes, "", &live.spec.volume_name))
-            .filter_map(scheduling::volume_affinity)
+            .filter_map(|volume| volume.spec.node_affinity.required.as_ref())
+            .map(|required| &required.node_selector_terms)
             .collect();
         let reaches = |node: &&Node| restrictions.iter().all(|terms| node.matches(terms));
         let workload = target.workloads.iter().find(|(kind, workload)| {
@@ -273,6 +273,11 @@ impl<'a> Placements<'a> {
         found.map(|(_, spec)| spec)
     }
 
+    /// Whether a PVC binds where its pod runs.
+    pub(super) fn bind_volumes(&self) -> bool {
+        self.carriers.iter().any(|(_, spec)| spec.is_some())
+    }
+
     /// The fields of a pod's spec that place it.
     pub(super) fn spec(&self, pod: &Value) -> Option<Value> {
         self.find(pod)?.clone()
@@ -280,7 +285,7 @@ impl<'a> Placements<'a> {
 
     /// The labels by which others keep their distance from a pod.
     pub(super) fn markers(&self, pod: &Value) -> Map<String, Value> {
-        if self.find(pod).is_none() || self.carriers.iter().all(|(_, spec)| spec.is_none()) {
+        if self.find(pod).is_none() || !self.bind_volumes() {
             return Map::new();
         }
         let own = (self.keys.iter())

@@ -7,14 +7,17 @@ use std::io;
 use farshore_common::object::{
     has_finished, is_deleted, is_owned_by, items, matches, name, namespace, phase, text, volumes_of,
 };
+use farshore_common::storage;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
 use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
 use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
 use farshore_velero::stored::resource_at;
 use regex::Regex;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use super::other_engines::OtherEngines;
 use super::skeleton::{self, WORKLOADS};
 use crate::application::excludes;
 use crate::kinds::{self, Kind, group_resource};
@@ -136,12 +139,16 @@ pub struct Plan {
     pub contents: Contents,
     /// The namespaces on the target.
     pub namespaces: Vec<String>,
+    /// The PersistentVolumes in it.
+    pub(super) sources: Vec<storage::Volume>,
     /// Every PVC.
     pub volumes: Vec<Volume>,
     /// The workloads, as in the status of an AppRestore.
     pub replicas: BTreeMap<String, i32>,
     /// The resources to restore that not every cluster serves, as plural and group.
     pub extensions: BTreeSet<(String, String)>,
+    /// What a restore of data has taken out of [`Self::contents`].
+    pub(super) of_other_engines: OtherEngines,
 }
 
 impl Plan {
@@ -152,8 +159,12 @@ impl Plan {
     }
 
     /// What this restore takes from this backup.
-    pub fn of(spec: &AppRestoreSpec, contents: Contents) -> Self {
+    pub fn of(spec: &AppRestoreSpec, mut contents: Contents) -> Self {
         let template = &spec.template;
+        let mut of_other_engines = OtherEngines::default();
+        if spec.standby == Some(Part::Data) {
+            of_other_engines = OtherEngines::take_from(&mut contents);
+        }
         let claims = contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
         let mut volumes: Vec<Volume> = claims
             // The claim of an ephemeral volume goes with its pod.
@@ -183,10 +194,14 @@ impl Plan {
         .collect();
         Self {
             extensions: extensions(template, &contents),
+            sources: (contents.of(kinds::PERSISTENT_VOLUME).iter())
+                .filter_map(|volume| storage::Volume::deserialize(volume).ok())
+                .collect(),
             contents,
             namespaces: namespaces.into_iter().collect(),
             volumes,
             replicas,
+            of_other_engines,
         }
     }
 }

@@ -12,6 +12,7 @@ use farshore_testudo_api::sync::condition;
 use farshore_testudo_api::{names, velero};
 use serde_json::{Value, json};
 
+use super::binding::Claims;
 use super::controllers::Controllers;
 use super::held::Held;
 use super::placement::{self, Placements};
@@ -104,8 +105,12 @@ impl Pass<'_> {
             &target.further_kinds,
             &target.table,
         );
+        let left_out = left_out.or_else(|| plan.of_other_engines.narrow(&mut narrowed.template));
         let held = Held::new(&narrowed, &plan.contents, &target.further_kinds);
         status.replicas.extend(held.iter().flat_map(Held::replicas));
+        if self.awaits_binder(plan, target) {
+            return Ok(());
+        }
         for pod in &target.pods {
             if self.owns(pod)
                 || target
@@ -122,8 +127,11 @@ impl Pass<'_> {
         {
             return Err(fault);
         }
-        let mut last_rules = match binding::rules(observed, plan, target) {
-            Ok(rules) => rules,
+        let Claims {
+            rules: mut last_rules,
+            steps: marks,
+        } = match binding::judge(observed, plan, target) {
+            Ok(claims) => claims,
             Err(fault) => {
                 // Only the user can resolve this, and the instance reports it once the restore has failed.
                 self.wait(fault, self.since(), IN_USE_LIMIT);
@@ -138,6 +146,9 @@ impl Pass<'_> {
             ));
         }
         self.await_workloads(plan, target)?;
+        if self.needs_binder(plan, target) {
+            return self.request_binder(plan, target, narrowed.template, last_rules);
+        }
         let redirects = Redirects::new(&narrowed, &plan.contents);
         let controllers = Controllers::new(&narrowed, &plan.contents, target);
         last_rules.extend(controllers.rules);
@@ -149,6 +160,7 @@ impl Pass<'_> {
             return Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
         }
         self.delete_outdated(plan, target)?;
+        self.out.steps.extend(marks);
         self.compare(plan, target);
         self.label_claims(plan, target);
         let not_held = |held: &Held| held.not_held(self.cluster(), &observed.velero_namespace);
@@ -208,41 +220,19 @@ impl Pass<'_> {
         rules.extend(last_rules);
         rules.extend(held.into_iter().flat_map(Held::rules));
         if self.is_data() {
-            let run = format!(
-                "/metadata/labels/{}",
-                labels::TRAFFICLESS_RUN.replace('/', "~1")
-            );
-            rules.push(rule(
-                "pods",
-                vec![
-                    patch("add", &run, &names::label(self.name())),
-                    // Else each mount gives every file a new ctime, stale or not.
-                    patch(
-                        "add",
-                        "/spec/securityContext/fsGroupChangePolicy",
-                        "OnRootMismatch",
-                    ),
-                ],
-            ));
+            rules.push(self.own_pods());
+            rules.extend(collected_claims(plan));
         }
-        let claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
-        rules.extend(
-            claims
-                .filter(|claim| self.is_data() && is_owned_by(claim, "Pod"))
-                .map(collected),
-        );
         let placements = Placements::of(&placement::carriers(spec, plan, target));
         let with_prune = |pod: &Value| {
             let there = mapped(&spec.template, namespace(pod));
             let mut volumes = plan.volumes_through(pod, there);
             volumes.retain(|v| v.state == VolumeState::Pending);
             let extra = (self.is_data() && !volumes.is_empty()).then(|| prune::container(&volumes));
-            let has_links = volumes
-                .iter()
-                .any(|v| prune::may_have_links(v, &target.claims));
+            let has_links = (volumes.iter())
+                .any(|v| prune::may_have_links(v, &target.claims) && !self.has_created(v, target));
             let first = (extra.is_some() && has_links).then(|| prune::unlinker(&volumes));
-            let gates = (self.is_data() && restores_nothing(pod, &spec.template, plan))
-                .then(|| json!({"schedulingGates": [{"name": NOTHING_TO_RESTORE}]}));
+            let gates = (self.is_data() && restores_nothing(pod, &spec.template, plan)).then(gated);
             // In a last sync the application is down until the pod has gone. Only a restore hook needs it to keep running.
             let may_end = scan::is_of_last_sync(pod) && spec.template.hooks.is_none();
             BackedUpPod {
@@ -263,6 +253,26 @@ impl Pass<'_> {
         for_velero(&rules, &pods)
     }
 
+    /// The rule that makes the trafficless pods this restore's.
+    pub(super) fn own_pods(&self) -> ResourceModifierRule {
+        let run = format!(
+            "/metadata/labels/{}",
+            labels::TRAFFICLESS_RUN.replace('/', "~1")
+        );
+        rule(
+            "pods",
+            vec![
+                patch("add", &run, &names::label(self.name())),
+                // Else each mount gives every file a new ctime, stale or not.
+                patch(
+                    "add",
+                    "/spec/securityContext/fsGroupChangePolicy",
+                    "OnRootMismatch",
+                ),
+            ],
+        )
+    }
+
     fn request(
         &mut self,
         mut template: velero::RestoreSpec,
@@ -275,7 +285,6 @@ impl Pass<'_> {
         if let Some(held) = held {
             held.narrow(&mut template);
         }
-        template.backup_name = Some(restore.spec.backup_source.clone());
         // Existing manifests have `None`, which Velero rejects.
         template.existing_resource_policy = template
             .existing_resource_policy
@@ -284,12 +293,29 @@ impl Pass<'_> {
             endpoints::narrow(&plan.contents, &mut template);
             self.leave_out_unserved(&mut template);
         }
+        // An update would replace the marks of the PVCs, and would change those of others.
+        if self.observed.record.is_some() {
+            template.existing_resource_policy = Some("none".into());
+        }
+        let modifiers = modifiers.map(|text| (names::modifiers(self.name(), uid), text));
+        self.create_restore(&names::restore(self.name()), template, modifiers);
+    }
+
+    /// `modifiers` are the name and the content of its ConfigMap.
+    pub(super) fn create_restore(
+        &mut self,
+        restore_name: &str,
+        mut template: velero::RestoreSpec,
+        modifiers: Option<(String, String)>,
+    ) {
+        let restore = &self.observed.restore;
+        let uid = restore.metadata.uid.as_deref().unwrap_or_default();
+        template.backup_name = Some(restore.spec.backup_source.clone());
         let mut spec = velero_durations::converted(json!(template));
         if let Some(given) = &self.observed.resource_modifier {
             spec["resourceModifier"] = given.clone();
         }
-        if let Some(modifiers) = modifiers {
-            let name = names::modifiers(self.name(), uid);
+        if let Some((name, modifiers)) = modifiers {
             spec["resourceModifier"] = json!({"kind": "ConfigMap", "name": name});
             let labels = json!({labels::MODIFIERS_UID: uid, labels::MANAGED_BY: MANAGER});
             let map =
@@ -302,7 +328,7 @@ impl Pass<'_> {
             "apiVersion": kinds::RESTORE.api_version,
             "kind": kinds::RESTORE.kind,
             "metadata": {
-                "name": names::restore(self.name()),
+                "name": restore_name,
                 "labels": {labels::APP_RESTORE_NAME: names::label(self.name()), labels::APP_RESTORE_UID: uid},
                 "annotations": {velero::POD_VOLUME_TIMEOUT: format!("{}s", limit.as_secs())},
             },
@@ -312,6 +338,11 @@ impl Pass<'_> {
         self.out.status.message = None;
         self.poll_pods();
     }
+}
+
+/// The fields of the spec of a trafficless pod that has no work to do.
+pub(super) fn gated() -> Value {
+    json!({"schedulingGates": [{"name": NOTHING_TO_RESTORE}]})
 }
 
 /// Whether a pod has no PVC to bind, no files to receive and no hook to run. Velero cannot leave it out of a restore, but it
@@ -330,10 +361,15 @@ fn restores_nothing(pod: &Value, template: &velero::RestoreSpec, plan: &Plan) ->
 
 /// The claim of an ephemeral volume would stay for ever, and keep a pod of that name from starting. With its owner, which
 /// the target does not have, the garbage collector takes it.
-fn collected(claim: &Value) -> ResourceModifierRule {
-    let owners = claim["metadata"]["ownerReferences"].to_string();
-    let patches = vec![patch("add", "/metadata/ownerReferences", &owners)];
-    only_for(claim, rule("persistentvolumeclaims", patches))
+pub(super) fn collected_claims(plan: &Plan) -> impl Iterator<Item = ResourceModifierRule> {
+    let claims = plan.contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
+    claims
+        .filter(|claim| is_owned_by(claim, "Pod"))
+        .map(|claim| {
+            let owners = claim["metadata"]["ownerReferences"].to_string();
+            let patches = vec![patch("add", "/metadata/ownerReferences", &owners)];
+            only_for(claim, rule("persistentvolumeclaims", patches))
+        })
 }
 
 /// Velero can back up the files of a PVC without the PVC. They have no place on the target but an emptyDir.

@@ -205,6 +205,7 @@ mod tests {
     /// One pass. Returns its steps, and leaves the new status in `restore`.
     fn pass(restore: &mut AppRestore, contents: &Contents, target: &Target) -> Vec<Step> {
         let observed = Observed {
+            record: None,
             restore: restore.clone(),
             settings: Default::default(),
             plan: Ok(Some(Plan::of(&restore.spec, contents.clone()))),

@@ -4,13 +4,13 @@
 use farshore_common::isolation::is_writable;
 use farshore_common::object::{find, items, name, namespace, path, text};
 use farshore_common::redirect::{Originals, redirected, strings};
+use farshore_common::storage::address;
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::{Value, json};
 
 use super::plan::{Contents, is_drill, last_patch, only_for, takes_resource};
-use super::storage;
 use crate::kinds::{SERVICE, is_custom};
 use crate::modifiers::system::{patch, rule};
 
@@ -79,7 +79,7 @@ impl Redirects {
             };
             for (index, volume) in items(&pod["volumes"]).enumerate() {
                 let pointer = format!("{template}/volumes/{index}");
-                if !(storage::is_remote(volume) && is_writable(pod, volume))
+                if !(address::is_remote(volume) && is_writable(pod, volume))
                     || last_patch(spec, resource, object, &pointer).is_some()
                 {
                     continue;

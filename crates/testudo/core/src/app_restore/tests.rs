@@ -1,3 +1,4 @@
+use farshore_common::storage::mark::{OVERWRITE, OWNER, ROLE, VOLUME};
 use farshore_testudo_api::app_restore::VolumeState;
 use serde_json::{from_value, json};
 
@@ -32,6 +33,23 @@ fn share() -> Value {
     json!({"metadata": {"name": "pv"}, "spec": {"nfs": {"server": "filer", "path": "/db"}}})
 }
 
+/// The PVC on the target, as an earlier sync has left it.
+fn standby() -> Value {
+    let mut claim = claim("data-db-0");
+    claim["metadata"]["uid"] = json!("c1");
+    claim["metadata"]["annotations"] =
+        json!({OWNER: "testudo/shop", ROLE: "standby", VOLUME: "v1"});
+    claim
+}
+
+/// A PV that is bound to it.
+fn bound(name: &str, path: &str) -> Value {
+    let mut volume = reserved(name, path, "shop");
+    volume["metadata"]["uid"] = json!("v1");
+    volume["spec"]["claimRef"]["uid"] = json!("c1");
+    volume
+}
+
 fn contents() -> Contents {
     let objects = [
         ("pods", vec![pod("db-0", "data-db-0", "Running")]),
@@ -56,11 +74,15 @@ impl RestoreEnv {
             settings: Settings::default(),
             velero_namespace: "velero".into(),
             resource_modifier: None,
+            record: Some(Record {
+                instance: "shop".into(),
+                ..Record::default()
+            }),
             extension: Default::default(),
             target: Ok(Target {
                 volume_backups: vec![copy()],
-                claims: typed([claim("data-db-0")]),
-                volumes: vec![json!({"metadata": {"name": "pv"}})],
+                claims: typed([standby()]),
+                volumes: typed([bound("pv", "/dr")]),
                 ..Target::default()
             }),
         })
@@ -194,7 +216,9 @@ fn nothing_is_restored_into_what_is_in_use() {
         ("has the name", |t| {
             t.pods.push(typed(pod("db-0", "other", "Succeeded")))
         }),
-        ("source's own storage", |t| t.volumes = vec![share()]),
+        ("storage that production uses", |t| {
+            t.volumes = typed([bound("pv", "/db")])
+        }),
         ("StatefulSet shop/db is not stopped", |t| {
             let spec =
                 json!({"replicas": 1, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]});
@@ -410,7 +434,7 @@ fn a_pvc_that_grew_at_the_source_is_named_and_grows_where_its_class_allows() {
         ("2048Mi", true, false, false),
     ] {
         let (mut env, mut backup) = (RestoreEnv::pending(), contents());
-        let sized = |size: &str| json!({"storageClassName": "ssd", "resources": {"requests": {"storage": size}}});
+        let sized = |size: &str| json!({"volumeName": "pv", "storageClassName": "ssd", "resources": {"requests": {"storage": size}}});
         backup.objects.get_mut("persistentvolumeclaims").unwrap()[0]["spec"] = sized("2Gi");
         env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
         let target = env.target();
@@ -438,7 +462,10 @@ fn the_labels_of_a_pvc_follow_and_the_standbys_own_stay() {
     env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
     let standby = &mut env.target().claims[0].metadata;
     standby.labels = typed(json!({"old": "a", "own": "b"}));
-    standby.annotations = typed(json!({record: "old"}));
+    standby
+        .annotations
+        .get_or_insert_default()
+        .insert(record.into(), "old".into());
     let unasked = decide(&env.0, Timestamp::UNIX_EPOCH).steps;
     assert!(
         !unasked
@@ -460,7 +487,8 @@ fn only_what_the_same_sync_restored_is_named_as_stale() {
     let mut env = RestoreEnv::pending();
     env.0.restore.spec.backup_source = "bak-shop-2".into();
     let restored = |(name, backup): (&str, &str)| {
-        let mut claim = claim(name);
+        let mut claim = standby();
+        claim["metadata"]["name"] = json!(name);
         claim["metadata"]["labels"] = json!({velero::BACKUP_NAME: backup});
         claim
     };
@@ -766,9 +794,12 @@ fn binds(restore: &str, target: &Target) -> String {
         _ => {}
     }
     let plan = Plan::of(spec, backup);
-    match binding::rules(&observed, &plan, target) {
-        Ok(rules) if rules.is_empty() => "adopted".into(),
-        Ok(rules) => format!("gets {}", rules[0].patches[0].value.as_ref().unwrap()),
+    observed.record = None;
+    match binding::judge(&observed, &plan, target) {
+        Ok(claims) => match claims.rules.first() {
+            Some(rule) => format!("gets {}", rule.patches[0].value.as_ref().unwrap()),
+            None => "is left to a provisioner".into(),
+        },
         Err(fault) => fault.cause.to_string(),
     }
 }
@@ -797,7 +828,7 @@ fn a_new_claim_binds_only_a_volume_that_was_prepared_for_it() {
         let found = binds(
             restore,
             &Target {
-                volumes,
+                volumes: typed(volumes),
                 ..Target::default()
             },
         );
@@ -815,39 +846,163 @@ fn a_class_that_would_provision_the_folder_of_the_source_is_refused() {
         storage_classes: vec![class],
         ..Target::default()
     };
-    assert_eq!(binds("sync", &target), "gets Provisioned");
+    assert_eq!(binds("sync", &target), "is left to a provisioner");
     target.storage_classes[0]["parameters"]["subDir"] = json!("db");
     assert!(binds("sync", &target).contains("source's own storage"));
 }
 
-#[test]
-fn a_bound_claim_is_adopted_unless_there_is_evidence_against_its_volume() {
-    use farshore_testudo_api::app_restore::INTENDED_VOLUME;
+/// The marks that a restore writes before it creates its Velero Restore, or why it refuses.
+fn outcome(mut env: RestoreEnv) -> String {
+    let steps = env.at(0);
+    if !matches!(steps.last(), Some(Step::CreateRestore(_))) {
+        assert_eq!(steps, []);
+        return env.status().message.clone().unwrap();
+    }
+    let marks = steps.iter().filter_map(|step| match step {
+        Step::MarkClaim(claim) => Some(&claim.patch["metadata"]["annotations"]),
+        _ => None,
+    });
+    let marks = marks.map(|it| format!("{} {} {}", it[OWNER], it[ROLE], it[VOLUME]));
+    format!("restores [{}]", String::from_iter(marks).replace('"', ""))
+}
 
-    for (restore, path, intended, has_named, expected) in [
-        ("sync", "/x", "", false, "adopted"),
-        ("sync", "/x", "", true, "PV pv was prepared for it"),
-        ("sync", "/x", "other", true, "adopted"),
-        ("sync", "/x", "Provisioned", false, "a new volume"),
-        ("sync", "/", "other", false, "source's own storage"),
-        ("point", "/db", "", false, "adopted"),
-        ("point", "/", "", false, "taken of other storage"),
-    ] {
-        let mut live = claim("data-db-0");
-        live["spec"]["volumeName"] = json!("other");
-        live["metadata"]["labels"] = json!({velero::BACKUP_NAME: "b"});
-        live["metadata"]["annotations"] = json!({INTENDED_VOLUME: intended});
-        let mut volumes = vec![reserved("other", path, "shop")];
-        volumes.extend(has_named.then(|| export("pv", "/dr")));
-        let found = binds(
-            restore,
-            &Target {
-                claims: typed([live]),
-                volumes,
-                ..Target::default()
-            },
+#[test]
+fn a_claim_is_written_only_with_its_mark_a_record_of_that_very_claim_or_a_consent() {
+    let marked = |owner: &str, role: &str| json!({OWNER: owner, ROLE: role});
+    let (own, marks) = ("testudo/shop", "restores [testudo/shop standby v1]");
+    // Its annotations, the second at which the DataSync has seen it, and whether an operation has handed it over.
+    #[rustfmt::skip]
+    let cases = [
+        (standby()["metadata"]["annotations"].take(), None, false, "restores []"),
+        (json!({}), None, true, "was not created by Farshore"),
+        (json!({}), Some(100), false, marks),
+        (json!({}), Some(99), false, "farshore.io/overwrite=c1"),
+        (json!({OVERWRITE: "c1"}), None, false, marks),
+        (marked(own, "primary"), Some(100), false, "was last a primary"),
+        (marked(own, "primary"), None, true, marks),
+        (marked("testudo/blog", "primary"), Some(100), true, "belongs to testudo/blog"),
+        (marked(own, "standby"), None, false, "neither provisioned nor prepared"),
+    ];
+    for (annotations, seen, may_demote, expected) in cases {
+        let (mut env, mut backup) = (RestoreEnv::pending(), contents());
+        // The PVC does not name its PV.
+        backup.objects.get_mut("persistentvolumeclaims").unwrap()[0]["metadata"]["annotations"] =
+            json!({"pv.kubernetes.io/bound-by-controller": "yes"});
+        env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+        let claim = &mut env.target().claims[0].metadata;
+        claim.annotations = typed(&annotations);
+        claim.creation_timestamp = typed("1970-01-01T00:01:40Z");
+        let record = env.0.record.as_mut().unwrap();
+        let seen = seen.map(|second| Timestamp::from_second(second).unwrap());
+        record.copied = Vec::from_iter(seen.map(|at| ("shop".into(), "data-db-0".into(), at)));
+        record.may_demote = may_demote;
+        let found = outcome(env);
+        assert!(
+            found.contains(expected),
+            "{annotations}, {expected}: {found}"
         );
-        assert!(found.contains(expected), "{restore}, {expected}: {found}");
+    }
+}
+
+#[test]
+fn a_former_primary_is_demoted_only_after_an_operation_of_an_instance_that_has_synced() {
+    let at = |hour: u8| format!("2027-01-01T0{hour}:00:00Z");
+    for (last_target, unlocked, expected) in [
+        (None, Some(3), false),
+        (Some("west"), None, false),
+        (Some("west"), Some(1), false),
+        (Some("west"), Some(3), true),
+        (Some("east"), Some(3), true),
+    ] {
+        let last = last_target.map(|target| {
+            farshore_testudo_api::sync::Run::new(typed("Manual"), "other", target, typed(at(2)))
+        });
+        let mut sync: farshore_testudo_api::DataSync =
+            typed(json!({"metadata": {}, "spec": {"instance": "shop"}}));
+        sync.status.get_or_insert_default().last_success = last;
+        let spec = json!({"config": "c", "namespaces": ["shop"]});
+        let status = json!({"standbyUnlockTime": unlocked.map(at)});
+        let instance = typed(json!({"metadata": {}, "spec": spec, "status": status}));
+        let record = Record::new(&sync, &instance, None, "west");
+        assert_eq!(record.may_demote, expected, "{last_target:?} {unlocked:?}");
+    }
+}
+
+#[test]
+fn a_new_claim_is_bound_without_files_and_compared_before_its_data_is_restored() {
+    for (path, expected) in [
+        ("/dr", "restores [testudo/shop standby v1]"),
+        ("/db", "storage that production uses"),
+        ("/x", "overlaps PV other"),
+    ] {
+        let mut env = RestoreEnv::pending();
+        let class = json!({"metadata": {"name": "nfs", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}});
+        let target = env.target();
+        (target.claims, target.volumes, target.storage_classes) = (vec![], vec![], vec![class]);
+        let Some(Step::CreateRestore(mut binder)) = env.at(0).pop() else {
+            panic!("{:?}", env.status())
+        };
+        assert_eq!(
+            binder["spec"]["includedResources"],
+            json!(["persistentvolumeclaims"])
+        );
+
+        binder["status"] = json!({"phase": "Completed"});
+        let mut claim = standby();
+        claim["metadata"]["annotations"] = json!({OWNER: "testudo/shop", ROLE: "standby"});
+        (claim["spec"], claim["status"]) = (json!({}), json!({"phase": "Pending"}));
+        (env.target().binder, env.target().claims) = (Some(binder), typed([&claim]));
+        assert_eq!(env.at(0), []);
+
+        (claim["spec"], claim["status"]) =
+            (json!({"volumeName": "pvc-c1"}), json!({"phase": "Bound"}));
+        env.target().claims = typed([claim]);
+        env.target().volumes = typed([bound("pvc-c1", path), export("other", "/x/y")]);
+        let found = outcome(env);
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn a_queued_restore_is_taken_back_when_its_claim_is_replaced() {
+    let mut env = RestoreEnv::queued();
+    let target = env.target();
+    target.restore.as_mut().unwrap()["metadata"]["creationTimestamp"] =
+        json!("2027-01-01T01:00:00Z");
+    target.claims[0].metadata.creation_timestamp = typed("2027-01-01T01:00:01Z");
+    assert_eq!(env.at(1), [Step::DeleteModifiers, Step::DeleteRestore]);
+}
+
+#[test]
+fn the_claim_of_another_engines_vm_is_left_out_and_one_of_the_instances_pod_is_refused() {
+    for (owner, expected) in [
+        ("VirtualMachineInstance", "restores []"),
+        ("ReplicaSet", "PVC shop/disk is protected by Site Recovery"),
+    ] {
+        let (mut env, mut backup) = (RestoreEnv::pending(), contents());
+        let (mut disk, mut user) = (claim("disk"), pod("user", "disk", "Running"));
+        disk["metadata"]["labels"] = json!({"siterecovery.trilio.io/protection-request": "db01"});
+        user["metadata"]["labels"] = json!({"vm": "db01"});
+        user["metadata"]["ownerReferences"] =
+            json!([{"apiVersion": "v1", "kind": owner, "name": "db01", "uid": "1"}]);
+        backup
+            .objects
+            .get_mut("persistentvolumeclaims")
+            .unwrap()
+            .push(disk.clone());
+        backup.objects.get_mut("pods").unwrap().push(user.clone());
+        env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+        let found = outcome(RestoreEnv(env.0.clone()));
+        assert!(found.contains(expected), "{expected}: {found}");
+        if let Some(Step::CreateRestore(restore)) = env.at(0).pop() {
+            let template = typed(&restore["spec"]);
+            assert!(!takes(&template, kinds::POD, &user));
+            assert!(!takes(&template, kinds::PERSISTENT_VOLUME_CLAIM, &disk));
+            assert!(
+                env.status().differences["ObjectsLeftOut"]
+                    .contains("PVC shop/disk (Site Recovery)")
+            );
+        }
     }
 }
 

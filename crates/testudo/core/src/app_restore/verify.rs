@@ -164,28 +164,38 @@ pub(super) fn ignored_files(volumes: &[&Volume], target: &Target) -> Option<Stri
     scan::not_copied(&partial)
 }
 
+/// Why a PVC that exists is not bound.
+pub(super) fn unbound(volume: &Volume, target: &Target, cluster: &str) -> Option<Fault> {
+    let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
+    if phase(claim) == "Bound" {
+        return None;
+    }
+    let class = match &claim.spec.storage_class_name {
+        Some(class) => format!("StorageClass {class:?}"),
+        None => "the default StorageClass".into(),
+    };
+    let pod = (volume.pod.as_ref()).and_then(|pod| find(&target.pods, &volume.namespace, pod));
+    let scheduler = pod.and_then(Pod::unscheduled);
+    let why = format!(
+        "PVC {} of {class} is not Bound{}",
+        volume.pvc,
+        scheduler.map_or_else(String::new, |it| format!(" ({})", it.message))
+    );
+    // The provisioner's error is in the PVC's events.
+    let pvc = ObjectRef::new("PersistentVolumeClaim", &volume.namespace, &volume.pvc).on(cluster);
+    let cause = Cause::from(why).about(pvc);
+    Some(Fault::new(reason::TARGET_PVC_NOT_READY, cause))
+}
+
 /// What keeps a volume pending, if its pod or its PVC reports it.
 pub(super) fn obstacle(volume: &Volume, target: &Target, cluster: &str) -> Option<Fault> {
     let pod = find(&target.pods, &volume.namespace, volume.pod.as_deref()?)?;
     let of_pod = ObjectRef::new("Pod", &volume.namespace, name(pod)).on(cluster);
     let about = |reason, what: String| Some(Fault::new(reason, Cause::of(of_pod.clone(), what)));
     let scheduler = pod.unscheduled().map(|c| format!(" ({})", c.message));
-    let claim = find(&target.claims, &volume.namespace, &volume.pvc)?;
-    if phase(claim) != "Bound" {
-        let class = match &claim.spec.storage_class_name {
-            Some(class) => format!("StorageClass {class:?}"),
-            None => "the default StorageClass".into(),
-        };
-        let what = format!(
-            "waits for PVC {} of {class}, which is not Bound{}",
-            volume.pvc,
-            scheduler.unwrap_or_default()
-        );
-        // The provisioner's error is in the PVC's events.
-        let pvc =
-            ObjectRef::new("PersistentVolumeClaim", &volume.namespace, &volume.pvc).on(cluster);
-        let cause = Cause::of(of_pod, what).about(pvc);
-        return Some(Fault::new(reason::TARGET_PVC_NOT_READY, cause));
+    find(&target.claims, &volume.namespace, &volume.pvc)?;
+    if let Some(fault) = unbound(volume, target, cluster) {
+        return Some(fault);
     }
     if let Some(why) = scheduler {
         return about(

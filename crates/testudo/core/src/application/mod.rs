@@ -17,6 +17,7 @@ use farshore_common::object::{
     self, Object, controller, has_finished, is_deleted, matches, namespace, path, uid,
 };
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::storage::mark::{Mark, Role};
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
@@ -28,6 +29,9 @@ pub use pod::{HookedPod, TrafficlessPod};
 use pod::{claims, is_trafficless};
 pub use unheld::{Restarter, UnheldPod};
 pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
+
+use crate::claim_marks::{self, ClaimPatch};
+use crate::other_engines::protector;
 
 /// Owner references can form a circle.
 const MAX_OWNERS: usize = 8;
@@ -67,6 +71,8 @@ pub struct Application {
     pub trafficless_pods: Vec<TrafficlessPod>,
     /// The bound PVCs of its namespaces, as `PVC <namespace>/<name>`.
     pub claims: Vec<String>,
+    /// Those that are marked as a standby.
+    standby_claims: Vec<Claim>,
 }
 
 impl Application {
@@ -77,8 +83,9 @@ impl Application {
         workloads: &[(WorkloadKind, Value)],
         pods: &[Pod],
     ) {
-        let selects =
-            |object: &dyn Object| selector.is_none_or(|selector| matches(selector, object));
+        let selects = |object: &dyn Object| {
+            selector.is_none_or(|selector| matches(selector, object)) && protector(object).is_none()
+        };
         // A CronJob's Jobs need not carry its labels, nor an operator's pods those of its resource.
         let belongs = |object: &dyn Object| {
             selects(object) || owners(workloads, object).into_iter().any(|it| selects(it))
@@ -176,6 +183,15 @@ impl Application {
             .filter(|claim| claim.status.phase == "Bound" && !is_deleted(claim));
         self.claims
             .extend(bound.map(|claim| format!("PVC {}", path(claim))));
+        let is_standby =
+            |claim: &&Claim| Mark::read(claim).is_some_and(|it| it.role == Role::Standby);
+        (self.standby_claims).extend(claims.iter().filter(is_standby).cloned());
+    }
+
+    /// The patches that make an instance's PVCs here its primary.
+    pub fn to_primary(&self, instance: &str) -> impl Iterator<Item = ClaimPatch> {
+        (self.standby_claims.iter())
+            .filter_map(move |claim| claim_marks::to_primary(claim, instance))
     }
 
     /// The workloads that are not held.

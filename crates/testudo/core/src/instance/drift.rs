@@ -75,6 +75,14 @@ pub(super) fn evaluate(
             reason::NO_WORKLOAD_OBSERVED,
             "The instance selects no Deployment and no StatefulSet.".into(),
         ),
+        // A recreated instance does not know where the application ran last.
+        (false, false) if synced.is_empty() && !on_secondary.workloads.is_empty() => (
+            Truth::True,
+            reason::BOTH_STANDBY,
+            format!(
+                "The application runs on neither cluster. Check whether {primary} or {secondary} has its newest data before you start it."
+            ),
+        ),
         (false, false) => (
             Truth::True,
             reason::BOTH_STANDBY,

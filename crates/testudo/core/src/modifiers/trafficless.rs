@@ -97,6 +97,11 @@ fn every_pod() -> Value {
     json!({"groupResource": "pods"})
 }
 
+/// Whether a rule makes pods trafficless.
+pub(crate) fn is_trafficless(rule: &ResourceModifierRule) -> bool {
+    Rule::of(rule).is_some()
+}
+
 /// The trafficless rule of an AppRestore.
 pub(super) struct Rule {
     /// Its patches but those of the container.

@@ -18,6 +18,7 @@ use farshore_common::object::{
 };
 use farshore_common::progress::rounded;
 use farshore_common::projection::Pod;
+use farshore_common::storage::Quota;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
 use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, VolumeState};
@@ -77,7 +78,7 @@ pub struct Observed {
 pub struct Refusal {
     pub cause: Cause,
     /// The namespace's ResourceQuotas, if one of them is all that objects.
-    pub quotas: Option<Vec<Value>>,
+    pub quotas: Option<Vec<Quota>>,
 }
 
 /// The times at which a lossless failover reads the source.

@@ -68,6 +68,7 @@ use super::application::{Application, Automation, TrafficlessPod, Workload};
 use super::instance::Syncs;
 use super::recoverable::Report;
 use super::settings::Settings;
+use crate::claim_marks::ClaimPatch;
 use crate::kinds::Kind;
 
 /// The steps of an operation, in order.
@@ -184,6 +185,8 @@ pub enum Action {
         workload: Workload,
         patch: Value,
     },
+    /// Marks these PVCs of this cluster as primary. A refusal does not fail the step.
+    MarkClaims(String, Vec<ClaimPatch>),
     /// Holds or releases automation on this cluster, with this merge patch.
     PatchAutomation(String, Box<Automation>, Value),
     /// Removes Testudo and Velero from the [`crate::field_managers`] of these objects.

@@ -351,6 +351,7 @@ impl Step<'_> {
         wanted: impl Fn(&Workload) -> Option<i64>,
     ) -> Outcome {
         let application = side.application()?;
+        self.mark_primary(side.cluster, application);
         let is_standby = side.cluster == self.target.cluster;
         // A lossless failover has its recovery point after the source's CronJobs were suspended.
         let point = self.out.status.recovery_point.as_ref().map(|at| at.0);
@@ -389,6 +390,17 @@ impl Step<'_> {
             application.running().count(),
             side.cluster
         ))
+    }
+
+    /// The application writes to these PVCs from now on. Nothing waits for the marks.
+    pub(super) fn mark_primary(&mut self, cluster: &str, application: &Application) {
+        let instance = self.spec.instance_name.as_deref().unwrap_or_default();
+        let claims = Vec::from_iter(application.to_primary(instance));
+        if !claims.is_empty() {
+            self.out
+                .actions
+                .push(Action::MarkClaims(cluster.into(), claims));
+        }
     }
 
     /// Sends the patches and waits, if there are any.

@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::object::{Object, has_finished, label, matches, name, namespace, path, text};
+use farshore_common::meta;
+use farshore_common::object::{Object, has_finished, label, matches, name, namespace, path};
 use farshore_common::projection::Claim;
-use farshore_common::{meta, quantity};
+use farshore_common::storage::Quota;
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
@@ -113,20 +114,14 @@ pub(super) fn is_scanner(name: &str) -> bool {
 }
 
 /// Whether a ResourceQuota allows less than its pods already use. Pods that stop then free no room for others.
-pub(super) fn is_overdrawn(quota: &Value) -> bool {
-    let thousandths = |amount: &Value| match text(amount).strip_suffix('m') {
-        Some(number) => number.parse::<i128>().ok(),
-        None => quantity::bytes(text(amount)).map(|units| i128::from(units) * 1000),
-    };
-    let hard = quota["status"]["hard"].as_object().into_iter().flatten();
-    hard.filter(|(resource, _)| {
-        let resource = resource.rsplit(['.', '/']).next();
+pub(super) fn is_overdrawn(quota: &Quota) -> bool {
+    quota.limits().any(|limit| {
+        let resource = limit.resource.rsplit(['.', '/']).next();
         matches!(
             resource,
             Some("pods" | "cpu" | "memory" | "ephemeral-storage")
-        )
+        ) && limit.used > limit.hard
     })
-    .any(|(resource, limit)| thousandths(&quota["status"]["used"][resource]) > thousandths(limit))
 }
 
 impl<'a> Planner<'a> {

@@ -197,6 +197,7 @@ impl Step<'_> {
                 "The application runs on both {source} and {target}. Stop it on one of them, then reset again."
             )),
             (false, true, ..) => {
+                self.mark_primary(target, secondary);
                 self.release_automation(self.target)?;
                 self.set_roles(target, source, Some(StandbyLock::FormerPrimary))
             }

@@ -30,6 +30,7 @@ use farshore_common::needs::Api;
 use farshore_common::object::{find, is_deleted, name, text};
 pub use farshore_common::pod::Reference;
 use farshore_common::projection::{Node, Pod};
+use farshore_common::storage::Quota;
 use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
 use farshore_testudo_api::app_restore::{
     AUTOMATION_NOT_HELD, FILES_IGNORED, OBJECTS_LEFT_OUT, OWNERS_UNREAD, Part, Volume, VolumeState,
@@ -66,7 +67,7 @@ pub struct Standby {
     pub volumes: Vec<Value>,
     /// None if they may not be read.
     pub nodes: Option<Vec<Node>>,
-    pub quotas: Vec<Value>,
+    pub quotas: Vec<Quota>,
     /// The pods of the namespaces that have a quota.
     pub pods: Vec<Pod>,
     /// The Services of the protected namespaces; of all namespaces if one of the backup's is missing.

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::object::{has_finished, items, label, name, namespace, text};
+use farshore_common::object::{has_finished, label, name, namespace};
 use farshore_common::projection::Pod;
-use farshore_common::quantity::{self, millis};
+use farshore_common::quantity;
+use farshore_common::storage::Quota;
 use farshore_common::{Cause, ObjectRef, Problem};
 use farshore_testudo_api::meta::labels;
-use serde_json::{Value, json};
 
 use super::nodes::{self, Bound, requested};
 use super::{Admission, Observed, Report, Severity, Standby, is_restoring};
@@ -31,17 +31,17 @@ pub(super) fn judge<'a>(
             .collect();
         let mut in_flux = is_restoring(seen.data) || !trafficless.is_empty();
         let mut exceeded = Vec::new();
-        for (resource, hard) in quota["spec"]["hard"].as_object().into_iter().flatten() {
+        for limit in quota.limits() {
+            let resource = limit.resource;
             let of = |pod: &Pod| usage(quota, resource, pod);
             let needed = sum(to_start
                 .iter()
                 .map(|(count, pod)| of(pod).saturating_mul((*count).into())));
             let used = sum(others.iter().map(|pod| of(pod)));
             // The quota controller has yet to notice that pods are gone.
-            in_flux |= needed > 0 && millis(text(&quota["status"]["used"][resource])) > Some(used);
-            if let Some(left) = millis(text(hard)).map(|hard| (hard - used).max(0))
-                && needed > left
-            {
+            in_flux |= needed > 0 && limit.used > used;
+            let left = (limit.hard - used).max(0);
+            if needed > left {
                 exceeded.push(format!(
                     "{resource}={} of {}",
                     shown(resource, left),
@@ -72,7 +72,7 @@ fn sum(numbers: impl Iterator<Item = i128>) -> i128 {
 }
 
 /// How much of one resource of a quota a pod uses, in thousandths.
-fn usage(quota: &Value, resource: &str, pod: &Pod) -> i128 {
+fn usage(quota: &Quota, resource: &str, pod: &Pod) -> i128 {
     match resource.split_once('.') {
         _ if !in_scope(quota, pod) => 0,
         _ if resource == "count/pods" => 1000,
@@ -84,19 +84,15 @@ fn usage(quota: &Value, resource: &str, pod: &Pod) -> i128 {
     }
 }
 
-fn in_scope(quota: &Value, pod: &Pod) -> bool {
-    let plain = items(&quota["spec"]["scopes"])
-        .map(|name| json!({"scopeName": name, "operator": "Exists"}));
-    let mut scopes =
-        plain.chain(items(&quota["spec"]["scopeSelector"]["matchExpressions"]).cloned());
+fn in_scope(quota: &Quota, pod: &Pod) -> bool {
     let ends = pod.spec.active_deadline_seconds.is_some();
     let best_effort = ["cpu", "memory"]
         .iter()
         .all(|resource| requested(pod, Bound::Request, resource) == 0);
     let class = &pod.spec.priority_class_name;
-    scopes.all(|scope| {
-        let listed = items(&scope["values"]).any(|value| value == class);
-        match (text(&scope["scopeName"]), text(&scope["operator"])) {
+    quota.scopes().all(|scope| {
+        let listed = scope.values.iter().flatten().any(|value| value == class);
+        match (&*scope.scope_name, &*scope.operator) {
             ("Terminating", _) => ends,
             ("NotTerminating", _) => !ends,
             ("BestEffort", _) => best_effort,

@@ -213,8 +213,8 @@ fn a_mapped_ingress_class_counts_as_far_as_the_source_has_the_ingress_and_its_cl
     case.finds(Severity::Differs, "lacks IngressClass traefik");
 }
 
-fn quota(spec: Value) -> Vec<Value> {
-    vec![json!({"metadata": {"namespace": "shop", "name": "team"}, "spec": spec})]
+fn quota(spec: Value) -> Vec<Quota> {
+    typed([json!({"metadata": {"namespace": "shop", "name": "team"}, "spec": spec})])
 }
 
 #[test]

@@ -13,6 +13,7 @@ pub mod points;
 pub mod record;
 pub mod retention;
 pub mod snapshots;
+mod source_marks;
 pub(crate) mod source_pod;
 mod start;
 pub mod templates;

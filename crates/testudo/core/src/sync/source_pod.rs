@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use super::{last, templates};
 use crate::app_restore::{scan, skeleton};
 use crate::application::{EXCLUDED_VOLUMES, excludes};
-use crate::kinds;
 use crate::modifiers::{NOBODY, lacks_user, without_data};
 use crate::volumes::LAST_SYNC_LABEL;
+use crate::{kinds, other_engines};
 
 pub(crate) const EXCLUDED: &str = "velero.io/exclude-from-backup";
 
@@ -29,6 +29,7 @@ pub(crate) fn holds_data(claim: &Claim) -> bool {
         && !is_deleted(claim)
         && !is_owned_by(claim, "Pod")
         && label(claim, EXCLUDED) != "true"
+        && other_engines::protector(claim).is_none()
 }
 
 /// Whether a PVC is copied only while a pod of the application mounts it, in every kind of sync. `left_behind` is the

@@ -303,7 +303,7 @@ pub(crate) fn trafficless(config: Option<&TrafficlessConfig>) -> (&str, Vec<Stri
         .map(|c| c.command.clone())
         .filter(|command| !command.is_empty());
     let command = command.unwrap_or_else(|| vec!["sleep".into(), "3600".into()]);
-    (image.unwrap_or("busybox:1.36"), command)
+    (image.unwrap_or(system::DEFAULT_IMAGE), command)
 }
 
 /// Velero selects pods for init hooks before their labels are replaced, and for exec hooks after. So each hook with a

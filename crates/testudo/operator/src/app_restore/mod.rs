@@ -9,12 +9,12 @@ use std::time::Duration;
 use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppRestore, names};
-use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
+use farshore_testudo_core::app_restore::{Step, binder, decide, is_at_rest};
 use farshore_testudo_core::kinds;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::{Context, Requeue, Result, Velero, copies, in_use};
+use crate::{Context, Requeue, Result, Velero, claim_marks, copies, in_use};
 
 /// How long a deletion waits for an unreachable cluster.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
@@ -27,11 +27,14 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<AppRestore>) -> Resul
         let overdue = forced || cx.now() >= deleted.0 + DELETION_LIMIT;
         if overdue || is_at_rest(&restore) {
             // The operator may have died before it released the backup.
-            let steps = [
+            let mut steps = vec![
                 Step::DeleteModifiers,
                 Step::DeleteRestore,
                 Step::ReleaseBackup,
             ];
+            if overdue {
+                steps.push(Step::DeleteBinder);
+            }
             let cleaned = act(&cx.unwatched(), &restore, &steps).await;
             if !overdue {
                 cleaned?;
@@ -80,6 +83,21 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
             }
             Step::CreateRestore(manifest) => _ = restores.create(manifest).await?,
             Step::DeleteRestore => restores.delete(&names::restore(&name)).await?,
+            Step::DeleteBinder => {
+                // Without its modifiers Velero refuses it, should it get there first.
+                let binder = binder::name(&name);
+                velero(kinds::CONFIG_MAP).delete(&binder).await?;
+                restores.delete(&binder).await?;
+            }
+            Step::MarkClaim(claim) => claim_marks::patch(&target, claim).await?,
+            Step::RetainVolume(volume) => {
+                let volumes = target.json(kinds::PERSISTENT_VOLUME, "");
+                let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+                if let Err(error) = volumes.merge(volume, &patch).await {
+                    cx.warn(restore, "VolumeRetainFailed", error.to_string())
+                        .await;
+                }
+            }
             Step::ForgetBackup => velero(kinds::BACKUP).delete(backup).await?,
             Step::Import(stored) => Box::pin(import::create(&target, stored)).await?,
             Step::ReleaseBackup => Box::pin(import::release(&target, backup)).await?,

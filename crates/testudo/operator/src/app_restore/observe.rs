@@ -5,17 +5,20 @@ use std::time::Duration;
 use farshore_common::extension::Extended;
 use farshore_common::object::{find, items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::storage::Volume;
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
 use farshore_testudo_api::extension::{RestoreStatusExtension, copies_unmounted_volumes};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
-use farshore_testudo_api::{AppRestore, Cluster, DataSync, DisasterInstance, names, velero};
+use farshore_testudo_api::{
+    AppRestore, Cluster, DataSync, DisasterConfig, DisasterInstance, names, velero,
+};
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
-    Observed, Plan, ROUTES, Target, binding, clones, controllers, has_errors, has_warnings,
-    is_active, is_overdue, placement, queue, recreate, wants_to_start,
+    Observed, Plan, ROUTES, Record, Target, binder, binding, clones, controllers, has_errors,
+    has_warnings, is_active, is_overdue, placement, queue, recreate, wants_to_start,
 };
 use farshore_testudo_core::readiness::{Fault, unavailable};
 use farshore_testudo_core::sync::last;
@@ -37,7 +40,7 @@ pub(super) async fn observe(
     extension: RestoreStatusExtension,
 ) -> Observed {
     let cluster = cx.cluster(&restore.spec.cluster).await;
-    let (mut plan, mut resource_modifier) = (Ok(None), None);
+    let (mut plan, mut resource_modifier, mut record) = (Ok(None), None, None);
     let read = async {
         let added = added_fields(cx, &restore).await?;
         resource_modifier = added.resource_modifier.map(|given| json!(given));
@@ -53,7 +56,7 @@ pub(super) async fn observe(
                 None => {}
             }
         }
-        Box::pin(target(cx, &cluster, &restore, &mut plan)).await
+        Box::pin(target(cx, &cluster, &restore, &mut plan, &mut record)).await
     };
     let target = read.await.map_err(Into::into);
     // Only the backup shows how it was taken: a repair or a drill can restore any.
@@ -69,6 +72,7 @@ pub(super) async fn observe(
         target,
         velero_namespace: cluster.namespace,
         resource_modifier,
+        record,
     }
 }
 
@@ -116,6 +120,7 @@ async fn target(
     cluster: &ClusterClient,
     restore: &AppRestore,
     plan: &mut Result<Option<Plan>, Fault>,
+    record: &mut Option<Record>,
 ) -> Result<Target> {
     let (spec, status) = (&restore.spec, restore.status.clone().unwrap_or_default());
     let objects = |kind| cluster.velero::<Value>(kind);
@@ -125,6 +130,13 @@ async fn target(
         backup: objects(kinds::BACKUP).get(&spec.backup_source).await?,
         ..Target::default()
     };
+    if spec.standby != Some(Part::Resources)
+        && (target.restore.is_none() || status.outcome.is_some())
+    {
+        target.binder = objects(kinds::RESTORE)
+            .get(&binder::name(&restore.name_any()))
+            .await?;
+    }
     if target.restore.is_none() && wants_to_start(restore) {
         if plan.is_ok() {
             *plan = read_plan(cx, cluster, spec, &mut target).await;
@@ -145,7 +157,7 @@ async fn target(
                     .await?;
             }
             if spec.standby == Some(Part::Data) {
-                target.labels_follow = labels_follow(&cx.unwatched(), restore).await?;
+                (*record, target.labels_follow) = read_sync(&cx.unwatched(), restore).await?;
             }
             if spec.standby == Some(Part::Resources) {
                 Box::pin(read_controllers(cx, cluster, spec, plan, &mut target)).await;
@@ -168,6 +180,7 @@ async fn target(
             read_leftovers(cx, &mut target).await?;
             read_volumes(cluster, spec, plan, &mut target).await?;
             read_differences(cluster, spec, plan, &mut target).await?;
+            Box::pin(read_binder(cx, cluster, restore, plan, &mut target)).await?;
         }
         return Ok(target);
     }
@@ -275,18 +288,26 @@ async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) ->
     Ok(())
 }
 
-/// Labels go with `copyUnmountedVolumes`, so that an upgrade alone changes no PVC: other tools select PVCs by them.
-async fn labels_follow(cx: &Context, restore: &AppRestore) -> Result<bool> {
+/// The record of the restore's DataSync, and whether labels follow. They go with `copyUnmountedVolumes`, so that an upgrade
+/// alone changes no label of a PVC: other tools select PVCs by them.
+async fn read_sync(cx: &Context, restore: &AppRestore) -> Result<(Option<Record>, bool)> {
     let mut owners = restore.owner_references().iter();
     let Some(owner) = owners.find(|it| it.kind == kinds::sync(Part::Data).kind) else {
-        return Ok(false);
+        return Ok((None, false));
     };
     let Some(sync) = cx.hub::<DataSync>().get(&owner.name).await? else {
-        return Ok(false);
+        return Ok((None, false));
     };
     let instances = cx.hub::<Extended<DisasterInstance>>();
-    let instance = instances.get(&sync.spec.instance).await?;
-    Ok(instance.as_ref().is_some_and(copies_unmounted_volumes))
+    let Some(instance) = instances.get(&sync.spec.instance).await? else {
+        return Ok((None, false));
+    };
+    let config = cx
+        .hub::<DisasterConfig>()
+        .get(&instance.spec.config)
+        .await?;
+    let record = Record::new(&sync, &instance, config.as_ref(), &restore.spec.cluster);
+    Ok((Some(record), copies_unmounted_volumes(&instance)))
 }
 
 /// Whether this is the restore of a DataSync whose instance has priority.
@@ -323,9 +344,37 @@ async fn read_results(cx: &Context, spec: &AppRestoreSpec, name: &str, target: &
         target.results = Some(stored::results(cx, repository, source, name).await);
     }
     if warned || has_errors(restore) {
-        let key = format!("{source}/restores/{name}/restore-{name}-results.gz");
-        target.messages = Some(stored::json(cx, repository, &key).await);
+        target.messages = Some(messages(cx, repository, source, name).await);
     }
+}
+
+async fn messages(cx: &Context, repository: &str, source: &str, restore: &str) -> Seen<Value> {
+    let key = format!("{source}/restores/{restore}/restore-{restore}-results.gz");
+    stored::json(cx, repository, &key).await
+}
+
+/// Why the binder makes no progress, if it makes none.
+async fn read_binder(
+    cx: &Context,
+    cluster: &ClusterClient,
+    restore: &AppRestore,
+    plan: &Plan,
+    target: &mut Target,
+) -> Result<()> {
+    let (Some(own), Some(status)) = (&target.binder, &restore.status) else {
+        return Ok(());
+    };
+    if has_errors(own)
+        && binder::has_left_unbound(&restore.spec, plan, target)
+        && let Some((repository, source)) = place(&restore.spec, target.backup.as_ref())
+    {
+        target.messages = Some(messages(cx, repository, source, name_of(own)).await);
+    }
+    if is_overdue(status, &cx.settings(), cx.now()) {
+        let since = status.last_progress_time.as_ref().map(|at| at.0);
+        target.busy = is_busy(&cluster.unwatched(), name_of(own), since).await?;
+    }
+    Ok(())
 }
 
 async fn read_plan(
@@ -417,13 +466,13 @@ async fn read_volumes(
     plan: &Plan,
     target: &mut Target,
 ) -> Result<()> {
-    let volumes = cluster.json(kinds::PERSISTENT_VOLUME, "");
+    let volumes = cluster.view::<Volume>(kinds::PERSISTENT_VOLUME, "");
     let is_data = spec.standby == Some(Part::Data);
-    let has_unbound = binding::has_unbound(spec, plan, target);
-    if is_data || has_unbound {
+    let lists_all = binding::needs_all_volumes(spec, plan, target);
+    if is_data || lists_all {
         target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?;
     }
-    if has_unbound {
+    if lists_all {
         match volumes.list("").await {
             Err(why) if why.0.kind == CauseKind::Forbidden => target.volume_list_forbidden = true,
             all => target.volumes = all?,

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-use crate::{Context, Result, field_managers, instance};
+use crate::{Context, Result, claim_marks, field_managers, instance};
 
 /// Tries each, since one workload that cannot be started is no reason to leave the others down. Returns the first error.
 pub(super) fn all<'a>(
@@ -57,6 +57,10 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
                 }
             }
             workloads.merge(&workload.name, &patch).await
+        }
+        Action::MarkClaims(cluster, claims) => {
+            claim_marks::mark_primary(cx, operation, &cluster, &claims).await;
+            Ok(())
         }
         Action::PatchAutomation(cluster, object, patch) => {
             let objects = cx

@@ -141,7 +141,7 @@ async fn dry_run(cluster: &ClusterClient, pod: &Value) -> Result<Option<Refusal>
         // The API server gives this refusal no reason of its own. Quota is its last check, so all others have passed.
         CauseKind::Forbidden if cause.to_string().contains("exceeded quota") => Some(
             cluster
-                .json(kinds::RESOURCE_QUOTA, namespace(pod))
+                .view(kinds::RESOURCE_QUOTA, namespace(pod))
                 .list("")
                 .await?,
         ),

@@ -47,7 +47,12 @@ pub(super) async fn before_restore(cx: &Context, seen: &Observed) {
         Part::Resources => later.spare(&next, &[]),
         Part::Data => later.spare(&Contents::default(), &Plan::of(&spec, next).volumes),
     }
-    delete_all(&cx.cluster(&run.target_cluster).await, &later).await;
+    delete_all(
+        &cx.cluster(&run.target_cluster).await,
+        &seen.sync.instance,
+        &later,
+    )
+    .await;
 }
 
 /// Runs when a run's restore has succeeded. Updates the sync's metadata, and returns the message about what is left.
@@ -86,7 +91,7 @@ pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<O
     let has_objects = !later.objects().is_empty();
     record(cx, &mut seen.sync, has_objects.then_some(&later)).await?;
     let cluster = cx.cluster(&run.target_cluster).await;
-    let refused = delete_all(&cluster, &later).await;
+    let refused = delete_all(&cluster, &seen.sync.instance, &later).await;
     if !is_point && refused.is_empty() {
         record(cx, &mut seen.sync, None).await?;
     }
@@ -165,10 +170,10 @@ async fn contents(cx: &Context, run: &Run) -> Result<Contents, Fault> {
 }
 
 /// Returns the objects that stay, each with the cause.
-async fn delete_all(cluster: &ClusterClient, later: &Later) -> Vec<(Id, Cause)> {
+async fn delete_all(cluster: &ClusterClient, instance: &str, later: &Later) -> Vec<(Id, Cause)> {
     let mut refused = Vec::new();
     for (id, manifest) in later.objects() {
-        if let Err(why) = delete(cluster, later, &id, &manifest).await {
+        if let Err(why) = delete(cluster, instance, later, &id, &manifest).await {
             let is_down = why.kind == CauseKind::Unreachable;
             refused.push((id, why));
             if is_down {
@@ -181,6 +186,7 @@ async fn delete_all(cluster: &ClusterClient, later: &Later) -> Vec<(Id, Cause)> 
 
 async fn delete(
     cluster: &ClusterClient,
+    instance: &str,
     later: &Later,
     id: &Id,
     manifest: &Value,
@@ -194,7 +200,7 @@ async fn delete(
     } else {
         objects.look_metadata(&id.name).await
     };
-    if let Some(uid) = later.judge(id, live)? {
+    if let Some(uid) = later.judge(instance, id, live)? {
         objects.delete_uid(&id.name, &uid).await?;
     }
     Ok(())

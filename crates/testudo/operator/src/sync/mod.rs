@@ -26,7 +26,7 @@ use kube::ResourceExt;
 use kube::core::object::HasStatus;
 use serde_json::{Value, json};
 
-use crate::{Context, Requeue, Result};
+use crate::{Context, Requeue, Result, claim_marks};
 
 /// How long a deleted sync waits for its snapshots to go. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
@@ -56,6 +56,8 @@ where
                 );
                 cx.warn(&object, "CleanupIncomplete", message).await;
             }
+            let is_overdue = cx.now() >= deleted.0 + DELETION_LIMIT;
+            Box::pin(claim_marks::remove(cx, &object, &sync, is_overdue)).await?;
             cx.remove_finalizer(&mut object, finalizer).await?;
         }
         return Ok(Requeue::Change);
@@ -82,6 +84,9 @@ where
         decision = Box::pin(snapshots::take(cx, &mut observed)).await?;
     }
     object.meta_mut().clone_from(&observed.sync.metadata);
+    if let Some((source, claims)) = observed.source_marks(&decision) {
+        Box::pin(claim_marks::mark_primary(cx, &object, source, &claims)).await;
+    }
     if let Some(step) = &decision.step
         && let Err(error) = Box::pin(act(cx, &observed.sync, step)).await
     {

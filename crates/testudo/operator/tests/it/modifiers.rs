@@ -46,6 +46,8 @@ struct Case {
 struct Handed {
     restore: Value,
     modifiers: Modifiers,
+    /// What it got before, if a PVC had to be bound.
+    binder: Option<Box<Handed>>,
 }
 
 impl Case {
@@ -95,7 +97,8 @@ impl Case {
                 hooks: None,
             }),
         })?;
-        let observed = Observed {
+        let mut observed = Observed {
+            record: None,
             target: Ok(Target {
                 volume_backups: self.backup.volume_backups.clone(),
                 ..self.target
@@ -107,19 +110,39 @@ impl Case {
             resource_modifier: None,
             extension: Default::default(),
         };
-        let decision = decide(&observed, now);
-        let [Step::WriteModifiers(rules), Step::CreateRestore(restore)] = &decision.steps[..]
-        else {
-            panic!("{decision:?}")
-        };
+        let handed = Handed::by(&observed);
+        if handed.restore["metadata"]["name"] != "bind-rec" {
+            return Ok(handed);
+        }
+        let namespace = if self.drill { "drill" } else { "shop" };
+        let labels = json!({"velero.io/restore-name": "bind-rec"});
+        let metadata = json!({"namespace": namespace, "name": "db", "uid": "c1", "labels": labels});
+        let claim = json!({"metadata": metadata, "spec": {"volumeName": "pvc-c1"}, "status": {"phase": "Bound"}});
+        let volume = json!({"metadata": {"name": "pvc-c1"}, "spec": {"claimRef": metadata}});
+        let target = observed.target.as_mut().unwrap();
+        target.claims.push(from_value(claim).unwrap());
+        target.volumes.push(from_value(volume).unwrap());
         Ok(Handed {
-            restore: restore.clone(),
-            modifiers: Modifiers::from_config_map(rules).unwrap(),
+            binder: Some(Box::new(handed)),
+            ..Handed::by(&observed)
         })
     }
 }
 
 impl Handed {
+    fn by(observed: &Observed) -> Self {
+        let decision = decide(observed, jiff::Timestamp::UNIX_EPOCH);
+        let [Step::WriteModifiers(rules), Step::CreateRestore(restore)] = &decision.steps[..]
+        else {
+            panic!("{decision:?}")
+        };
+        Self {
+            restore: restore.clone(),
+            modifiers: Modifiers::from_config_map(rules).unwrap(),
+            binder: None,
+        }
+    }
+
     #[track_caller]
     fn restored(&self, resource: &str, mut object: Value) -> Value {
         assert_eq!(self.modifiers.apply(&mut object, resource), [""; 0]);
@@ -600,13 +623,18 @@ fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_awa
         .insert(CLAIMS, vec![claim("db-0"), claim("db-1")]);
     let in_zone = json!({"nodeSelectorTerms": [{"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}]});
     let set = json!({"replicas": 0, "selector": term["labelSelector"], "template": {"spec": placed("standby")}});
+    let mut bound = claim("db-0");
+    bound["metadata"]["annotations"] = json!({
+        "farshore.io/owner": "testudo/shop", "farshore.io/role": "standby", "farshore.io/volume": "v1",
+    });
+    let volume = json!({"claimRef": bound["metadata"], "nodeAffinity": {"required": in_zone}});
     case.target = Target {
-        claims: vec![serde_json::from_value(claim("db-0")).unwrap()],
+        claims: vec![from_value(bound).unwrap()],
         storage_classes: vec![
             json!({"metadata": {"name": "zonal"}, "volumeBindingMode": "WaitForFirstConsumer"}),
         ],
         volumes: vec![
-            json!({"metadata": {"name": "pv"}, "spec": {"nodeAffinity": {"required": in_zone}}}),
+            from_value(json!({"metadata": {"name": "pv", "uid": "v1"}, "spec": volume})).unwrap(),
         ],
         nodes: ["a", "b"]
             .map(|zone| json!({"metadata": {"labels": {"zone": zone}}}))
@@ -641,6 +669,30 @@ fn a_pod_whose_claim_binds_late_is_placed_as_its_workload_on_the_standby_and_awa
         assert!(farshore_common::object::matches(&selector, pod), "{pod}");
         assert!(pod["metadata"]["labels"]["app"].is_null());
     }
+}
+
+#[test]
+fn the_pod_that_binds_a_late_claim_is_placed_and_neither_mounts_nor_runs_anything() {
+    let saved = demanding_pod();
+    let mut case = Case::default().with_pods(&[&saved]);
+    let default = json!({"storageclass.kubernetes.io/is-default-class": "true"});
+    case.target.storage_classes = vec![
+        json!({"metadata": {"name": "late", "annotations": default}, "volumeBindingMode": "WaitForFirstConsumer"}),
+    ];
+    let binder = case.hand_over(Part::Data).unwrap().binder.unwrap();
+    assert_eq!(
+        binder.restore["spec"]["includedResources"],
+        json!([CLAIMS, "pods"])
+    );
+    let spec = &binder.pod(&saved, &["data"])["spec"];
+    assert_eq!(spec["nodeSelector"], json!({"disk": "fast"}));
+    assert_eq!(names(&spec["volumes"]), ["data"]);
+    assert!(spec["initContainers"].is_null(), "{spec}");
+    let [container] = &spec["containers"].as_array().unwrap()[..] else {
+        panic!("{spec}")
+    };
+    assert_eq!(container["image"], "busybox:1.36");
+    assert_eq!(container["volumeMounts"], json!([]));
 }
 
 #[test]

@@ -119,7 +119,9 @@ fn a_quota_is_overdrawn_only_by_what_pods_use() {
         ("limits.memory", "1025Mi", "1Gi", true),
         ("requests.storage", "2Gi", "1Gi", false),
     ] {
-        let quota = json!({"status": {"used": {resource: used}, "hard": {resource: hard}}});
+        let quota = crate::typed(
+            json!({"spec": {"hard": {resource: hard}}, "status": {"used": {resource: used}}}),
+        );
         assert_eq!(source_pods::is_overdrawn(&quota), expected, "{resource}");
     }
 }

@@ -18,7 +18,9 @@ use serde_json::{Value, json};
 
 use super::record::{self, Id, NAMESPACES, Record};
 use crate::app_restore::Contents;
+use crate::claim_marks;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
+use crate::other_engines::protector;
 use crate::sync::points::is_deletable;
 
 /// How far a cluster's clock may be behind the hub's.
@@ -111,7 +113,12 @@ impl Later {
     }
 
     /// The UID to delete, if any; or why the object stays although it should go.
-    pub fn judge(&self, id: &Id, live: Seen<ObjectMeta>) -> Result<Option<String>, Cause> {
+    pub fn judge(
+        &self,
+        instance: &str,
+        id: &Id,
+        live: Seen<ObjectMeta>,
+    ) -> Result<Option<String>, Cause> {
         let Some(live) = live.known()? else {
             return Ok(None);
         };
@@ -122,6 +129,10 @@ impl Later {
             Ok(None)
         } else if matches!(self.objects.get(id), Some((_, _, false))) {
             Err("no sync is known to have created it".into())
+        } else if id.resource == CLAIM.plural
+            && (claim_marks::own_mark(&live, instance).is_none() || protector(&live).is_some())
+        {
+            Err("it is not marked as the instance's own".into())
         } else if id.is_custom() && !finalizers(&live).is_empty() {
             Err("its finalizer could delete what both clusters share".into())
         } else {
@@ -158,7 +169,11 @@ mod tests {
         let later: Later =
             typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": objects}));
         let deletes = |id: &str, metadata: Value| {
-            let judged = later.judge(&Id::from(id.to_owned()), Seen::Present(typed(metadata)));
+            let judged = later.judge(
+                "shop",
+                &Id::from(id.to_owned()),
+                Seen::Present(typed(metadata)),
+            );
             judged.ok().map(|uid| uid.is_some())
         };
         let created = |hour: u8| json!({"creationTimestamp": format!("2027-01-01T{hour}:00:00Z")});
@@ -167,7 +182,15 @@ mod tests {
         assert_eq!(deletes("secrets/shop/foreign", created(13)), None);
         assert_eq!(deletes("secrets/shop/a", created(11)), Some(false));
         assert_eq!(deletes("secrets/shop/a", owned.clone()), Some(false));
-        assert_eq!(deletes("persistentvolumeclaims/shop/a", owned), Some(true));
+        assert_eq!(
+            deletes("persistentvolumeclaims/shop/a", owned.clone()),
+            None
+        );
+        for (owner, expected) in [("testudo/shop", Some(true)), ("testudo/blog", None)] {
+            let mut claim = owned.clone();
+            claim["annotations"] = json!({"farshore.io/owner": owner});
+            assert_eq!(deletes("persistentvolumeclaims/shop/a", claim), expected);
+        }
         assert_eq!(
             deletes("buckets.example.com/shop/a", json!({"finalizers": ["x"]})),
             None

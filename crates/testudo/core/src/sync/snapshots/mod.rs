@@ -19,7 +19,6 @@ use farshore_common::{Cause, CauseKind, ObjectRef, Problem, quantity, words};
 use farshore_testudo_api::snapshots::SNAPSHOT_FAILED;
 use farshore_testudo_api::sync::Run;
 use jiff::Timestamp;
-pub use objects::Snapshot;
 pub use selection::Source;
 
 use self::objects::{Manifests, prefix};

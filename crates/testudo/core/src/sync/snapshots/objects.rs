@@ -2,18 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{Metadata, Object, is_deleted, items, name, namespace};
+use farshore_common::object::{items, name, namespace};
 use farshore_common::projection::Claim;
 use farshore_common::quantity;
 use farshore_common::snapshot::SNAPSHOT;
+use farshore_common::storage::Snapshot;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use farshore_testudo_api::sync::Run;
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::app_restore::{clones, digest};
@@ -27,54 +25,6 @@ pub(super) const OFFERED_VOLUMES: &str = "backup.velero.io/backup-volumes";
 
 /// A pod's PVCs, by the names of their volumes.
 pub(super) type Taken<'a> = BTreeMap<&'a str, &'a str>;
-
-/// A VolumeSnapshot.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Snapshot {
-    metadata: ObjectMeta,
-    status: SnapshotStatus,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct SnapshotStatus {
-    ready_to_use: bool,
-    restore_size: Quantity,
-    error: Option<SnapshotError>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct SnapshotError {
-    message: String,
-}
-
-impl Object for Snapshot {
-    fn metadata(&self) -> Metadata<'_> {
-        Metadata::Typed(&self.metadata)
-    }
-
-    fn phase(&self) -> &str {
-        ""
-    }
-}
-
-impl Snapshot {
-    pub(super) fn is_failing(&self) -> bool {
-        is_deleted(self) || (self.status.error.is_some() && !self.status.ready_to_use)
-    }
-
-    /// Why it cannot be cloned. No error is final: the snapshot controller retries.
-    pub(super) fn obstacle(&self) -> Option<String> {
-        match &self.status.error {
-            _ if is_deleted(self) => Some("is being deleted".into()),
-            _ if self.status.ready_to_use => None,
-            Some(error) => Some(format!("is not ready ({})", error.message)),
-            None => Some("is not ready".into()),
-        }
-    }
-}
 
 /// The start of the names of an instance's snapshots and clones.
 pub(super) fn prefix(instance: &str) -> String {
@@ -115,7 +65,7 @@ impl Manifests<'_> {
     }
 
     pub fn claim(&self, claim: &Claim, snapshot: &Snapshot) -> Value {
-        let sizes = [snapshot.status.restore_size.0.as_str(), claim.capacity()];
+        let sizes = [snapshot.restore_size(), claim.capacity()];
         let size = sizes.into_iter().max_by_key(|size| quantity::bytes(size));
         CLAIM.manifest(json!({"metadata": self.metadata(claim), "spec": {
             "storageClassName": claim.class(),

@@ -7,6 +7,7 @@ use farshore_common::object::{
     volumes_of,
 };
 use farshore_common::projection::{Claim, Pod};
+use farshore_common::storage::Snapshot;
 use farshore_common::text::shell;
 use farshore_common::{Problem, quantity, scheduling, snapshot, words};
 use farshore_testudo_api::DisasterInstance;
@@ -15,7 +16,7 @@ use farshore_testudo_api::snapshots::SNAPSHOTS_NOT_SUPPORTED;
 use k8s_openapi::api::core::v1::NodeSelectorTerm;
 use serde_json::Value;
 
-use super::objects::{OFFERED_VOLUMES, Snapshot, Taken};
+use super::objects::{OFFERED_VOLUMES, Taken};
 use crate::application::excludes;
 use crate::readiness::Fault;
 use crate::sync::source_pod::{self, EXCLUDED, claims_of};

@@ -33,6 +33,7 @@ mod source;
 mod story;
 mod sync_faults;
 mod velero_install;
+mod volumes;
 mod whole_application;
 
 use anyhow::Result;

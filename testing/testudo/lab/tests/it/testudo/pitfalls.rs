@@ -217,10 +217,11 @@ async fn a_claim_that_the_target_cannot_provision_is_named_and_a_static_volume_m
     says(
         &user.sync("DataSync", DATA).await?,
         "TargetInUse",
-        "intended-volume=by-hand",
+        "PV by-hand, which was neither provisioned nor prepared for it",
     );
     assert_eq!(user.files("west", "shop")["data-db-0"].files, 0);
-    let accepted = json!({"testudo.softcdata.com/intended-volume": "by-hand"});
+    let uid = claims.get("data-db-0").await?["metadata"]["uid"].take();
+    let accepted = json!({"farshore.io/overwrite": uid});
     claims
         .patch("data-db-0", json!({"metadata": {"annotations": accepted}}))
         .await?;
@@ -319,7 +320,7 @@ async fn the_claim_of_a_completed_job_is_named_and_never_restored_into_the_stora
     says(
         &user.sync("DataSync", DATA).await?,
         "TargetInUse",
-        "the source's own storage",
+        "storage that production uses",
     );
     assert_eq!(user.files("west", "shop")["reports"].files, 0);
     user.objects("west", "PersistentVolumeClaim", "shop")

@@ -1,0 +1,199 @@
+//! A volume is written only on proof that it is the instance's standby.
+
+use anyhow::Result;
+use farshore_lab::objects::{condition, text};
+use farshore_testudo_lab::{App, User};
+use serde_json::{Value, json};
+
+use super::data_sync::{DATA, arrives, list, says};
+use super::{lab, small_shop};
+
+async fn claim(user: &User, cluster: &str, namespace: &str) -> Result<Value> {
+    let claims = user.objects(cluster, "PersistentVolumeClaim", namespace);
+    Ok(claims.get("web").await?)
+}
+
+/// The owner and the role of PVC `web` on east and on west.
+async fn marks(user: &User) -> Result<[String; 2]> {
+    let mark = |claim: Value| {
+        let annotations = &claim["metadata"]["annotations"];
+        match annotations["farshore.io/owner"].as_str() {
+            Some(owner) => format!("{owner} {}", text(&annotations["farshore.io/role"])),
+            None => String::new(),
+        }
+    };
+    let (east, west) = (
+        claim(user, "east", "shop").await?,
+        claim(user, "west", "shop").await?,
+    );
+    Ok([mark(east), mark(west)])
+}
+
+const PRIMARY: &str = "testudo/shop primary";
+const STANDBY: &str = "testudo/shop standby";
+
+/// Scales the application to zero, and waits until its pod is gone.
+async fn stop(user: &User, cluster: &str) -> Result<()> {
+    user.objects(cluster, "Deployment", "shop")
+        .patch("web", json!({"spec": {"replicas": 0}}))
+        .await?;
+    let pods = user.objects(cluster, "Pod", "shop");
+    farshore_lab::wait::eventually("the end of the pod", || async {
+        Ok(pods.list("").await?.is_empty().then_some(()))
+    })
+    .await
+}
+
+async fn delete_instance(user: &User) -> Result<()> {
+    user.delete("DisasterInstance", "shop").await?;
+    user.until_object(user.hub("DataSync"), DATA, &Value::is_null)
+        .await
+        .map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_idle_claim_of_another_application_is_overwritten_only_with_a_consent() -> Result<()> {
+    let user = lab().await?;
+    user.deploy("west", &small_shop()).await?;
+    stop(&user, "west").await?;
+    user.volume("west", "shop", "web")?
+        .write("theirs", "only copy", user.lab.clock.now());
+    let theirs = user.files("west", "shop");
+    user.deploy("east", &small_shop()).await?;
+    user.create_instance("shop", json!({})).await?;
+
+    let status = user.in_state("DataSync", DATA, "Failed").await?;
+    let uid = claim(&user, "west", "shop").await?["metadata"]["uid"].take();
+    let consent = format!(
+        "annotate --overwrite pvc web farshore.io/overwrite={}",
+        text(&uid)
+    );
+    says(&status, "TargetInUse", &consent);
+    assert_eq!(user.files("west", "shop"), theirs);
+
+    let consent = json!({"metadata": {"annotations": {"farshore.io/overwrite": uid}}});
+    user.objects("west", "PersistentVolumeClaim", "shop")
+        .patch("web", consent)
+        .await?;
+    arrives(&user).await;
+    assert_eq!(marks(&user).await?, [PRIMARY, STANDBY]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recreated_instance_goes_on_with_a_standby_and_refuses_a_former_primary() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&small_shop(), json!({})).await?;
+    delete_instance(&user).await?;
+    assert_eq!(marks(&user).await?, ["", ""]);
+    user.create_instance("shop", json!({})).await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(marks(&user).await?, [PRIMARY, PRIMARY]);
+    stop(&user, "west").await?;
+    user.volume("west", "shop", "web")?
+        .write("newer", "only copy", user.lab.clock.now());
+    let newer = user.files("west", "shop");
+    delete_instance(&user).await?;
+    assert_eq!(marks(&user).await?, ["", ""]);
+    user.create_instance("shop", json!({})).await?;
+    let status = user.in_state("DataSync", DATA, "Failed").await?;
+    says(&status, "TargetInUse", "farshore.io/overwrite=");
+    assert_eq!(user.files("west", "shop"), newer);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn claims_without_marks_get_them_from_the_record_and_a_drill_gets_none() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&small_shop(), json!({})).await?;
+    let drill =
+        json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}, "confirmed": true});
+    user.create("DisasterDrill", "friday", drill).await?;
+    user.in_state("DisasterDrill", "friday", "Completed")
+        .await?;
+    let copy = claim(&user, "west", "copy").await?;
+    assert!(
+        !copy["metadata"]["annotations"]
+            .to_string()
+            .contains("farshore.io/owner")
+    );
+
+    let none =
+        json!({"farshore.io/owner": null, "farshore.io/role": null, "farshore.io/volume": null});
+    for cluster in ["east", "west"] {
+        user.objects(cluster, "PersistentVolumeClaim", "shop")
+            .patch("web", json!({"metadata": {"annotations": none}}))
+            .await?;
+    }
+    user.operate("shop", "failover", json!({"skipFinalSync": true}))
+        .await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(marks(&user).await?, [STANDBY, PRIMARY]);
+    Ok(())
+}
+
+/// Plays a provisioner that names each folder after its PVC, on one server for both sites.
+async fn provision(user: &User, cluster: &str) -> Result<()> {
+    let claims = user.objects(cluster, "PersistentVolumeClaim", "shop");
+    let claim = user.until_object(claims, "web", &Value::is_object).await?;
+    let uid = text(&claim["metadata"]["uid"]);
+    let volume = json!({"metadata": {"name": format!("pvc-{uid}")}, "spec": {
+        "storageClassName": "folders", "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"],
+        "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "shop", "name": "web", "uid": uid},
+        "nfs": {"server": "filer.example", "path": "/export/shop/web"},
+    }});
+    user.objects(cluster, "PersistentVolume", "")
+        .create(volume)
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_provisioner_that_hands_out_productions_folder_gets_no_file() -> Result<()> {
+    let user = lab().await?;
+    for cluster in ["east", "west"] {
+        let class = json!({"metadata": {"name": "folders"}, "provisioner": "example.com/nfs"});
+        user.objects(cluster, "StorageClass", "")
+            .create(class)
+            .await?;
+    }
+    let mut app = small_shop();
+    app.manifest("PersistentVolumeClaim", "web")["spec"]["storageClassName"] = json!("folders");
+    tokio::try_join!(user.deploy("east", &app), provision(&user, "east"))?;
+    user.create_instance("shop", json!({})).await?;
+    provision(&user, "west").await?;
+    let status = user.in_state("DataSync", DATA, "Failed").await?;
+    says(&status, "TargetInUse", "storage that production uses");
+    assert_eq!(
+        list(&user, "west", "PodVolumeRestore", "").await,
+        [] as [Value; 0]
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_another_engine_protects_is_left_out_and_keeps_running_in_a_failover() -> Result<()> {
+    let user = lab().await?;
+    let theirs = json!({"siterecovery.trilio.io/protection-request": "db01"});
+    let mut app: App = small_shop().claim("disk").with(json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "anchor", "labels": theirs},
+        "spec": {
+            "containers": [{"name": "main", "image": "pause", "volumeMounts": [{"name": "disk", "mountPath": "/disk"}]}],
+            "volumes": [{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}],
+        },
+    }));
+    app.manifest("PersistentVolumeClaim", "disk")["metadata"]["labels"] = theirs;
+    user.protect(&app, json!({})).await?;
+    let sync = user.hub("DataSync").get(DATA).await?;
+    let named = text(&condition(&sync, "ObjectsLeftOut")["message"]);
+    assert!(named.contains("PVC shop/disk (Site Recovery)"), "{sync:#}");
+
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(Vec::from_iter(user.files("west", "shop").keys()), ["web"]);
+    let anchor = user.objects("east", "Pod", "shop").get("anchor").await?;
+    assert_eq!(anchor["status"]["phase"], "Running");
+    Ok(())
+}
