@@ -12,7 +12,9 @@ use farshore_simulation::faults::random_wire_fault;
 use farshore_simulation::simulation::profile_of;
 
 use super::app_name;
-use super::schedule::Action::{self, Disable, DisableAll, Disaster, Enable, Move};
+use super::schedule::Action::{
+    self, Disable, DisableAll, DisableWhileLost, Disaster, Enable, ForeignVolume, Move,
+};
 use super::schedule::DrAction::{Failover, Relocate};
 use super::schedule::Place::{self, Primary, Secondary};
 use super::schedule::{App, Checkpoint, Fault, FaultKind, Refused, Schedule, Step, VendorFault};
@@ -64,6 +66,7 @@ pub fn schedule(seed: u64) -> Schedule {
         }
     }
     add_obstacles(&mut Rng::new(seed, "obstacles"), &checkpoint, &mut steps);
+    steps.extend(threats(&mut Rng::new(seed, "threats"), &checkpoint));
     Schedule {
         steps,
         checkpoint,
@@ -93,6 +96,26 @@ fn add_obstacles(rng: &mut Rng, checkpoint: &Checkpoint, steps: &mut [Step]) {
     steps[0]
         .faults
         .push(Fault::new(None, 0, FaultKind::ForeignKeys));
+}
+
+/// Last steps that put a foreign volume or a last copy at risk. Only VolSync deletes and writes volumes by itself.
+fn threats(rng: &mut Rng, checkpoint: &Checkpoint) -> Vec<Step> {
+    let last = checkpoint.apps.len() - 1;
+    let uses_volsync = [SNAPSHOTS, SNAPSHOTS_LOCAL].contains(&&*checkpoint.apps[last].class);
+    let mut actions = Vec::new();
+    if uses_volsync && rng.chance(30) {
+        actions.push(ForeignVolume(last));
+    }
+    if rng.chance(if uses_volsync { 40 } else { 8 }) {
+        actions.push(DisableWhileLost(last));
+    }
+    let step = |action| Step {
+        action,
+        apart_ms: 0,
+        after_ms: 0,
+        faults: Vec::new(),
+    };
+    actions.into_iter().map(step).collect()
 }
 
 /// A move that meets one obstacle, and no other fault.
@@ -188,7 +211,8 @@ fn millis(rng: &mut Rng, low: u64, high: u64) -> u64 {
 fn progressions(action: Action) -> &'static [&'static str] {
     match action {
         Enable(_) => &["CreatingMW", "WaitForReadiness", "Completed"],
-        Disable(_) | DisableAll => &["Deleting"],
+        Disable(_) | DisableAll | DisableWhileLost(_) => &["Deleting"],
+        ForeignVolume(_) => &["Completed"],
         Move(Failover) | Disaster => &[
             "FailingOverToCluster",
             "WaitingForResourceRestore",

@@ -76,6 +76,10 @@ pub enum Action {
     Disable(usize),
     /// Delete that of the first and, when its claims are released, all.
     DisableAll,
+    /// Delete the DRPC of one while its site has no power, and bring that back.
+    DisableWhileLost(usize),
+    /// Let the replica of one that VolSync copies be bound to a volume of somebody else.
+    ForeignVolume(usize),
 }
 
 /// The action of a DRPC.

@@ -39,6 +39,8 @@ impl RamenRun {
                 self.within(SHORT_WAIT, || self.is_released(n)).await?;
                 return Ok(());
             }
+            Action::DisableWhileLost(n) => self.disable_while_lost(n).await?,
+            Action::ForeignVolume(n) => self.offer_foreign_volume(n).await?,
             Action::DisableAll => {
                 for (count, n) in self.protected().into_iter().enumerate() {
                     self.disable(n).await?;

@@ -154,6 +154,11 @@ impl RamenRun {
             Part::Store => self.user.ramen.set_store(cluster, !begins),
             Part::Power => {
                 self.state().hindered = true;
+                if begins {
+                    self.note_last_copies(cluster);
+                } else {
+                    self.violation.note(self.has_kept_last_copies(cluster));
+                }
                 set_power(&self.user.lab, cluster, !begins).await;
             }
             Part::Api => {}

@@ -1,6 +1,7 @@
 //! One run: the lab starts, each step is executed, and the applications must end up healthy and protected.
 
 mod actions;
+mod copies;
 mod faults;
 mod others;
 mod recovery;
@@ -58,6 +59,8 @@ struct State {
     disabled: BTreeMap<usize, bool>,
     /// How many faults keep each thing of a cluster down.
     outages: BTreeMap<(faults::Part, &'static str), u32>,
+    /// By each site without power, the volumes of which the other site had a copy when it was lost.
+    last_copies: BTreeMap<&'static str, BTreeSet<String>>,
     /// The writes that the operator of each cluster has left.
     kill_after: BTreeMap<String, u32>,
     /// Whether a fault has hindered the operators, which need not keep the oracle's deadlines after that.
@@ -261,6 +264,7 @@ impl RamenRun {
         }
         self.quiet(!schedule.enumerated).await?;
         self.has_its_data()?;
+        self.has_kept_lost_writes()?;
         self.has_released().await
     }
 

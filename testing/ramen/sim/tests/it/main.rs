@@ -5,7 +5,7 @@
 use farshore_ramen_lab::{DRPC, GLOBAL_VGR, GROUP, NAMESPACE, VGR, VRG};
 use farshore_ramen_sim::checker::Checker;
 use farshore_ramen_sim::generate;
-use farshore_ramen_sim::schedule::{FaultKind, Place, Refused, Schedule, VendorFault};
+use farshore_ramen_sim::schedule::{Action, FaultKind, Place, Refused, Schedule, VendorFault};
 use serde_json::{Value, json};
 
 /// A cluster, and an object that is written there.
@@ -111,6 +111,22 @@ fn the_first_150_seeds_meet_each_obstacle_while_the_deadlines_hold() {
     ] {
         assert!(met.contains(&obstacle), "{obstacle:?}");
     }
+}
+
+#[test]
+fn the_first_150_seeds_put_a_foreign_volume_and_a_last_copy_at_risk() {
+    let steps = (0..150).flat_map(|seed| generate::schedule(seed).steps);
+    let actions = Vec::from_iter(steps.map(|step| step.action));
+    assert!(
+        actions
+            .iter()
+            .any(|it| matches!(it, Action::ForeignVolume(_)))
+    );
+    assert!(
+        actions
+            .iter()
+            .any(|it| matches!(it, Action::DisableWhileLost(_)))
+    );
 }
 
 #[test]
