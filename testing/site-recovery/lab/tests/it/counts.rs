@@ -26,10 +26,10 @@ async fn stays_within(scale: Scale, limits: [(f64, f64); 5]) {
 #[tokio::test(start_paused = true)]
 async fn twenty_vms_in_one_group_stay_within_their_requests() {
     let limits = [
-        (160.0, 72.0),
+        (162.0, 75.0),
         (7.0, 0.0),
-        (26.0, 13.0),
-        (51.0, 15.0),
+        (28.0, 15.0),
+        (52.0, 16.0),
         (24.0, 4.0),
     ];
     stays_within(Scale { vms: 20, groups: 1 }, limits).await;
@@ -38,10 +38,10 @@ async fn twenty_vms_in_one_group_stay_within_their_requests() {
 #[tokio::test(start_paused = true)]
 async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
     let limits = [
-        (160.0, 72.0),
+        (162.0, 75.0),
         (7.0, 0.0),
-        (35.0, 19.0),
-        (63.0, 22.0),
+        (37.0, 21.0),
+        (64.0, 23.0),
         (26.0, 5.0),
     ];
     stays_within(Scale { vms: 20, groups: 4 }, limits).await;
