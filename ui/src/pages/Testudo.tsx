@@ -26,6 +26,7 @@ function Recoverable({ of, brief }: { of: Schema["Instance"]; brief?: boolean })
     <Verdict verdict={{ health, state, message: brief ? null : message, since: null }} />
   );
   if (status === "True") return look("ok", "Yes");
+  if (reason === "StandbyUpdating") return look("unknown", "Syncing");
   if (status !== "False") return look("unknown", "Unknown");
   return UNRECOVERABLE.includes(reason) ? look("critical", "No") : look("warning", "Partly");
 }

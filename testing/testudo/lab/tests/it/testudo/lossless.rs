@@ -368,7 +368,14 @@ async fn a_pvc_without_a_pod_is_copied_if_a_workload_mounts_it_and_named_otherwi
     let [east, west] =
         ["east", "west"].map(|cluster| user.files(cluster, "shop")["data-db-1"].clone());
     assert!(east.files > 0 && east == west);
-    user.operate("shop", "reprotect", json!({})).await.map(drop)
+
+    // A sync would overwrite the stranded PVC once west mounts its own.
+    let refused = user.begin("shop", "reprotect", json!({})).await?;
+    let status = user.ended(&refused).await?;
+    assert_eq!(status["reason"], "UndoPointFailed");
+    assert_eq!(status["undoPoint"]["skipped"], json!(["shop/stranded"]));
+    let consent = json!({"discardWritesOn": "east"});
+    user.operate("shop", "reprotect", consent).await.map(drop)
 }
 
 #[tokio::test(start_paused = true)]

@@ -419,7 +419,10 @@ async fn the_pods_of_a_restore_in_a_full_quota_raise_no_alarm() -> Result<()> {
     user.change("DataSync", "dr-ds-shop", trigger).await?;
     pass(150).await;
     assert_eq!(user.objects("west", "Pod", "shop").list("").await?.len(), 2);
-    assert_eq!(recoverable(&user, "shop").await?, before);
+    let during = recoverable(&user, "shop").await?;
+    assert_eq!(during["reason"], "StandbyUpdating", "{during}");
+    let events = user.hub("Event").list("").await?;
+    assert!(events.iter().all(|it| it["reason"] != "StandbyIncomplete"));
     user.apps("west").refuse_image("busybox:1.36", false);
     user.in_state("DataSync", "dr-ds-shop", "Ready").await?;
     user.operate("shop", "failover", json!({})).await?;
