@@ -21,7 +21,7 @@ use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 pub struct Record {
     /// The name of its instance.
     pub instance: String,
-    /// When the DataSync was created.
+    /// Since when the restores of its backups have been its own, and not those of an earlier instance of that name.
     pub since: Option<Timestamp>,
     /// The PVCs that it has copied, by namespace and name, each with a time at which it existed on both clusters.
     pub copied: Vec<(String, String, Timestamp)>,
@@ -43,7 +43,8 @@ impl Record {
         let mut copied = Vec::new();
         for volume in &status.volumes {
             let until = match (&volume.backup_time, last) {
-                (Some(at), Some(last)) if *at == last.backup_time => last.completion_time.as_ref(),
+                // Not the run's end: a PVC that replaces this one just after it could seem older, by another clock.
+                (Some(at), Some(last)) if *at == last.backup_time => Some(&last.start_time),
                 (Some(at), _) => Some(at),
                 (None, _) if volume.state.is_carried() => {
                     status.torn_on(cluster).map(|run| &run.start_time)
@@ -62,7 +63,10 @@ impl Record {
             |last: &Run| last.target_cluster != cluster || unlocked >= Some(&last.start_time);
         Self {
             instance: sync.spec.instance.clone(),
-            since: creation_time(&sync.metadata),
+            // A rebuilt hub has recreated the DataSync after its last run.
+            since: (creation_time(&sync.metadata).into_iter())
+                .chain(last.map(|run| run.start_time.0))
+                .min(),
             copied,
             may_demote: last.is_some_and(is_handed_over)
                 || status.run.as_ref().is_some_and(Run::is_of_point),
