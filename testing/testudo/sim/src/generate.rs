@@ -15,8 +15,8 @@ use farshore_testudo_core::operation::plan;
 
 use super::SYNC_STATES;
 use super::schedule::Action::{
-    self, Damage, Drill, Force, Intrude, Lossless, Operate, Protect, Prune, Recover, Restore,
-    StartStandby,
+    self, Damage, Drill, Force, ForeignClaim, Intrude, Lossless, Operate, Protect, Prune, Recover,
+    Restore, StartStandby,
 };
 use super::schedule::Place::{Hub, Primary, Secondary, Store};
 use super::schedule::{Checkpoint, Fault, FaultKind, Schedule, Step, VeleroFault};
@@ -70,6 +70,11 @@ pub fn schedule(seed: u64) -> Schedule {
         }
     }
     threaten_last_copy(&mut steps, &mut Rng::new(seed, "last copy"));
+    // Only without a schedule: a sync would recreate the standby's PVC before the other application does.
+    let has_restored = steps.iter().any(|step| step.action == Damage);
+    if !checkpoint.scheduled && !has_restored && Rng::new(seed, "foreign claim").chance(15) {
+        steps.push(ForeignClaim.into());
+    }
     Schedule {
         checkpoint,
         seed,
@@ -197,7 +202,7 @@ fn episode(rng: &mut Rng) -> Vec<Step> {
 /// The states that an action goes through; none if it is left alone.
 fn states(action: Action) -> Vec<String> {
     let (steps, sync): (_, &[&str]) = match action {
-        StartStandby | Intrude | Recover | Damage | Prune(_) => return Vec::new(),
+        StartStandby | Intrude | ForeignClaim | Recover | Damage | Prune(_) => return Vec::new(),
         Protect => (&[][..], &SYNC_STATES),
         // It takes no backup.
         Drill => (plan(OperationType::Drill), &SYNC_STATES[3..]),

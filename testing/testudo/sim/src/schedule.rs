@@ -64,6 +64,8 @@ pub enum Action {
     /// Deletes a ConfigMap of the application, while another tool puts its own of that name, and a label of the namespace, on
     /// the standby.
     Intrude,
+    /// Replaces a PVC of the standby by another application's, asks for a sync, and deletes that PVC again.
+    ForeignClaim,
     /// Takes a recovery point, and then damages every volume on both sites.
     Damage,
     /// Restores that point.

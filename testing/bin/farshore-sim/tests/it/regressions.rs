@@ -6,6 +6,7 @@ use farshore_needs::needs;
 use farshore_ramen_sim::Ramen;
 use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_sim::SiteRecovery;
+use farshore_testudo_sim::Testudo;
 
 #[needs(linux)]
 #[test]
@@ -17,6 +18,12 @@ fn what_was_fixed_stays_fixed() {
 #[test]
 fn what_was_fixed_in_ramen_stays_fixed() {
     replay::<Ramen>("ramen/sim/schedules", |_| true);
+}
+
+#[needs(linux)]
+#[test]
+fn what_was_fixed_in_testudo_stays_fixed() {
+    replay::<Testudo>("testudo/sim/schedules", |_| true);
 }
 
 #[needs(linux)]

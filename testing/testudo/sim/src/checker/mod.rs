@@ -4,6 +4,7 @@
 mod check_first;
 mod last_copy;
 mod ownership;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,7 @@ pub struct Checker {
     /// The Restores of drills.
     drills: BTreeSet<String>,
     copies: last_copy::Copies,
+    writable: volumes::Writable,
     pub(super) triggers: Triggers,
 }
 
@@ -104,6 +106,9 @@ impl Checker {
             return Ok(());
         }
         self.last_copy(cluster, &before, object)?;
+        if before.is_null() {
+            self.proven_volume(cluster, object)?;
+        }
         if let Some(state) = state(object).filter(|now| state(&before).as_ref() != Some(now)) {
             self.triggers.reach(state);
         }
@@ -132,6 +137,14 @@ impl Checker {
 
     fn restore(&mut self, cluster: &str, restore: &Value) -> Result<(), Broken> {
         let (name, backup) = (name_of(restore), text(&restore["spec"]["backupName"]));
+        if restore["spec"]["namespaceMapping"][SHOP].is_string() {
+            self.drills.insert(name.into());
+            // A drill's, which is no run.
+            self.recorded.insert(name.into());
+        }
+        if volumes::only_binds(restore) {
+            return Ok(());
+        }
         let earlier = self
             .restores
             .insert(name.into(), (cluster.into(), backup.into()));
@@ -140,11 +153,6 @@ impl Checker {
             "restored-once",
             "Restore {name} was created a second time"
         );
-        if restore["spec"]["namespaceMapping"][SHOP].is_string() {
-            self.drills.insert(name.into());
-            // A drill's, which is no run.
-            self.recorded.insert(name.into());
-        }
         for (volume, _) in self.backed_up.get(backup).into_iter().flatten() {
             invariant!(
                 self.model
@@ -304,5 +312,6 @@ fn state(object: &Value) -> Option<String> {
     ]
     .iter()
     .any(|name| text(name).contains("dr-rs-"));
-    (SYNC_STATES.contains(&state.as_str()) && !is_of_resources).then_some(state)
+    (SYNC_STATES.contains(&state.as_str()) && !is_of_resources && !volumes::only_binds(object))
+        .then_some(state)
 }

@@ -24,7 +24,9 @@ impl Checker {
             self.foreign.retain(|(cluster, ..)| cluster != primary);
         }
         let place = || (cluster.to_owned(), kind.to_owned(), name.to_owned());
-        if mark(before).is_empty() && mark(object) == cluster {
+        // A drill creates its namespace with the labels of the application's, and owns that copy of them.
+        let is_of_drill = kind == "Namespace" && name == DRILL_NAMESPACE;
+        if mark(before).is_empty() && mark(object) == cluster && !is_of_drill {
             self.foreign.insert(place());
         } else if mark(before) == cluster && self.foreign.contains(&place()) {
             // Of a namespace only the label is another's.

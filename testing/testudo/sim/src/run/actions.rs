@@ -30,6 +30,7 @@ impl TestudoRun {
             Action::Force(kind) => self.operate(kind, &["force"]).await,
             Action::Lossless => self.lossless().await,
             Action::Intrude => self.intrude().await.map(|()| self.instance()),
+            Action::ForeignClaim => Box::pin(self.foreign_claim(seed)).await,
             Action::Damage => Box::pin(self.damage(seed)).await,
             Action::Restore { force } => self.restore(force).await,
             Action::Prune(lost) => Box::pin(self.prune(lost, seed)).await,

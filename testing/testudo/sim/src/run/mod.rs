@@ -2,6 +2,7 @@
 
 mod actions;
 mod faults;
+mod foreign_claim;
 mod prune;
 mod recovery;
 mod restore;

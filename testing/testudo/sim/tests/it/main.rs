@@ -250,6 +250,37 @@ fn the_deletion_of_a_last_backup_or_a_point_and_a_reprotect_without_a_backup_are
 }
 
 #[test]
+fn a_restore_into_a_foreign_claim_or_one_that_was_not_bound_before_is_seen() {
+    let claim = |labels: Value| {
+        let mut claim = object(
+            "PersistentVolumeClaim",
+            "shop",
+            "web",
+            json!({}),
+            json!({"phase": "Bound"}),
+        );
+        (claim["metadata"]["uid"], claim["metadata"]["labels"]) = (json!("c1"), labels);
+        ("west", claim)
+    };
+    let spec = json!({"namespaceMapping": {"shop": "copy"}});
+    let restore = ("west", object("Restore", "velero", "r", spec, json!({})));
+    let mut copy = object("PodVolumeRestore", "velero", "r-1", json!({}), json!({}));
+    copy["metadata"]["labels"] = json!({"velero.io/restore-name": "r", "velero.io/pvc-uid": "c1"});
+    let (own, foreign) = (
+        claim(json!({})),
+        claim(json!({"example.com/foreign": "archive"})),
+    );
+    for (first, second, expected) in [
+        (&own, &restore, None),
+        (&restore, &own, Some("proven-volume")),
+        (&foreign, &restore, Some("proven-volume")),
+    ] {
+        let history = [first.clone(), second.clone(), ("west", copy.clone())];
+        assert_eq!(broken(&history, &[]), expected);
+    }
+}
+
+#[test]
 fn a_schedule_reads_back_as_printed_and_shrinks_to_the_causing_fault_and_its_step() {
     for schedule in (0..100).map(generate::schedule) {
         let read: Schedule = serde_json::from_value(json!(schedule)).unwrap();
