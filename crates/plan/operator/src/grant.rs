@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use farshore_common::kind::{CLUSTER_ROLE, ROLE_BINDING};
+use farshore_common::kind::{CLUSTER_ROLE, ROLE_BINDING, SELF_ACCESS_REVIEW};
 use farshore_common::meta;
 use farshore_plan_api::{GROUP, OPERATOR};
 use farshore_runtime::frame::Frame;
@@ -17,6 +17,10 @@ const ROLE: &str = "plan-operator-namespace";
 const LABEL: &str = "farshore.io/plan-operator";
 /// How long it is believed that a binding exists.
 const VALID: Duration = Duration::from_mins(1);
+/// The API server may take 30 s to find a new CRD for its policies, and refuses the binding until then.
+const LONGEST_WAIT: Duration = Duration::from_mins(1);
+/// The time between two looks meanwhile.
+pub const POLL: Duration = Duration::from_secs(1);
 
 /// Each plan and each run owns a binding, so that a run can outlast its plan, and Kubernetes deletes the last with its owner.
 pub async fn ensure(frame: &Frame, kind: &str, owner: &ObjectMeta) -> Result<()> {
@@ -33,4 +37,17 @@ pub async fn ensure(frame: &Frame, kind: &str, owner: &ObjectMeta) -> Result<()>
         "subjects": [{"kind": "ServiceAccount", "name": OPERATOR, "namespace": frame.process().namespace}],
     }));
     bindings.create(&binding).await.map(drop)
+}
+
+/// Whether a new plan or run has to wait for the permissions. Its checks would take their lack for a fault of its Jobs.
+pub async fn is_awaited(frame: &Frame, owner: &ObjectMeta) -> bool {
+    let created = meta::time_or(&owner.creation_timestamp, frame.now());
+    if frame.now() >= created + LONGEST_WAIT {
+        return false;
+    }
+    let asked = json!({"namespace": owner.namespace, "group": "batch", "resource": "jobs", "verb": "create"});
+    let review = SELF_ACCESS_REVIEW.manifest(json!({"spec": {"resourceAttributes": asked}}));
+    let reviews = frame.local::<Value>(SELF_ACCESS_REVIEW, "");
+    let answer = reviews.dry_run_admitted(&review).await;
+    matches!(answer, Ok(Some(it)) if it["status"]["allowed"] != true)
 }

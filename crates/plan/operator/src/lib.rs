@@ -111,6 +111,9 @@ async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Resul
         frame.remove_finalizer(&mut plan.object, COPY).await?;
         return Ok(Requeue::Change);
     }
+    if plan.status.is_none() && grant::is_awaited(frame, &plan.metadata).await {
+        return Ok(Requeue::After(grant::POLL));
+    }
     frame.add_finalizer(&mut plan.object, COPY).await?;
     let last_error = frame.failed_steps();
     let decide =
@@ -134,6 +137,9 @@ async fn reconcile_run(cx: &Context, mut run: Extended<RecoveryRun>) -> Result<R
         frame.add_finalizer(&mut run.object, FINALIZER).await?;
         if let Err(error) = grant::ensure(frame, "RecoveryRun", &run.metadata).await {
             tracing::debug!(%error, "the run has only its plan's permissions");
+        }
+        if run.status.is_none() && grant::is_awaited(frame, &run.metadata).await {
+            return Ok(Requeue::After(grant::POLL));
         }
     }
     let last_error = frame.failed_steps();

@@ -5,6 +5,7 @@ use farshore_lab::objects::Objects;
 use farshore_lab::processes::account_token;
 use farshore_lab::scenario::{engine, pass};
 use farshore_lab::servers::ServerKind;
+use farshore_lab::wait::eventually;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{NAMESPACE, OPERATOR};
 use kube::Client;
@@ -84,6 +85,21 @@ async fn it_can_grant_itself_nothing_else() -> Result<()> {
         })
     };
     let label = json!({ "farshore.io/plan-operator": "true" });
+    // A real API server loads its policies, and finds their parameters, some time after their creation.
+    let elsewhere = Objects::new(&operator, "RoleBinding", "default");
+    eventually("the policies", || async {
+        let answer = elsewhere
+            .create_dry_run(binding(label.clone(), OPERATOR))
+            .await;
+        Ok(format!("{answer:?}")
+            .contains("no params found")
+            .then_some(()))
+    })
+    .await?;
+    let beside_plan = Objects::new(&operator, "RoleBinding", "dr-plans");
+    beside_plan
+        .create_dry_run(binding(label.clone(), OPERATOR))
+        .await?;
     for (namespace, binding, policy) in [
         (
             "default",
@@ -123,5 +139,23 @@ async fn it_changes_only_the_ca_of_its_webhooks(operator: &Client) -> Result<()>
     webhooks["webhooks"][0]["rules"][0]["resources"] = json!(["secrets"]);
     let answer = format!("{:?}", configurations.replace(&webhooks).await);
     assert!(answer.contains("rules of its webhooks"), "{answer}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_waits_for_a_binding_that_is_refused_at_first() -> Result<()> {
+    let (lab, admin) = lab(NONE).await?;
+    let policies = lab.lab.objects("hub", "ValidatingAdmissionPolicy", "");
+    let find = async |kind: &str| {
+        let patch = json!({ "spec": { "paramKind": { "apiVersion": "farshore.io/v1alpha1", "kind": kind } } });
+        policies.patch("plan-operator-needs-a-plan", patch).await
+    };
+    find("NotServedYet").await?;
+    pass(2).await;
+    admin.plan(json!([step("a", &[], job(0, 1))])).await?;
+    let name = admin.start("Planned").await?;
+    pass(20).await;
+    find("RecoveryPlan").await?;
+    admin.ends(&name, Phase::Completed).await?;
     Ok(())
 }
