@@ -43,6 +43,8 @@ pub const PVCS_LEFT_OUT: &str = "PVCsLeftOut";
 pub const UNREPLICATED_DATA_SAVED: &str = "UnreplicatedDataSaved";
 /// Reason of [`UNREPLICATED_DATA_SAVED`] when there is no snapshot, and the user can consent to a resync without one.
 pub const CONSENT_NEEDED: &str = "ConsentNeeded";
+/// DRPC: True if its VRGs or its Recipe are outside its own and its protected namespaces, else absent.
+pub const REACHES_OTHER_NAMESPACE: &str = "ReachesOtherNamespace";
 /// DRPC, VRG: fields are set that have no effect.
 pub const UNSUPPORTED: &str = "Unsupported";
 

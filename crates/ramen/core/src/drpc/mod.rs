@@ -477,6 +477,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         pass.report.set(AVAILABLE, false, blocked.reason, message);
     }
     protected::report(&mut pass);
+    vrg_namespace::report(&mut pass);
     let ignores_app_namespace = vrg_namespace::is_ignored(&pass);
     ignored::report(&mut pass, ignores_app_namespace);
     let mut added = protected::added(&pass);

@@ -3,7 +3,8 @@
 
 use farshore_common::Problem;
 use farshore_common::meta::{self, annotation};
-use farshore_ramen_api::conditions::PROTECTED;
+use farshore_common::object::text;
+use farshore_ramen_api::conditions::{PROTECTED, REACHES_OTHER_NAMESPACE};
 use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use serde_json::json;
 
@@ -41,6 +42,32 @@ fn may_change(pass: &Pass) -> bool {
 /// Whether the annotation has no effect.
 pub(super) fn is_ignored(pass: &Pass) -> bool {
     asked(pass.o).is_some_and(|name| !may_change(pass) || !is_namespace(name))
+}
+
+/// Admission checks who may choose another namespace, but never saw the DRPCs that were stored before it. So all are named.
+pub(super) fn report(pass: &mut Pass) {
+    let (o, spec) = (pass.o, &pass.o.drpc.spec);
+    let own = meta::namespace(&o.drpc.metadata);
+    let used = o.namespace().unwrap_or(own);
+    let protection = json!(spec.kube_object_protection);
+    let of_recipe = text(&protection["recipeRef"]["namespace"]);
+    let is_in_scope = ["", used].contains(&of_recipe)
+        || spec.protected_namespaces.iter().any(|it| it == of_recipe);
+    let mut found = Vec::new();
+    if used != own {
+        let fact = format!("Whoever may edit or test this DRPC acts in namespace {used}.");
+        found.push(("AppNamespace", fact));
+    }
+    if !is_in_scope {
+        let fact = format!("Its Recipe is in namespace {of_recipe}, which it does not protect.");
+        found.push(("RecipeNamespace", fact));
+    }
+    let Some((reason, _)) = found.first() else {
+        return pass.report.remove(REACHES_OTHER_NAMESPACE);
+    };
+    let message = Vec::from_iter(found.iter().map(|(_, fact)| fact.as_str())).join(" ");
+    pass.report
+        .set(REACHES_OTHER_NAMESPACE, true, reason, message);
 }
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {

@@ -299,6 +299,8 @@ fn vrgs_that_protect_nothing_follow_a_late_application_set() {
     env.run();
     assert!(env.o.reads_application_sets());
     env.assert_says(PROTECTED, "False NoPVCs", "ApplicationSet");
+    let reaches = farshore_ramen_api::conditions::REACHES_OTHER_NAMESPACE;
+    assert!(env.o.drpc.condition(reaches).is_none());
     let selector = json!({"labelSelector": {"matchLabels": {labels::PLACEMENT: "p"}}});
     env.o.application_sets = vec![json!({"metadata": {"namespace": "ns"}, "spec": {
         "generators": [{"matrix": {"generators": [{"clusterDecisionResource": selector}]}}],
@@ -307,6 +309,11 @@ fn vrgs_that_protect_nothing_follow_a_late_application_set() {
     assert_eq!(env.run(), ["east primary", "west secondary"]);
     let vrg = env.site("east").vrg().unwrap();
     assert_eq!(meta::namespace(&vrg.metadata), "shop");
+    env.assert_says(reaches, "True AppNamespace", "namespace shop");
+    let recipe = json!({"recipeRef": {"namespace": "recipes", "name": "r"}});
+    env.o.drpc.spec.kube_object_protection = Some(of(recipe));
+    env.run();
+    env.assert_says(reaches, "True AppNamespace", "namespace recipes");
 }
 
 /// The application as RamenDR leaves it after a failover to west whose action was removed.

@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
 use super::super::{Observed, invalid_requirement, pvc};
-use super::{NOT_ENABLED, digest, velero};
+use super::{NOT_ENABLED, digest, last_capture, velero};
 use crate::recipe::hook::is_name;
 use crate::recipe::{Plan, Recipe, Scope, VM_RECIPE, Volumes};
 use crate::stored::Pvc;
@@ -107,10 +107,14 @@ impl Observed {
             .filter(|(namespace, _)| self.may_read_recipes_of(namespace))
     }
 
-    /// No capture begins with a Recipe from outside the scope. What an earlier release has captured with one is still restored,
-    /// and its run still ends.
+    /// No protection begins with a Recipe from outside the scope. One that an earlier release began goes on, and admission
+    /// guards a later change of the reference.
     fn may_read_recipes_of(&self, namespace: &str) -> bool {
-        self.scope().allows(namespace) || self.needs_recovery() || self.run().is_some()
+        let awaits_first_capture = self.is_primary()
+            && !self.needs_recovery()
+            && self.run().is_none()
+            && last_capture(&self.added).is_none();
+        self.scope().allows(namespace) || !awaits_first_capture
     }
 
     /// Makes the workflows, once the Recipe is read and before the PVCs are.

@@ -491,11 +491,15 @@ fn a_drpc_does_not_lift_the_limits_by_putting_its_vrg_beside_the_operator() {
 }
 
 #[test]
-fn a_recipe_outside_the_scope_is_read_only_for_a_restore() {
+fn a_recipe_outside_the_scope_begins_no_protection_and_ends_none() {
     let mut o = World::new(recipe("any-error")).o;
     let named = json!({"recipeRef": {"namespace": "payroll", "name": "r"}});
     o.vrg.spec.kube_object_protection = serde_json::from_value(named).unwrap();
     assert_eq!(o.recipe_to_read(), None);
+    let mut stored = World::new(recipe("any-error"));
+    (0..30).for_each(|_| stored.reconcile());
+    stored.o.vrg.spec = o.vrg.spec.clone();
+    assert!(stored.o.run().is_none() && stored.o.recipe_to_read().is_some());
     o.plan_kube_objects();
     let why = o.kube_objects.plan.take().unwrap().unwrap_err();
     assert!(why.contains("Recipe payroll/r is outside"), "{why}");
