@@ -116,6 +116,41 @@ async fn a_run_does_only_what_its_user_may() -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_author_chooses_no_job_or_name_that_she_may_not_create() -> Result<()> {
+    let (lab, admin) = lab(NONE).await?;
+    let user = alice(&lab, "get").await?;
+    admin.plan(json!([step("a", &[], job(0, 1))])).await?;
+    let local = json!({ "kubeconfigSecretRef": null });
+    let edit = async |steps: serde_json::Value| {
+        let spec = json!({ "steps": steps, "primary": local, "recovery": local });
+        user.plans.patch("shop", json!({ "spec": spec })).await
+    };
+    refusal(
+        edit(json!([step("a", &[], job(1, 1))])).await,
+        "may not create jobs",
+    );
+    let targets = json!({ "east": ["192.0.2.1"], "west": ["192.0.2.2"] });
+    let dns = json!({ "dns": { "name": "shop.example.com", "targets": targets } });
+    refusal(
+        edit(json!([step("a", &[], dns)])).await,
+        "may not create dnsendpoints",
+    );
+
+    // She may keep the Job of another author. The plan then names that.
+    edit(json!([
+        step("ask", &[], approval()),
+        step("a", &["ask"], job(0, 1))
+    ]))
+    .await?;
+    admin
+        .plan_until("the condition ExceedsAuthor", |plan| {
+            plan["status"].to_string().contains("ExceedsAuthor")
+        })
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn nothing_in_a_manifest_gets_an_author_past_the_webhook() -> Result<()> {
     let (lab, planner) = lab(NONE).await?;
     let forged = json!({ AUTHOR: r#"{"username":"somebody-else"}"# });
