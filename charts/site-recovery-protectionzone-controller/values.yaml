@@ -10,8 +10,7 @@ imagePullSecrets: []
 # site-recovery-workload-control-plane.
 manager: {}
 workload: {}
-# Whether a FailoverRequest with `force: true` requires the RBAC verb `force`, and a group's rule or automatic witness the
-# permission to create its requests. Needs Kubernetes 1.30 on the hub.
+# Whether a FailoverRequest with `force: true` requires the RBAC verb `force`.
 restrictForce: true
 # Log filter, as in RUST_LOG.
 logLevel: info

@@ -13,11 +13,14 @@ permissions:
 
   protectNamespaces: {verb: create, resource: disasterinstances.testudo.softcdata.com}
   getOperatorSecret: {verb: get, resource: secrets, namespace: Release, name: Value}
+  getOperatorSecrets: {verb: get, resource: secrets, namespace: Release}
   testudoOperator: {verb: update, resource: disasterinstances.testudo.softcdata.com, subresource: status}
 
+  drpcHere: {verb: create, resource: drplacementcontrols.ramendr.openshift.io}
   drpcThere: {verb: create, resource: drplacementcontrols.ramendr.openshift.io, namespace: Value}
   drpcAnywhere: {verb: create, resource: drplacementcontrols.ramendr.openshift.io, namespace: RamenOps}
   ramenHub: {verb: update, resource: drplacementcontrols.ramendr.openshift.io, subresource: status, namespace: All}
+  vrgHere: {verb: create, resource: volumereplicationgroups.ramendr.openshift.io}
   vrgThere: {verb: create, resource: volumereplicationgroups.ramendr.openshift.io, namespace: Value}
   vrgAnywhere: {verb: create, resource: volumereplicationgroups.ramendr.openshift.io, namespace: RamenOps}
   ramenCluster: {verb: update, resource: volumereplicationgroups.ramendr.openshift.io, subresource: status, namespace: All}
@@ -104,15 +107,16 @@ charts:
   testudo-operator:
     clusters.testudo.softcdata.com:
       checked:
-        - {field: spec.kubeConfigSecretRef.name, needs: [getOperatorSecret]}
+        # The operator gives a registered cluster the keys of repositories.
+        - {field: spec.kubeConfigSecretRef, needs: [getOperatorSecrets]}
+        - {field: spec.kubeConfig, needs: [getOperatorSecrets]}
+        - {field: spec.token, needs: [getOperatorSecrets]}
+        - {field: spec.endpoint, needs: [getOperatorSecrets]}
+        - {field: spec.veleroNamespace, needs: [getOperatorSecrets]}
+        - {field: "metadata.annotations[testudo.softcdata.com/ensure-storage]", needs: [getOperatorSecrets]}
         - {field: spec.veleroInstall.registryCredentialSecretRef.name, needs: [getOperatorSecret]}
         - {field: spec.veleroInstall.imageRegistry, needs: [runCode]}
       exempt:
-        spec.kubeConfigSecretRef.key: A key of the checked Secret.
-        spec.kubeConfig: The author's own credential.
-        spec.token: The author's own credential.
-        spec.endpoint: The server of that credential.
-        spec.veleroNamespace: The permission to write Clusters is the one to set up the sites.
         spec.veleroInstall.bslEndpoint: The permission to write Clusters is the one to set up the sites.
         spec.imageSources: It has no effect.
     storagerepositories.testudo.softcdata.com:
@@ -179,6 +183,7 @@ charts:
         spec.instanceName: It is in the same namespace.
         spec.groupName: It is in the same namespace.
         spec.point: A point of that instance.
+        spec.discardWritesOn: One of the instance's two clusters.
         spec.drillConfig.targetCluster: A registered Cluster.
         spec.drillConfig.namespaceMapping: The operator enters only a namespace that the drill has created.
         spec.drillConfig.restorePolicy.resourceSelection: It selects within the instance's backup.
@@ -235,6 +240,9 @@ charts:
         - {field: "metadata.annotations[drplacementcontrol.ramendr.openshift.io/app-namespace]", needs: [drpcThere, drpcAnywhere, ramenHub]}
         - {field: "spec.protectedNamespaces[]", needs: [drpcAnywhere]}
         - {field: spec.kubeObjectProtection.recipeRef.namespace, needs: [drpcThere, drpcAnywhere]}
+        # These choose the hooks and their arguments, which whoever may only fail over must not.
+        - {field: spec.kubeObjectProtection.recipeRef.name, needs: [drpcHere]}
+        - {field: spec.kubeObjectProtection.recipeParameters, needs: [drpcHere]}
         - {field: status.resourceConditions.resourceMeta.namespace, needs: [drpcThere, ramenHub]}
         - {field: "metadata.annotations[farshore.io/run]", needs: [planOperator]}
       exempt:
@@ -244,8 +252,6 @@ charts:
         spec.failoverCluster: One of the policy's two clusters.
         spec.pvcSelector: It selects within the checked namespaces.
         spec.kubeObjectProtection.kubeObjectSelector: It selects within the checked namespaces.
-        spec.kubeObjectProtection.recipeRef.name: It is in the checked namespace.
-        spec.kubeObjectProtection.recipeParameters: The Recipe is held to the VRG's namespaces after they are filled in.
         spec.volSyncSpec: Only entries for the VRG's own PVCs count.
     drtests.ramendr.openshift.io:
       requester: AtCreation
@@ -262,6 +268,7 @@ charts:
             has(o.spec.generators) && o.spec.generators.exists(g, has(g.clusterDecisionResource)
             || ['matrix', 'merge'].exists(k, k in g && has(g[k].generators)
             && g[k].generators.exists(n, has(n.clusterDecisionResource) || has(n.matrix) || has(n.merge))))
+          anew: object.spec.generators != oldObject.spec.generators
           beside: {spec: {generators: [{list: {}}, {matrix: {generators: [{clusterDecisionResource: {}}]}}]}}
           needs: [drpcThere, drpcAnywhere]
     drpolicies.ramendr.openshift.io: &cluster-wide
@@ -275,11 +282,11 @@ charts:
       checked:
         - {field: "spec.protectedNamespaces[]", needs: [vrgAnywhere]}
         - {field: spec.kubeObjectProtection.recipeRef.namespace, needs: [vrgThere, vrgAnywhere]}
+        - {field: spec.kubeObjectProtection.recipeRef.name, needs: [vrgHere]}
+        - {field: spec.kubeObjectProtection.recipeParameters, needs: [vrgHere]}
       exempt:
         spec.pvcSelector: It selects within the checked namespaces.
         spec.kubeObjectProtection.kubeObjectSelector: It selects within the checked namespaces.
-        spec.kubeObjectProtection.recipeRef.name: It is in the checked namespace.
-        spec.kubeObjectProtection.recipeParameters: The Recipe is held to the VRG's namespaces after they are filled in.
         spec.volSync: Only entries for the VRG's own PVCs count.
         spec.s3Profiles: A store is offered to all namespaces, each under its own prefix.
         spec.async: Any PVC may use a class.

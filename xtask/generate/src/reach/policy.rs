@@ -102,10 +102,11 @@ fn validation(
     check: &Check,
     variables: &mut BTreeMap<String, String>,
 ) -> anyhow::Result<Validation> {
-    let mut admitted = vec![format!(
-        "(oldObject != null && v in {})",
-        values(check, "oldObject")
-    )];
+    let mut is_stored = format!("oldObject != null && v in {}", values(check, "oldObject"));
+    if let Some(anew) = &check.anew {
+        is_stored += &format!(" && !({anew})");
+    }
+    let mut admitted = vec![format!("({is_stored})")];
     let mut advice = Vec::new();
     for name in &check.needs {
         let permission = table.permission(name)?;

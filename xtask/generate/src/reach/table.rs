@@ -85,6 +85,8 @@ pub struct Check {
     /// CEL that limits the check, over the value `v` and its object `o`.
     #[serde(rename = "where")]
     pub condition: Option<String>,
+    /// CEL over `object` and `oldObject`: when a stored value counts as new.
+    pub anew: Option<String>,
     /// For the test: a value that meets the condition.
     #[cfg_attr(not(test), expect(dead_code))]
     pub example: Option<Value>,

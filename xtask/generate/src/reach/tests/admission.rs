@@ -265,6 +265,10 @@ async fn try_check(table: &Table, cluster: &Cluster, resource: &str, check: &Che
     admin.patch(id, &reaching).await.expect(&what);
     let failover = json!({"spec": {"action": "Failover"}});
     editor.patch(id, &failover).await.expect(&what);
+    if check.anew.is_some() {
+        let repointed = json!({"spec": {"generators": [{"clusterDecisionResource": {}}]}});
+        assert_refused(editor.patch(id, &repointed).await, &refusal);
+    }
 
     for (index, permission) in needs.iter().enumerate() {
         let name = format!("{id}-{index}");
