@@ -288,7 +288,7 @@ pub struct DisasterOperationStatus {
     /// The application starts with the data written before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point: Option<Time>,
-    /// Whether a reprotect found the application running on the cluster that it overwrites.
+    /// Whether a reprotect or a cancel found that the application may have run on the target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub target_was_running: bool,
     /// The point that a reprotect has taken of that cluster.

@@ -61,6 +61,10 @@ pub(crate) async fn leave(
         }
         return forget(cx, &instance.name_any()).await;
     }
+    // In a foreground deletion the syncs go first, and have recorded more than is known now.
+    if syncs.both().any(|sync| !sync.exists) && read(cx, &instance.name_any()).await?.is_some() {
+        return Ok(());
+    }
     let Some(orphans) = Orphans::of(instance, syncs, cx.now()) else {
         return Ok(());
     };
@@ -75,6 +79,16 @@ pub(crate) async fn leave(
         Err(error) => return Err(error),
     }
     Ok(())
+}
+
+/// Before a sync goes, since only its status knows the last backup. Its instance may be deleted too, and go later.
+pub(crate) async fn leave_before_sync(cx: &Context, instance: &str) -> Result<()> {
+    let instance = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
+    let Some(instance) = instance.filter(|it| it.metadata.deletion_timestamp.is_some()) else {
+        return Ok(());
+    };
+    let syncs = crate::instance::syncs(cx, &instance.object).await?;
+    leave(cx, &instance, &syncs).await
 }
 
 /// Runs until it is dropped.

@@ -145,7 +145,9 @@ fn data_at_risk(instance: &DisasterInstance, asked: Request) -> Option<String> {
             )
         }
         (Reset, _) => "The data on the cluster that becomes the standby is overwritten.".into(),
-        (Cancel, _) => format!("All writes on {target} are discarded."),
+        (Cancel, _) => {
+            format!("Writes on {target} leave the application. They are saved as a recovery point.")
+        }
         _ => return None,
     })
 }

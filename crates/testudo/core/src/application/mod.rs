@@ -17,7 +17,7 @@ use farshore_common::object::{
     self, Object, controller, has_finished, is_deleted, matches, namespace, path, uid,
 };
 use farshore_common::projection::{Claim, Pod};
-use farshore_common::storage::mark::{Mark, Role};
+use farshore_common::storage::mark::{Engine, Mark, Role};
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
@@ -73,6 +73,8 @@ pub struct Application {
     pub claims: Vec<String>,
     /// Those that are marked as a standby.
     standby_claims: Vec<Claim>,
+    /// Whether Testudo has marked any as a primary.
+    has_primary_claim: bool,
 }
 
 impl Application {
@@ -186,6 +188,9 @@ impl Application {
         let is_standby =
             |claim: &&Claim| Mark::read(claim).is_some_and(|it| it.role == Role::Standby);
         (self.standby_claims).extend(claims.iter().filter(is_standby).cloned());
+        let mut marks = claims.iter().filter_map(|claim| Mark::read(claim));
+        self.has_primary_claim |=
+            marks.any(|mark| mark.owner.engine == Engine::Testudo && mark.role == Role::Primary);
     }
 
     /// The patches that make an instance's PVCs here its primary.
@@ -204,6 +209,11 @@ impl Application {
     /// Whether any workload is not held.
     pub fn runs(&self) -> bool {
         self.running().next().is_some()
+    }
+
+    /// Whether it runs, or was started since a sync last wrote to its PVCs.
+    pub fn has_run(&self) -> bool {
+        self.runs() || !self.pods.is_empty() || self.has_primary_claim
     }
 }
 

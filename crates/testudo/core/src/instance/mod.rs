@@ -210,8 +210,9 @@ fn follow_former_primary(seen: &Observed, status: &mut DisasterInstanceStatus) {
     if let Some(holder) = queue::holder(&seen.instance, &seen.operations)
         && let Some(done) = &holder.status
     {
-        let has_switched =
-            holder.spec.operation_type == OperationType::Failover && !seen.instance.lacks_standby();
+        let has_switched = holder.spec.operation_type == OperationType::Failover
+            && !done.auto_cancel_triggered
+            && !seen.instance.lacks_standby();
         let has_undo_point = is_restore(holder)
             && (done.steps.iter())
                 .any(|it| it.name == StepName::Sync && it.state == StepState::Completed);

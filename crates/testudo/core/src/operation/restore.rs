@@ -236,13 +236,19 @@ impl<'a> Step<'a> {
                 self.source.cluster
             ));
         };
+        let name = self.create_reprotect()?;
+        Ok(format!(
+            "{switched} {kept} DisasterOperation {name} protects the application again."
+        ))
+    }
+
+    /// Queues a reprotect behind this operation, and returns its name.
+    pub(super) fn create_reprotect(&mut self) -> Outcome {
         let own = &self.seen.operation.metadata;
         let name =
             names::child_operation(meta::name(own), &format!("reprotect-{:.5}", meta::uid(own)));
         if meta::named(&self.seen.operations, &name).is_some() {
-            return Ok(format!(
-                "{switched} {kept} DisasterOperation {name} protects the application again."
-            ));
+            return Ok(name);
         }
         let instance = meta::name(&self.instance()?.metadata);
         let spec = DisasterOperationSpec {

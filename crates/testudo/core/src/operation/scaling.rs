@@ -122,6 +122,10 @@ impl Step<'_> {
             if self.is(OperationType::Reprotect) {
                 self.prepare_undo_point()?;
             }
+            if self.is(OperationType::Cancel) && self.lock() == Some(StandbyLock::Failover) {
+                let target = self.target.seen.present();
+                self.out.status.target_was_running |= target.is_none_or(Application::has_run);
+            }
         }
         if self.is(OperationType::Undo) {
             self.set_lock(Some(StandbyLock::Undo))?;

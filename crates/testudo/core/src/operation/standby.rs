@@ -6,6 +6,8 @@
 //!    ▲                     │ cancel                  │ reprotect  cancel    │ SwitchRoles
 //!    └─────────────────────┴─────────────────────────┴──────────────────────┘
 //! ```
+//!
+//! A cancel or a rollback that has stopped a started target ends in `FormerPrimary`, so that a reprotect saves its writes.
 
 use std::collections::BTreeSet;
 

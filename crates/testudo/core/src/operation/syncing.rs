@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use farshore_common::{Note, Problem};
+use farshore_common::{Note, Problem, conditions};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::operation::{OperationType, reason};
+use farshore_testudo_api::operation::{OperationType, condition, reason};
 use serde_json::{Value, json};
 
 use super::Action;
@@ -46,24 +46,34 @@ impl Step<'_> {
         outcome
     }
 
-    /// A manual trigger that the lock has kept waiting would run although the schedules are paused.
-    fn withdraw_triggers(&mut self) -> Outcome<()> {
-        let is_pending = |sync: &&SyncView| {
-            sync.trigger.manual.is_some() && sync.trigger.manual != sync.status.observed_manual
-        };
-        let Some(sync) = self.seen.syncs.both().find(is_pending) else {
-            return Ok(());
-        };
-        self.set_trigger(sync, json!({"manual": sync.status.observed_manual}));
-        self.wait_for(sync, "is being updated")
-    }
-
     pub(super) fn pause_schedules(&mut self) -> Outcome {
         self.set_syncs(true, None)?;
         Ok("The schedules are paused.".into())
     }
 
+    /// A cancel or a rollback has stopped a target that may have served clients. Only a reprotect overwrites that, because it
+    /// first saves what they wrote.
+    fn keep_target(&mut self) -> Outcome {
+        self.set_lock(Some(StandbyLock::FormerPrimary))?;
+        let status = &self.out.status;
+        let stays_paused = self.is_rollback() && status.schedules_were_paused;
+        let target = self.target.cluster;
+        if stays_paused || !conditions::is_true(&status.conditions, condition::TARGET_FENCED) {
+            return skip(format!(
+                "Cluster {target} keeps what was written there. To save and overwrite that, create a reprotect operation."
+            ));
+        }
+        let name = self.create_reprotect()?;
+        skip(format!(
+            "DisasterOperation {name} saves what was written on cluster {target}, and protects the application again."
+        ))
+    }
+
     pub(super) fn resume_schedules(&mut self) -> Outcome {
+        let is_cancel = self.is(OperationType::Cancel);
+        if self.target_was_started() || (is_cancel && self.out.status.target_was_running) {
+            return self.keep_target();
+        }
         let failed_over = matches!(
             self.lock(),
             Some(StandbyLock::FormerPrimary | StandbyLock::Undo)
@@ -72,18 +82,13 @@ impl Step<'_> {
             self.set_lock(Some(StandbyLock::FormerPrimary))?;
             return skip("The secondary cluster keeps its data until a reprotect.");
         }
-        if self.is_rollback() && self.target_was_started() {
-            self.withdraw_triggers()?;
-        }
         self.set_lock(None)?;
         // A standby that is not known to be good is synced now, not at the next tick.
         let instance = self.instance()?.status.clone().unwrap_or_default();
         let in_doubt = |sync: &SyncView| {
             sync.current_success(&instance).is_none() || sync.current_failure(&instance).is_some()
         };
-        // The target may have served clients. No timeout decides that their data is overwritten.
-        let paused = self.is_rollback()
-            && (self.out.status.schedules_were_paused || self.target_was_started());
+        let paused = self.is_rollback() && self.out.status.schedules_were_paused;
         let sync_now = if self.is(OperationType::Reprotect) {
             !self.spec.skip_final_sync
         } else {
@@ -91,10 +96,7 @@ impl Step<'_> {
         };
         self.set_syncs(paused, sync_now.then(|| self.trigger()))?;
         if paused {
-            return skip(format!(
-                "The schedules stay paused. A resume operation will overwrite the data on cluster {}.",
-                self.target.cluster
-            ));
+            return skip("The schedules stay paused.");
         }
         Ok(format!(
             "Syncs run from cluster {} to {}.",

@@ -26,7 +26,7 @@ use kube::ResourceExt;
 use kube::core::object::HasStatus;
 use serde_json::{Value, json};
 
-use crate::{Context, Requeue, Result, claim_marks};
+use crate::{Context, Requeue, Result, claim_marks, orphans};
 
 /// How long a deleted sync waits for its snapshots to go. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
@@ -58,6 +58,7 @@ where
             }
             let is_overdue = cx.now() >= deleted.0 + DELETION_LIMIT;
             Box::pin(claim_marks::remove(cx, &object, &sync, is_overdue)).await?;
+            Box::pin(orphans::leave_before_sync(cx, &sync.instance)).await?;
             cx.remove_finalizer(&mut object, finalizer).await?;
         }
         return Ok(Requeue::Change);

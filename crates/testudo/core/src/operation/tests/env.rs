@@ -500,6 +500,12 @@ impl OperationEnv {
             Action::PatchAutomation(cluster, object, _) => {
                 self.on(&cluster).automation.retain(|it| *it != *object);
             }
+            Action::CreateOperation { operation, .. } => {
+                let spec = json!(operation.spec);
+                let mut created: DisasterOperation = object(name(&operation.metadata), spec);
+                created.metadata.creation_timestamp = Some(time(self.now));
+                self.operations.push(created);
+            }
             Action::GiveUpFields { .. } => {}
             other => panic!("{other:?}"),
         }

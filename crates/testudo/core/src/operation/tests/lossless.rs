@@ -89,7 +89,7 @@ fn a_target_that_does_not_start_is_rolled_back_to_the_source_of_the_last_sync() 
         status.auto_cancel_trigger_step,
         Some(StepName::CheckReplicas)
     );
-    assert_eq!(env.summary(), "Paused east 3:0");
+    assert_eq!(env.summary(), "Protected east 3:0");
 }
 
 #[test]

@@ -84,11 +84,7 @@ fn whenever_the_target_is_lost_the_application_can_be_had_back_on_the_source() {
             "cancel"
         };
         assert_eq!(env.run(way_back, &["force"]).reason, None);
-        assert!(
-            env.summary().starts_with("ConfigError east 3:"),
-            "{}",
-            env.summary()
-        );
+        assert!(env.summary().contains(" east 3:"), "{}", env.summary());
     }
 }
 
@@ -163,14 +159,8 @@ fn pods_that_do_not_end_or_start_roll_a_failover_back() {
         let status = env.run("failover", &[]);
         assert_eq!(status.auto_cancel_trigger_step, Some(step));
         assert_eq!(status.reason.unwrap(), "TimeoutExceeded");
-        if step == StepName::CheckReplicas {
-            assert_eq!(
-                env.summary(),
-                "Paused east 3:0",
-                "what the target wrote is kept"
-            );
-            env.run("resume", &[]);
-        }
+        let has_reprotect = env.operations.len() == 2;
+        assert_eq!(has_reprotect, step == StepName::CheckReplicas);
         assert_eq!(env.summary(), "Protected east 3:0");
     }
 }
@@ -398,15 +388,17 @@ fn no_operation_completes_with_the_application_running_nowhere() {
 }
 
 #[test]
-fn a_trigger_that_waited_for_the_lock_does_not_overwrite_a_target_after_its_rollback() {
+fn a_trigger_that_waited_for_the_lock_does_not_overwrite_a_target_before_it_is_saved() {
     let mut env = OperationEnv::protected();
     env.stuck.insert("west");
     let failover = env.begin("failover", &[]);
     env.until_step(failover, StepName::CheckReplicas);
     let runs = env.syncs.data.status.history.len();
     env.syncs.data.trigger.manual = Some(env.now.to_string());
-    env.settle();
-    assert_eq!(env.summary(), "Paused east 3:0");
+    env.until(|env| {
+        env.operations.len() == 2 && env.status(1).current_step == Some(StepName::UndoPoint)
+    });
+    assert_eq!(env.syncs.data.status.run, None);
     assert_eq!(env.syncs.data.status.history.len(), runs);
 }
 

@@ -2,6 +2,7 @@
 
 use farshore_lab::objects::{condition, items, name_of, text};
 use farshore_lab::scenario::until;
+use farshore_lab::simulators::apps::WRITER;
 use serde_json::Value;
 
 use super::*;
@@ -99,6 +100,62 @@ async fn the_points_of_a_deleted_instance_expire_except_for_the_last_in_virtual_
         json!(backups(&user).await?),
         json!([last["dataBackup"], last["resourceBackup"]])
     );
+    Ok(())
+}
+
+/// The order of a foreground deletion, which Argo CD's prune is.
+#[tokio::test(start_paused = true)]
+async fn the_last_backup_stays_a_point_if_the_syncs_go_before_their_instance() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&small_shop(), json!({"operationTimeoutMinutes": 1}))
+        .await?;
+    user.apps("west").refuse_image(WRITER, true);
+    let failover = user.begin("shop", "failover", json!({})).await?;
+    user.until("DisasterOperation", &failover, |it| {
+        it["currentStep"] == "CheckReplicas"
+    })
+    .await?;
+    user.delete(INSTANCE, "shop").await?;
+    for kind in ["DataSync", "ResourceSync"] {
+        for sync in user.hub(kind).list("").await? {
+            user.hub(kind).delete(name_of(&sync)).await?;
+        }
+    }
+    until_gone(&user, &["DataSync", INSTANCE]).await?;
+    user.create_instance("shop", json!({})).await?;
+    has_points(&user, 1).await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_a_target_wrote_before_a_cancel_or_a_rollback_is_saved_as_a_point() -> Result<()> {
+    for is_cancelled in [true, false] {
+        let user = lab().await?;
+        user.protect(&small_shop(), json!({"operationTimeoutMinutes": 2}))
+            .await?;
+        user.apps("west").refuse_image(WRITER, true);
+        let failover = user
+            .begin("shop", "failover", json!({"lossless": true}))
+            .await?;
+        user.until("DisasterOperation", &failover, |it| {
+            it["currentStep"] == "CheckReplicas"
+        })
+        .await?;
+        user.volume("west", "shop", "web")?
+            .write("order", "x", user.clock.now());
+        if is_cancelled {
+            user.operate("shop", "cancel", json!({})).await?;
+        }
+        user.ended(&failover).await?;
+        user.apps("west").refuse_image(WRITER, false);
+        let point = has_points(&user, 1).await?[0].take();
+        user.in_state(INSTANCE, "shop", "Protected").await?;
+        assert_eq!(user.places("shop"), ["east"]);
+
+        let drill = json!({"instanceName": "shop", "point": point["name"], "namespaceMapping": {"shop": "copy"}, "confirmed": true});
+        user.create("DisasterDrill", "look", drill).await?;
+        user.in_state("DisasterDrill", "look", "Completed").await?;
+        assert!(has_file(&user, "west", "copy", "order")?);
+    }
     Ok(())
 }
 
