@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use farshore_common::last_copy::{self, Discard, OtherCopy};
 use farshore_common::progress::rounded;
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::DRBDResource;
@@ -18,9 +19,9 @@ use crate::drbd::sync::Link;
 use crate::placement::{self, Constraints, Load, Misfit, Node, OUT_OF_SERVICE, Topology};
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::originals::Originals;
-use crate::protection::pair::backing;
 use crate::protection::pair::health::{self, Health};
-use crate::protection::{Side, Site};
+use crate::protection::pair::{backing, marks};
+use crate::protection::{Side, Site, roles};
 use crate::zone::network::Cidr;
 
 /// How a replica leaves its node.
@@ -111,7 +112,11 @@ pub(super) fn of(
     }
     match cluster == ctx.source {
         true => replica.primary(health),
-        false => replica.standby(epoch),
+        false => {
+            let plan = replica.standby(epoch)?;
+            replica.check_last_copy(&plan)?;
+            Ok(plan)
+        }
     }
 }
 
@@ -460,6 +465,30 @@ impl<'a> Replica<'a> {
         }))
     }
 
+    /// A former primary that has reported unreplicated writes is in a split brain, although DRBD cannot see that yet.
+    fn check_last_copy(&self, plan: &Plan) -> Result<(), Obstacle> {
+        let ctx = self.ctx;
+        let unreplicated = self.side.status().and_then(|it| it.out_of_sync_bytes);
+        let primary = if plan.discards_former_primary(ctx) && unreplicated > Some(0) {
+            OtherCopy::LacksWrites
+        } else {
+            OtherCopy::Complete
+        };
+        let discard = Discard {
+            other_cluster: ctx.source,
+            other: &Seen::Present(primary),
+            has_point: false,
+            has_consent: ctx.keeps().as_deref() == Some(ctx.source),
+        };
+        last_copy::may_discard(&discard).map_err(|why| {
+            let problem = self
+                .problem(why.to_string())
+                .advise("The following command discards those writes. Then try again")
+                .run(ctx.annotate_command(annotations::RESOLVE_SPLIT_BRAIN, ctx.source));
+            Obstacle::Refuse(problem)
+        })
+    }
+
     fn problem(&self, cause: impl Into<Cause>) -> Problem {
         Problem::new(self.fact.clone(), cause)
     }
@@ -482,8 +511,29 @@ impl<'a> Replica<'a> {
 }
 
 impl Plan {
+    /// Whether it discards a replica that an unplanned failover has left, and that has not connected since.
+    fn discards_former_primary(&self, ctx: &RequestContext) -> bool {
+        let discards = match self {
+            Self::Move(record) => record.stage == Stage::Discarding,
+            Self::Abandon => true,
+        };
+        let epoch = roles::epoch_with(&ctx.seen.request, ctx.source);
+        discards && ctx.is_forced(epoch) && !marks::discard(ctx).is_empty()
+    }
+
     /// What happens, and what it costs.
     pub fn describe(&self, ctx: &RequestContext) -> Vec<String> {
+        let mut lines = self.describe_move(ctx);
+        if self.discards_former_primary(ctx) {
+            lines.push(format!(
+                "This replica was the primary before the unplanned failover. Writes that never reached {} are lost.",
+                ctx.source
+            ));
+        }
+        lines
+    }
+
+    fn describe_move(&self, ctx: &RequestContext) -> Vec<String> {
         let Self::Move(record) = self else {
             let what = format!(
                 "The standby of VM {} is discarded with its lost node, and recreated on another.",

@@ -1,7 +1,10 @@
 //! A node that does not report any more, and the plan to replace one.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_common::storage::mark::Role;
+use farshore_site_recovery_api::meta::annotations::{
+    FORCE_PRIMARY, REPLACE_NODE, RESOLVE_SPLIT_BRAIN,
+};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::{from_value, json};
 
@@ -295,4 +298,37 @@ fn a_primary_leaves_a_failed_node_only_if_that_is_off_and_its_volumes_can_follow
         from_value(json!({"of": "PVC", "terms": [{"matchExpressions": [here]}]})).unwrap();
     site(&mut world, EAST).claims.insert(metadata, local);
     assert_eq!(begins(&world), None);
+}
+
+#[test]
+fn a_former_primary_with_unreplicated_writes_is_replaced_only_when_they_are_discarded() {
+    for (bytes, has_consent, is_allowed) in
+        [(4096, false, false), (4096, true, true), (0, false, true)]
+    {
+        let (mut world, node) = settled();
+        let west = world.side(WEST);
+        west.node_lost = true;
+        let (Seen::Present(resource), Some(Seen::Present(claim))) =
+            (&mut west.resource, west.pvcs.get_mut("db01-root"))
+        else {
+            panic!("no replica");
+        };
+        resource.status.as_mut().unwrap().out_of_sync_bytes = Some(bytes);
+        let name = resource.metadata.name.as_deref().unwrap();
+        claim.metadata.annotations = Some(crate::binding::mark(name, Role::Primary).annotations());
+        replace(&mut world, &node);
+        let notes = world.seen.request.metadata.annotations.as_mut().unwrap();
+        notes.insert(FORCE_PRIMARY.into(), "1".into());
+        notes.extend(has_consent.then(|| (RESOLVE_SPLIT_BRAIN.into(), EAST.into())));
+        match replace_node::preview(&world.seen, world.now) {
+            Ok(lines) => assert!(
+                is_allowed && lines.concat().contains("are lost"),
+                "{lines:?}"
+            ),
+            Err(why) => assert!(
+                !is_allowed && why.contains("resolve-split-brain=east"),
+                "{why}"
+            ),
+        }
+    }
 }
