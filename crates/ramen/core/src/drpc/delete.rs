@@ -95,7 +95,11 @@ fn has_copy(pass: &Pass, site: &Site) -> bool {
     let is_mirror = pass.status.knows_pvcs()
         && site.name != pass.last_placed()
         && !desired_vrg::is_metro(pass.o);
-    let is_live = (site.view.present()).is_some_and(|vrg| !is_deleted(&vrg.metadata));
+    let vrg = match &site.view {
+        Seen::Unknown(_) => site.sent.present(),
+        view => view.present(),
+    };
+    let is_live = vrg.is_some_and(|vrg| !is_deleted(&vrg.metadata));
     is_live && !site.is_retired() && (is_mirror || volsync::has_replicas(site))
 }
 

@@ -420,7 +420,7 @@ fn a_pvc_that_is_bound_to_a_foreign_volume_fails_the_test_and_that_volume_is_ret
         }),
         json!({
             "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "spare"},
-            "spec": {"claimRef": {"uid": "claim-uid"}, "persistentVolumeReclaimPolicy": "Delete"},
+            "spec": {"claimRef": {"namespace": COPY, "name": "data", "uid": "claim-uid"}, "persistentVolumeReclaimPolicy": "Delete"},
         }),
     ];
     let outcome = decided(&o, &objects, site::clone);

@@ -41,6 +41,14 @@ fn the_standby_of_a_lost_cluster_goes_only_by_a_consent_that_names_it() {
 }
 
 #[test]
+fn a_standby_that_cannot_be_read_either_still_counts_as_the_copy() {
+    for mut env in deleted_after_the_loss() {
+        env.lose("west");
+        assert_eq!(decide(&env.o, env.now).steps, []);
+    }
+}
+
+#[test]
 fn a_drpc_whose_deletion_waits_still_fails_over() {
     for mut env in deleted_after_the_loss() {
         env.ask(FAILOVER, "west");
@@ -89,6 +97,6 @@ fn a_former_primary_is_demoted_before_its_vrg_is_deleted() {
     assert!(has_vrg(&mut env, "east"));
     env.deaf.clear();
     env.site("east").view = before;
-    assert_eq!(env.run(), ["east secondary", "place west"]);
+    assert_eq!(env.run(), ["east secondary"]);
     assert!(!has_vrg(&mut env, "east") && !has_vrg(&mut env, "west"));
 }

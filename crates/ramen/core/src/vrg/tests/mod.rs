@@ -1,4 +1,5 @@
 use farshore_common::Seen;
+use farshore_common::storage::mark::OVERWRITE;
 use farshore_ramen_api::conditions::GLOBAL_DELETION;
 use serde_json::json;
 
@@ -69,6 +70,13 @@ fn member(role: Role, action: Option<Action>) -> Observed {
     o
 }
 
+/// Lets the PVC be resynced without a snapshot.
+fn consent(o: &mut Observed) {
+    edit(&mut o.claims[0], |claim| {
+        claim["metadata"]["annotations"][OVERWRITE] = json!("1")
+    });
+}
+
 fn sibling(role: Role) -> Sibling {
     Sibling {
         path: "ns/other".into(),
@@ -131,6 +139,7 @@ fn the_shared_vgr_is_demoted_only_when_nothing_at_all_is_in_the_way() {
                 Action::Failover
             }),
         );
+        consent(&mut o);
         if !kept {
             edit(&mut o.claims[0], |claim| {
                 claim["metadata"]["deletionTimestamp"] = json!(now())
@@ -168,6 +177,7 @@ fn one_member_that_relocates_keeps_the_secondary_from_discarding_its_writes() {
         (Some(Action::Relocate), false),
     ] {
         let mut o = member(Role::Secondary, Some(Action::Failover));
+        consent(&mut o);
         o.siblings = Arc::new(vec![Sibling {
             action: other,
             ..sibling(Role::Secondary)

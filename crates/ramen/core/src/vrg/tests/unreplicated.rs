@@ -1,7 +1,6 @@
 //! What a former primary saves before its resync.
 
 use farshore_common::snapshot::SNAPSHOT;
-use farshore_common::storage::mark::OVERWRITE;
 use farshore_ramen_api::conditions::{GLOBAL_SECONDARY, UNREPLICATED_DATA_SAVED as SAVED};
 
 use super::csi_addons::{assert_says, running};
