@@ -3,7 +3,7 @@
 use farshore_common::{conditions, words};
 
 use farshore_api::ramen::DRPlacementControl;
-use farshore_api::ramen::conditions::PEER_READY;
+use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
 use farshore_api::testudo::DisasterInstance;
 use farshore_client::dependents;
 use serde_json::Value;
@@ -83,7 +83,9 @@ impl Unprotect {
                     let warning = drpc.global_group().map(|group| {
                         format!("The DRPC stays until all of global group {group} are deleted. Volumes that stay on the group's storage turn read-only at its next failover.")
                     });
-                    let warnings = warning.into_iter().chain(retained_volumes(drpc));
+                    let warnings = (warning.into_iter())
+                        .chain(lost_primary(drpc))
+                        .chain(retained_volumes(drpc));
                     (same(drpc, Value::Null), step, warnings.collect())
                 }
                 Kind::ProtectionGroup => {
@@ -123,6 +125,14 @@ impl Unprotect {
     }
 }
 
+/// The hub keeps what may be the last copy.
+fn lost_primary(drpc: &DRPlacementControl) -> Option<String> {
+    let (available, cluster) = (drpc.condition(AVAILABLE)?, drpc.placed_on()?);
+    (available.status == "Unknown").then(|| {
+        format!("The hub cannot read cluster {cluster}, so the standby may have the only copy. The deletion waits until that cluster is back, or you fail over.")
+    })
+}
+
 /// A former primary keeps its volumes until it has become a replica, because they may have writes that never crossed.
 fn retained_volumes(drpc: &DRPlacementControl) -> Option<String> {
     drpc.primary()?.action?;
@@ -138,6 +148,17 @@ mod tests {
 
     use super::super::fixtures::{condition, drpc};
     use super::*;
+
+    #[test]
+    fn unprotecting_while_the_primary_is_lost_warns_that_the_deletion_waits() {
+        for (available, expected) in [("Unknown", true), ("True", false)] {
+            let mut shop = drpc("shop");
+            shop["status"]["preferredDecision"] = json!({"clusterName": "east"});
+            shop["status"]["conditions"] = json!([condition(AVAILABLE, available, "Any", "")]);
+            let shop = serde_json::from_value(shop).unwrap();
+            assert_eq!(lost_primary(&shop).is_some(), expected);
+        }
+    }
 
     #[test]
     fn unprotecting_before_the_resync_has_ended_warns_of_the_retained_volumes() {
