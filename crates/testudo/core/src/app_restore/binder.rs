@@ -143,7 +143,12 @@ impl Pass<'_> {
             Fault::new(reason::TIMEOUT_EXCEEDED, why)
         } else if let Some(volume) = unbound.first() {
             let is_missing = |v: &&Volume| find(&target.claims, &v.namespace, &v.pvc).is_none();
-            let has_failed = status.errors > Some(0) || status.phase().starts_with("Failed");
+            let has_pods = items(&binder["spec"]["includedResources"]).any(|it| it == POD.plural);
+            let lacks_pod = |v: &&Volume| {
+                (v.pod.as_ref()).is_some_and(|pod| find(&target.pods, &v.namespace, pod).is_none())
+            };
+            let has_failed = status.phase().starts_with("Failed")
+                || (status.errors > Some(0) && has_pods && unbound.iter().any(lacks_pod));
             match verify::unbound(volume, target, self.cluster()) {
                 Some(fault) if !has_failed && !unbound.iter().any(is_missing) => fault,
                 _ => {

@@ -139,7 +139,7 @@ pub(super) fn judge(observed: &Observed, plan: &Plan, target: &Target) -> Result
     }
     for claim in &target.claims {
         if !all.iter().any(|binding| binding.live == Some(claim)) {
-            claims.steps.extend(demotion(observed, target, claim));
+            claims.steps.extend(demotion(observed, plan, target, claim));
         }
     }
     Ok(claims)
@@ -172,10 +172,16 @@ fn mark_rule(observed: &Observed, plan: &Plan) -> Option<ResourceModifierRule> {
 }
 
 /// Makes a PVC a standby although this backup has no data for it. The proof may be gone when a later one has.
-fn demotion(observed: &Observed, target: &Target, claim: &Claim) -> Option<Step> {
-    observed.record.as_ref()?;
+fn demotion(observed: &Observed, plan: &Plan, target: &Target, claim: &Claim) -> Option<Step> {
+    let record = observed.record.as_ref()?;
     let proof = proof::proof(observed, target, claim);
     if proof != Proof::ClaimAndVolume || protector(claim).is_some() {
+        return None;
+    }
+    // No backup has the data of an excluded PVC, not even the undo point of a reprotect.
+    let planned = entry(&plan.volumes, namespace(claim), name(claim));
+    let is_outside = planned.is_none_or(|it| it.state == VolumeState::Excluded);
+    if is_outside && phase(claim) == "Bound" && !record.has_copied(claim) {
         return None;
     }
     let mark = Mark {

@@ -58,9 +58,13 @@ impl Record {
             }
         }
         let unlocked = (instance.status.as_ref()).and_then(|it| it.standby_unlock_time.as_ref());
-        // An instance that never synced has been the primary of nothing, whatever operations it has seen.
-        let is_handed_over =
-            |last: &Run| last.target_cluster != cluster || unlocked >= Some(&last.start_time);
+        let is_handed_over = match last {
+            Some(last) => last.target_cluster != cluster || unlocked >= Some(&last.start_time),
+            // A recreated instance begins with the roles of its config, and a cancel alone does not confirm those.
+            None => {
+                unlocked.is_some() && config.is_some_and(|it| it.spec.target_cluster != cluster)
+            }
+        };
         Self {
             instance: sync.spec.instance.clone(),
             // A rebuilt hub has recreated the DataSync after its last run.
@@ -68,13 +72,12 @@ impl Record {
                 .chain(last.map(|run| run.start_time.0))
                 .min(),
             copied,
-            may_demote: last.is_some_and(is_handed_over)
-                || status.run.as_ref().is_some_and(Run::is_of_point),
+            may_demote: is_handed_over || status.run.as_ref().is_some_and(Run::is_of_point),
         }
     }
 
     /// Whether a sync has copied this very PVC, and not an earlier one of its name.
-    fn has_copied(&self, claim: &Claim) -> bool {
+    pub(super) fn has_copied(&self, claim: &Claim) -> bool {
         self.copied.iter().any(|(within, named, until)| {
             within == namespace(claim)
                 && named == name(claim)

@@ -905,15 +905,21 @@ fn a_claim_is_written_only_with_its_mark_a_record_of_that_very_claim_or_a_consen
 }
 
 #[test]
-fn a_former_primary_is_demoted_only_after_an_operation_of_an_instance_that_has_synced() {
+fn a_former_primary_is_demoted_only_after_an_operation_has_handed_it_over() {
     let at = |hour: u8| format!("2027-01-01T0{hour}:00:00Z");
-    for (last_target, unlocked, expected) in [
-        (None, Some(3), false),
-        (Some("west"), None, false),
-        (Some("west"), Some(1), false),
-        (Some("west"), Some(3), true),
-        (Some("east"), Some(3), true),
+    // The targets of the config and of the last sync, and when the standby was unlocked.
+    for (target, last_target, unlocked, expected) in [
+        ("west", None, Some(3), false),
+        ("east", None, None, false),
+        ("east", None, Some(3), true),
+        ("west", Some("west"), None, false),
+        ("west", Some("west"), Some(1), false),
+        ("west", Some("west"), Some(3), true),
+        ("west", Some("east"), Some(3), true),
     ] {
+        let spec =
+            json!({"sourceCluster": "other", "targetCluster": target, "storageRepository": "s3"});
+        let config = typed(json!({"metadata": {}, "spec": spec}));
         let last = last_target.map(|target| {
             farshore_testudo_api::sync::Run::new(typed("Manual"), "other", target, typed(at(2)))
         });
@@ -923,8 +929,28 @@ fn a_former_primary_is_demoted_only_after_an_operation_of_an_instance_that_has_s
         let spec = json!({"config": "c", "namespaces": ["shop"]});
         let status = json!({"standbyUnlockTime": unlocked.map(at)});
         let instance = typed(json!({"metadata": {}, "spec": spec, "status": status}));
-        let record = Record::new(&sync, &instance, None, "west");
+        let record = Record::new(&sync, &instance, Some(&config), "west");
         assert_eq!(record.may_demote, expected, "{last_target:?} {unlocked:?}");
+    }
+}
+
+#[test]
+fn a_former_primary_that_no_sync_has_copied_stays_a_primary() {
+    for (was_copied, expected) in [
+        (false, "restores []"),
+        (true, "restores [testudo/shop standby v1]"),
+    ] {
+        let mut env = RestoreEnv::pending();
+        let mut other = standby();
+        other["metadata"]["name"] = json!("other");
+        other["metadata"]["creationTimestamp"] = json!(Timestamp::UNIX_EPOCH);
+        other["metadata"]["annotations"][ROLE] = json!("primary");
+        env.target().claims.push(typed(other));
+        let record = env.0.record.as_mut().unwrap();
+        record.may_demote = true;
+        let copied = ("shop".into(), "other".into(), Timestamp::UNIX_EPOCH);
+        record.copied.extend(was_copied.then_some(copied));
+        assert_eq!(outcome(env), expected);
     }
 }
 

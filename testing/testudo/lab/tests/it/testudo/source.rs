@@ -17,7 +17,7 @@ fn backup() -> &'static Value {
 }
 
 fn restore() -> &'static Value {
-    Initial.made("west", "Restore", DATA)
+    Initial.made("west", "Restore", "res-rec-ds-")
 }
 
 fn temporary_pod() -> &'static Value {
@@ -301,14 +301,14 @@ fn a_data_sync_leaves_existing_resources_alone() {
     assert_eq!(restore()["spec"]["existingResourcePolicy"], "none");
     has(
         &Manual.left("west", CLAIM, "web")["metadata"]["labels"],
-        json!({"own": "west", "velero.io/restore-name": name_of(restore())}),
+        json!({"own": "west", "velero.io/restore-name": name_of(Initial.made("west", "Restore", "bind-"))}),
     );
 }
 
 #[test]
 fn a_drill_updates_existing_resources() {
     assert_eq!(
-        Drill.made("west", "Restore", "ddr-")["spec"]["existingResourcePolicy"],
+        Drill.made("west", "Restore", "res-ddr-")["spec"]["existingResourcePolicy"],
         "update"
     );
 }

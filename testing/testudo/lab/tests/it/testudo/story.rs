@@ -45,6 +45,7 @@ async fn an_operator_that_dies_at_every_write_syncs_fails_over_reprotects_and_dr
     );
 
     // History tells the truth: the initial, the final and the reverse sync, each with one Restore, and the drill's two.
+    // One more on each cluster binds the new PVCs: those of the initial sync, and those of the drill.
     for (kind, name) in [("DataSync", "dr-ds-shop"), ("ResourceSync", "dr-rs-shop")] {
         let status = user.status(kind, name).await.unwrap();
         let runs: Vec<_> = status["history"]
@@ -68,7 +69,7 @@ async fn an_operator_that_dies_at_every_write_syncs_fails_over_reprotects_and_dr
         let created = writes
             .iter()
             .filter(|w| w.resource == "restores" && w.code == 201);
-        assert_eq!(created.count(), 4, "Restores on {cluster}");
+        assert_eq!(created.count(), 5, "Restores on {cluster}");
     }
     user.delete("DisasterDrill", "friday").await.unwrap();
     let deaths = user.testudo.kill_at_each_write(false);

@@ -185,6 +185,8 @@ async fn what_another_engine_protects_is_left_out_and_keeps_running_in_a_failove
             "volumes": [{"name": "disk", "persistentVolumeClaim": {"claimName": "disk"}}],
         },
     }));
+    app.manifest("Pod", "anchor")["metadata"]["labels"]["velero.io/exclude-from-backup"] =
+        json!("true");
     app.manifest("PersistentVolumeClaim", "disk")["metadata"]["labels"] = theirs;
     user.protect(&app, json!({})).await?;
     let sync = user.hub("DataSync").get(DATA).await?;
