@@ -53,7 +53,7 @@ metadata:
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
     app.kubernetes.io/version: "0.4.0"
-  name: site-recovery-rule
+  name: site-recovery-reach
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -61,23 +61,95 @@ spec:
     - apiGroups:
       - siterecovery.trilio.io
       apiVersions:
-      - v1alpha1
+      - "*"
       operations:
       - CREATE
       - UPDATE
       resources:
+      - failoverrequests
       - protectiongroups
+      - protectionrequests
+      - protectionzones
+      - restorerequests
+      - testfailovers
   validations:
-  - expression: "!has(object.spec) || !has(object.spec.rule) || (oldObject != null && has(oldObject.spec) && has(oldObject.spec.rule) && oldObject.spec.rule == object.spec.rule) || authorizer.group('siterecovery.trilio.io').resource('protectionrequests').namespace(request.namespace).check('create').allowed()"
+  - expression: "request.resource.resource != 'failoverrequests' || (oldObject == null ? (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') in ['', request.userInfo.username] : (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requested-by' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requested-by'] : '') && (has(object.metadata.annotations) && 'farshore/requester-checked' in object.metadata.annotations ? object.metadata.annotations['farshore/requester-checked'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requester-checked' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requester-checked'] : ''))"
     message: >-
-      spec.rule takes the verb create on protectionrequests, which the role
-      site-recovery-admin has
+      the annotation farshore/requested-by must be your own user name, and cannot
+      change. Remove it from a copied manifest
     reason: Forbidden
-  - expression: "!has(object.spec) || !has(object.spec.witness) || object.spec.witness.failover != 'Automatic' || (oldObject != null && has(oldObject.spec) && has(oldObject.spec.witness) && oldObject.spec.witness.failover == 'Automatic') || authorizer.group('siterecovery.trilio.io').resource('failoverrequests').namespace(request.namespace).check('create').allowed()"
+  - expression: "request.resource.resource != 'failoverrequests' || (has(object.spec) && has(object.spec.hooks) && has(object.spec.hooks.preFailover) ? object.spec.hooks.preFailover : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.hooks) && has(oldObject.spec.hooks.preFailover) ? oldObject.spec.hooks.preFailover : [])) || variables.runCode)"
+    message: to set spec.hooks.preFailover, you need the verb run-code on failoverrequests
+    reason: Forbidden
+  - expression: "request.resource.resource != 'failoverrequests' || (has(object.spec) && has(object.spec.hooks) && has(object.spec.hooks.postFailover) ? object.spec.hooks.postFailover : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.hooks) && has(oldObject.spec.hooks.postFailover) ? oldObject.spec.hooks.postFailover : [])) || variables.runCode)"
+    message: to set spec.hooks.postFailover, you need the verb run-code on failoverrequests
+    reason: Forbidden
+  - expression: "request.resource.resource != 'failoverrequests' || (has(object.metadata) && has(object.metadata.labels) && 'farshore.io/run' in object.metadata.labels ? [object.metadata.labels['farshore.io/run']] : []).all(v, (oldObject != null && v in (has(oldObject.metadata) && has(oldObject.metadata.labels) && 'farshore.io/run' in oldObject.metadata.labels ? [oldObject.metadata.labels['farshore.io/run']] : [])) || variables.planOperator)"
     message: >-
-      an automatic spec.witness takes the verb create on failoverrequests, which the
-      role site-recovery-admin has
+      to set metadata.labels[farshore.io/run], you need the verb update on
+      recoveryruns/status in all namespaces
     reason: Forbidden
+  - expression: "request.resource.resource != 'protectiongroups' || (has(object.spec) && has(object.spec.rule) ? [object.spec.rule] : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.rule) ? [oldObject.spec.rule] : [])) || variables.protectVms)"
+    message: to set spec.rule, you need the verb create on protectionrequests
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectiongroups' || (has(object.spec) && has(object.spec.witness) && has(object.spec.witness.failover) ? [object.spec.witness.failover] : []).filter(v, [object].all(o, v == 'Automatic')).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.witness) && has(oldObject.spec.witness.failover) ? [oldObject.spec.witness.failover] : []).filter(v, [oldObject].all(o, v == 'Automatic'))) || variables.failOverVms)"
+    message: to set spec.witness.failover, you need the verb create on failoverrequests
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectiongroups' || (has(object.spec) && has(object.spec.hooks) && has(object.spec.hooks.preFailover) ? object.spec.hooks.preFailover : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.hooks) && has(oldObject.spec.hooks.preFailover) ? oldObject.spec.hooks.preFailover : [])) || variables.runCode)"
+    message: to set spec.hooks.preFailover, you need the verb run-code on protectiongroups
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectiongroups' || (has(object.spec) && has(object.spec.hooks) && has(object.spec.hooks.postFailover) ? object.spec.hooks.postFailover : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.hooks) && has(oldObject.spec.hooks.postFailover) ? oldObject.spec.hooks.postFailover : [])) || variables.runCode)"
+    message: to set spec.hooks.postFailover, you need the verb run-code on protectiongroups
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectionrequests' || (has(object.spec) && has(object.spec.vmNamespace) ? [object.spec.vmNamespace] : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.vmNamespace) ? [oldObject.spec.vmNamespace] : [])) || variables.protectVms)"
+    message: to set spec.vmNamespace, you need the verb create on protectionrequests
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectionrequests' || (has(object.spec) && has(object.spec.vmName) ? [object.spec.vmName] : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.vmName) ? [oldObject.spec.vmName] : [])) || variables.protectVms)"
+    message: to set spec.vmName, you need the verb create on protectionrequests
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectionzones' || (has(object.spec) && has(object.spec.clusters) ? object.spec.clusters : []).filter(item, has(item.kubeconfigSecretRef) && has(item.kubeconfigSecretRef.name)).map(item, item.kubeconfigSecretRef.name).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.clusters) ? oldObject.spec.clusters : []).filter(item, has(item.kubeconfigSecretRef) && has(item.kubeconfigSecretRef.name)).map(item, item.kubeconfigSecretRef.name)) || authorizer.group('').resource('secrets').namespace(has(request.namespace) ? request.namespace : '').name(v).check('get').allowed())"
+    message: >-
+      to set spec.clusters[].kubeconfigSecretRef.name, you need the verb get on the
+      secrets that it names
+    reason: Forbidden
+  - expression: "request.resource.resource != 'protectionzones' || (has(object.spec) && has(object.spec.moduleLoader) ? [object.spec.moduleLoader] : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.moduleLoader) ? [oldObject.spec.moduleLoader] : [])) || variables.getSecrets)"
+    message: to set spec.moduleLoader, you need the verb get on secrets
+    reason: Forbidden
+  - expression: "request.resource.resource != 'restorerequests' || (oldObject == null ? (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') in ['', request.userInfo.username] : (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requested-by' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requested-by'] : '') && (has(object.metadata.annotations) && 'farshore/requester-checked' in object.metadata.annotations ? object.metadata.annotations['farshore/requester-checked'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requester-checked' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requester-checked'] : ''))"
+    message: >-
+      the annotation farshore/requested-by must be your own user name, and cannot
+      change. Remove it from a copied manifest
+    reason: Forbidden
+  - expression: "request.resource.resource != 'restorerequests' || (has(object.metadata) && has(object.metadata.labels) && 'farshore.io/run' in object.metadata.labels ? [object.metadata.labels['farshore.io/run']] : []).all(v, (oldObject != null && v in (has(oldObject.metadata) && has(oldObject.metadata.labels) && 'farshore.io/run' in oldObject.metadata.labels ? [oldObject.metadata.labels['farshore.io/run']] : [])) || variables.planOperator)"
+    message: >-
+      to set metadata.labels[farshore.io/run], you need the verb update on
+      recoveryruns/status in all namespaces
+    reason: Forbidden
+  - expression: "request.resource.resource != 'testfailovers' || (oldObject == null ? (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') in ['', request.userInfo.username] : (has(object.metadata.annotations) && 'farshore/requested-by' in object.metadata.annotations ? object.metadata.annotations['farshore/requested-by'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requested-by' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requested-by'] : '') && (has(object.metadata.annotations) && 'farshore/requester-checked' in object.metadata.annotations ? object.metadata.annotations['farshore/requester-checked'] : '') == (has(oldObject.metadata.annotations) && 'farshore/requester-checked' in oldObject.metadata.annotations ? oldObject.metadata.annotations['farshore/requester-checked'] : ''))"
+    message: >-
+      the annotation farshore/requested-by must be your own user name, and cannot
+      change. Remove it from a copied manifest
+    reason: Forbidden
+  - expression: "request.resource.resource != 'testfailovers' || (has(object.spec) && has(object.spec.hooks) && has(object.spec.hooks.verify) ? object.spec.hooks.verify : []).all(v, (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.hooks) && has(oldObject.spec.hooks.verify) ? oldObject.spec.hooks.verify : [])) || variables.runCode)"
+    message: to set spec.hooks.verify, you need the verb run-code on testfailovers
+    reason: Forbidden
+  - expression: "request.resource.resource != 'testfailovers' || (has(object.metadata) && has(object.metadata.labels) && 'farshore.io/run' in object.metadata.labels ? [object.metadata.labels['farshore.io/run']] : []).all(v, (oldObject != null && v in (has(oldObject.metadata) && has(oldObject.metadata.labels) && 'farshore.io/run' in oldObject.metadata.labels ? [oldObject.metadata.labels['farshore.io/run']] : [])) || variables.planOperator)"
+    message: >-
+      to set metadata.labels[farshore.io/run], you need the verb update on
+      recoveryruns/status in all namespaces
+    reason: Forbidden
+  variables:
+  - expression: "authorizer.group('siterecovery.trilio.io').resource('failoverrequests').namespace(has(request.namespace) ? request.namespace : '').check('create').allowed()"
+    name: failOverVms
+  - expression: "authorizer.group('').resource('secrets').namespace(has(request.namespace) ? request.namespace : '').check('get').allowed()"
+    name: getSecrets
+  - expression: >-
+      authorizer.group('farshore.io').resource('recoveryruns').subresource('status').check('update').allowed()
+    name: planOperator
+  - expression: "authorizer.group('siterecovery.trilio.io').resource('protectionrequests').namespace(has(request.namespace) ? request.namespace : '').check('create').allowed()"
+    name: protectVms
+  - expression: "authorizer.group(request.resource.group).resource(request.resource.resource).namespace(has(request.namespace) ? request.namespace : '').check('run-code').allowed()"
+    name: runCode
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -88,8 +160,8 @@ metadata:
     app.kubernetes.io/name: site-recovery-protectionzone-controller
     app.kubernetes.io/part-of: site-recovery
     app.kubernetes.io/version: "0.4.0"
-  name: site-recovery-rule
+  name: site-recovery-reach
 spec:
-  policyName: site-recovery-rule
+  policyName: site-recovery-reach
   validationActions:
   - Deny

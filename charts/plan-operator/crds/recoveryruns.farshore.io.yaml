@@ -630,7 +630,7 @@ spec:
                       description: Its name.
                       type: string
                     time:
-                      description: When it was taken.
+                      description: It holds no write from after this time.
                       format: date-time
                       type: string
                   required:

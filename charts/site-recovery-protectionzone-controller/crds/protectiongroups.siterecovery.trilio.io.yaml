@@ -683,7 +683,9 @@ spec:
                   description: An earlier state of a workload that can be tested and restored.
                   properties:
                     completedAt:
-                      description: It holds no write from after this time. By default, `time`.
+                      description: >-
+                        It holds no write from after this time, which the tools show as its time. By
+                        default, `time`.
                       format: date-time
                       nullable: true
                       type: string
@@ -709,7 +711,9 @@ spec:
                       description: The cluster on which it can be tested and restored.
                       type: string
                     time:
-                      description: When it was begun.
+                      description: >-
+                        When its data began to be taken. A point of production has every write from
+                        before this time.
                       format: date-time
                       type: string
                     verifiedAt:

@@ -59,9 +59,7 @@ spec:
                     minLength: 1
                     type: string
                   namespace:
-                    description: >-
-                      Its namespace, which is created if it is missing. By default, that of the
-                      original.
+                    description: "Its namespace. By default, that of the original. Another one must not exist yet, or have the label `siterecovery.trilio.io/accept-copies: \"true\"`."
                     maxLength: 63
                     minLength: 1
                     nullable: true

@@ -31,13 +31,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          Takes Velero Backups on a cluster, on request or on a schedule. Deleting the
-          AppBackup deletes its backups.
+          Takes Velero Backups on a cluster, on request or on a schedule. They outlive
+          the AppBackup until they expire.
         properties:
           spec:
             description: >-
-              Takes Velero Backups on a cluster, on request or on a schedule. Deleting the
-              AppBackup deletes its backups.
+              Takes Velero Backups on a cluster, on request or on a schedule. They outlive
+              the AppBackup until they expire.
             properties:
               action:
                 description: A request. It runs once, if it differs from status.lastAction and is not older.

@@ -826,6 +826,7 @@ spec:
                 - RestoreData
                 - ScaleUp
                 - Cleanup
+                - UndoPoint
                 - null
                 nullable: true
                 type: string
@@ -1025,6 +1026,7 @@ spec:
                       - RestoreData
                       - ScaleUp
                       - Cleanup
+                      - UndoPoint
                       type: string
                     startTime:
                       description: When the last attempt started.

@@ -1122,6 +1122,9 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              formerPrimaryIsSaved:
+                description: "After a failover: whether every write on the former primary is also on the primary or in a point. If not, a reprotect takes an undo point."
+                type: boolean
               fsmState:
                 description: The state.
                 enum:
@@ -1170,12 +1173,21 @@ spec:
                   description: A recovery point and its backups.
                   properties:
                     completedAt:
-                      description: It holds no write from after this time. By default, `time`.
+                      description: >-
+                        It holds no write from after this time, which the tools show as its time. By
+                        default, `time`.
                       format: date-time
                       nullable: true
                       type: string
                     dataBackup:
                       description: The Velero Backup of the volumes. Absent if there were none.
+                      nullable: true
+                      type: string
+                    keepUntil:
+                      description: >-
+                        It stays until this time, whatever the instance's settings. Set on the undo
+                        point of a reprotect, and on the points of a deleted instance.
+                      format: date-time
                       nullable: true
                       type: string
                     name:
@@ -1217,7 +1229,9 @@ spec:
                       description: The StorageRepository that holds both backups.
                       type: string
                     time:
-                      description: When it was begun.
+                      description: >-
+                        When its data began to be taken. A point of production has every write from
+                        before this time.
                       format: date-time
                       type: string
                     verifiedAt:
@@ -1326,12 +1340,21 @@ spec:
                   description: A recovery point and its backups.
                   properties:
                     completedAt:
-                      description: It holds no write from after this time. By default, `time`.
+                      description: >-
+                        It holds no write from after this time, which the tools show as its time. By
+                        default, `time`.
                       format: date-time
                       nullable: true
                       type: string
                     dataBackup:
                       description: The Velero Backup of the volumes. Absent if there were none.
+                      nullable: true
+                      type: string
+                    keepUntil:
+                      description: >-
+                        It stays until this time, whatever the instance's settings. Set on the undo
+                        point of a reprotect, and on the points of a deleted instance.
+                      format: date-time
                       nullable: true
                       type: string
                     name:
@@ -1373,7 +1396,9 @@ spec:
                       description: The StorageRepository that holds both backups.
                       type: string
                     time:
-                      description: When it was begun.
+                      description: >-
+                        When its data began to be taken. A point of production has every write from
+                        before this time.
                       format: date-time
                       type: string
                     verifiedAt:

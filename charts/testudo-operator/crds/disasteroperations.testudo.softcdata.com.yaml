@@ -57,6 +57,12 @@ spec:
                     description: The drill does not start while this is false.
                     type: boolean
                 type: object
+              discardWritesOn:
+                description: "For a reprotect: the name of the cluster that it overwrites. It then takes no undo point, and the writes that only this cluster has are lost."
+                maxLength: 253
+                minLength: 1
+                nullable: true
+                type: string
               drillConfig:
                 description: Where and how `drill` restores, and what `drill-cleanup` removes.
                 nullable: true
@@ -933,6 +939,7 @@ spec:
                 - RestoreData
                 - ScaleUp
                 - Cleanup
+                - UndoPoint
                 - null
                 nullable: true
                 type: string
@@ -991,6 +998,7 @@ spec:
                       - RestoreData
                       - ScaleUp
                       - Cleanup
+                      - UndoPoint
                       type: string
                     startTime:
                       description: When the last attempt started.
@@ -1030,6 +1038,7 @@ spec:
                 - RestoreData
                 - ScaleUp
                 - Cleanup
+                - UndoPoint
                 - null
                 nullable: true
                 type: string
@@ -1114,6 +1123,7 @@ spec:
                 - RestoreData
                 - ScaleUp
                 - Cleanup
+                - UndoPoint
                 - null
                 nullable: true
                 type: string
@@ -1390,6 +1400,7 @@ spec:
                       - RestoreData
                       - ScaleUp
                       - Cleanup
+                      - UndoPoint
                       type: string
                     startTime:
                       description: When the last attempt started.
@@ -1414,6 +1425,108 @@ spec:
                 description: The target cluster.
                 nullable: true
                 type: string
+              targetWasRunning:
+                description: >-
+                  Whether a reprotect or a cancel found that the application may have run on the
+                  target.
+                type: boolean
+              undoPoint:
+                description: The point that a reprotect has taken of that cluster.
+                nullable: true
+                properties:
+                  copied:
+                    description: The PVCs whose data it holds, as `namespace/name`.
+                    items:
+                      type: string
+                    type: array
+                  point:
+                    description: The instance lists it.
+                    properties:
+                      completedAt:
+                        description: >-
+                          It holds no write from after this time, which the tools show as its time. By
+                          default, `time`.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      dataBackup:
+                        description: The Velero Backup of the volumes. Absent if there were none.
+                        nullable: true
+                        type: string
+                      keepUntil:
+                        description: >-
+                          It stays until this time, whatever the instance's settings. Set on the undo
+                          point of a reprotect, and on the points of a deleted instance.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      name:
+                        description: Its name, unique within the workload.
+                        type: string
+                      oneMoment:
+                        default: false
+                        description: Whether all members of the workload are from one moment.
+                        type: boolean
+                      partial:
+                        description: Whether it lacks some members of the workload.
+                        type: boolean
+                      reason:
+                        description: Why it was taken.
+                        enum:
+                        - Scheduled
+                        - BeforeResync
+                        - BeforeDiscard
+                        - BeforeRestore
+                        type: string
+                      resourceBackup:
+                        description: The Velero Backup of the other objects.
+                        type: string
+                      resourceTime:
+                        description: When that backup was requested.
+                        format: date-time
+                        type: string
+                      scopeHash:
+                        description: The instance's status.scopeHash at the time.
+                        nullable: true
+                        type: string
+                      site:
+                        description: The cluster on which it can be tested and restored.
+                        type: string
+                      sourceCluster:
+                        description: The Cluster that was backed up.
+                        type: string
+                      storageRepository:
+                        description: The StorageRepository that holds both backups.
+                        type: string
+                      time:
+                        description: >-
+                          When its data began to be taken. A point of production has every write from
+                          before this time.
+                        format: date-time
+                        type: string
+                      verifiedAt:
+                        description: When a test last verified it.
+                        format: date-time
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    - reason
+                    - resourceBackup
+                    - resourceTime
+                    - site
+                    - sourceCluster
+                    - storageRepository
+                    - time
+                    type: object
+                  skipped:
+                    description: The PVCs that it lacks, and that syncs would overwrite.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - point
+                type: object
               unreachableSince:
                 additionalProperties:
                   description: >-

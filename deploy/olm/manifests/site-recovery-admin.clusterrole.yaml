@@ -67,6 +67,13 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - failoverrequests
+  - testfailovers
+  verbs:
+  - run-code
+- apiGroups:
   - ""
   resources:
   - events
@@ -90,3 +97,9 @@ rules:
   - update
   - patch
   - delete
+- apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - protectiongroups
+  verbs:
+  - run-code

@@ -67,6 +67,13 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - failoverrequests
+  - testfailovers
+  verbs:
+  - run-code
+- apiGroups:
   - ""
   resources:
   - events

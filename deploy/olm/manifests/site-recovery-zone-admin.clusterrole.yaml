@@ -67,6 +67,13 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - failoverrequests
+  - testfailovers
+  verbs:
+  - run-code
+- apiGroups:
   - ""
   resources:
   - events
@@ -90,6 +97,12 @@ rules:
   - update
   - patch
   - delete
+- apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - protectiongroups
+  verbs:
+  - run-code
 - apiGroups:
   - siterecovery.trilio.io
   resources:
