@@ -4,6 +4,7 @@
 pub(crate) mod access;
 pub mod renew;
 mod revocation;
+mod stand_in;
 mod testudo;
 mod values;
 mod zone;

@@ -12,7 +12,7 @@ use k8s_openapi::ByteString;
 use serde_json::{Value, json};
 
 use super::access::{PLANS_NAMESPACE, RAMEN_ACCOUNT};
-use super::revocation;
+use super::{revocation, stand_in};
 use crate::cluster::{Access, name};
 use crate::exit::{Exit, advise};
 use crate::install::component::{Component, Package, RAMEN_SITE};
@@ -38,6 +38,9 @@ pub struct Args {
     /// Also replace another account's credential
     #[arg(long)]
     force: bool,
+    /// Recreate the ServiceAccount, which revokes all its tokens: also those of other hubs, and of plans in other namespaces
+    #[arg(long)]
+    revoke_all: bool,
     /// How long the old token stays valid after the new one is stored; the operators need 10s
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = time::duration)]
     grace: Duration,
@@ -71,12 +74,27 @@ struct Slot {
     uid: String,
 }
 
+/// What the hub has in a [`Slot`].
+struct Current {
+    /// The Secret or the Cluster.
+    object: Value,
+    old: Kubeconfig,
+    /// That of the new kubeconfig.
+    endpoint: Value,
+    /// Whether the token is of the slot's account, or of its stand-in.
+    is_own: bool,
+}
+
 pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
     let hub = site::hub(access).await?;
     let renewed = async {
         for site in site::connect(&args.site, access).await? {
+            if args.revoke_all {
+                Box::pin(args.recreate_account(&hub, &site)).await?;
+                continue;
+            }
             for slot in args.slots(&hub, &site).await? {
-                slot.renew(&hub, &site, &args).await?;
+                slot.renew(&hub, &site, &args, slot.account()).await?;
             }
         }
         anyhow::Ok(())
@@ -101,6 +119,39 @@ async fn operator(on: &Site, package: Package) -> anyhow::Result<Value> {
 }
 
 impl Args {
+    /// The hub uses a stand-in meanwhile, so it always has a valid token.
+    async fn recreate_account(&self, hub: &Site, site: &Site) -> anyhow::Result<()> {
+        let slots = self.slots(hub, site).await?;
+        for slot in &slots {
+            slot.read(hub, site, self).await?;
+        }
+        let own = slots.first().context("it has no credential")?.account();
+        let name = stand_in::name_for(own.name);
+        let stand_in = Account { name: &name, ..own };
+        let switch_to = async |account: Account<'_>| {
+            for slot in self.slots(hub, site).await? {
+                Box::pin(slot.renew(hub, site, self, account)).await?;
+            }
+            anyhow::Ok(())
+        };
+        let recreated = async {
+            stand_in::create(&site.cluster, own, stand_in).await?;
+            switch_to(stand_in).await?;
+            stand_in::recreate(&site.cluster, own, stand_in).await?;
+            switch_to(own).await?;
+            stand_in::delete(&site.cluster, stand_in).await
+        };
+        let advice = "The hub keeps its credential. Repeat this command to finish.";
+        recreated
+            .await
+            .map_err(|error| advise(&site.cluster.failed(error), advice))?;
+        output::print(&format!(
+            "all earlier tokens of {} on cluster {} revoked",
+            own.user(),
+            site.place.name
+        ))
+    }
+
     async fn slots(&self, hub: &Site, site: &Site) -> anyhow::Result<Vec<Slot>> {
         let name = &site.place.name;
         let (component, plural, uid) = match self.component {
@@ -174,33 +225,63 @@ async fn test(new: &Kubeconfig, token: &str, site: &Site) -> anyhow::Result<()> 
 }
 
 impl Slot {
-    async fn renew(&self, hub: &Site, site: &Site, args: &Args) -> anyhow::Result<()> {
-        let (client, source, name) = (&hub.cluster.client, &self.source, &site.place.name);
+    fn account(&self) -> Account<'_> {
+        Account {
+            namespace: &self.account.0,
+            name: self.account.1,
+        }
+    }
+
+    /// Fails if the credential must not be replaced.
+    async fn read(&self, hub: &Site, site: &Site, args: &Args) -> anyhow::Result<Current> {
+        let (client, source) = (&hub.cluster.client, &self.source);
         let object = match source.path() {
             Some(path) => rest::get(client, &path).await?,
             None => self.owner.clone(),
         };
         let old = Kubeconfig(source.kubeconfig(&object).map_err(anyhow::Error::msg)?);
         let endpoint = self.endpoint(&Stored::parse(&old.0)?, site).await?;
-        let account = Account {
-            namespace: &self.account.0,
-            name: self.account.1,
-        };
-        let user = account.user();
-        let is_own = old.user().as_ref() == Some(&user);
+        let user = self.account().user();
+        let is_own = old
+            .user()
+            .is_some_and(|it| it == user || it == stand_in::name_for(&user));
         if !is_own && !args.force {
             return Err(Exit::Refused.because(format!(
                 "the credential in {source} was not renewed. It is no token of {user}, whose permissions its readers would get. To accept that, add --force"
             )));
         }
+        Ok(Current {
+            object,
+            old,
+            endpoint,
+            is_own,
+        })
+    }
+
+    /// Stores a new token of `account`.
+    async fn renew(
+        &self,
+        hub: &Site,
+        site: &Site,
+        args: &Args,
+        account: Account<'_>,
+    ) -> anyhow::Result<()> {
+        let (client, source, name) = (&hub.cluster.client, &self.source, &site.place.name);
+        let Current {
+            object,
+            old,
+            endpoint,
+            is_own,
+        } = self.read(hub, site, args).await?;
         let (mut replaced, mut kept) = (Vec::new(), None);
         if !is_own {
             kept = Some("it is another account's".to_owned());
+        } else if args.revoke_all {
+            replaced = revocation::tokens(&site.cluster, account, &old).await?;
         } else if old.secret().is_none() {
-            kept = Some(format!(
-                "it is bound to no Secret. Deleting the ServiceAccount {}/{} revokes all its tokens",
-                account.namespace, account.name
-            ));
+            kept = Some(
+                "it is bound to no Secret. To revoke it, renew again with --revoke-all".into(),
+            );
         } else if let Holder::Plans = args.component
             && let Some(other) = revocation::other_holder(&hub.cluster, source, &old).await?
         {
@@ -240,7 +321,7 @@ impl Slot {
                 old.expiry()
             ));
         }
-        if replaced.is_empty() {
+        if replaced.is_empty() && !args.revoke_all {
             return Ok(());
         }
         output::note(&format!(
@@ -253,6 +334,9 @@ impl Slot {
             account.revoke(&site.cluster, &replaced).await
         };
         revoked.await.map_err(|error| advise(&error, UNFINISHED))?;
+        if args.revoke_all {
+            return Ok(());
+        }
         output::print(&format!("old token for cluster {name} revoked"))
     }
 

@@ -63,30 +63,12 @@ fn a_credential_is_renewed_only_from_its_own_cluster(terminal: &Terminal) {
     terminal.exits(4, "kubectl dr renew testudo --site east=west");
     terminal.exits(1, "kubectl dr renew plans --site east");
     assert_eq!(versions(terminal), before);
-    for (component, secret) in [
-        ("testudo", "-n disaster-system get secret east-kubeconfig"),
-        ("ramen", "-n ramen-system get secret east"),
-    ] {
-        let save = |file: &str| {
-            terminal.does(&format!(
-                "kubectl {secret} -o jsonpath='{{.data.kubeconfig}}' | base64 -d > {file}"
-            ))
-        };
-        let renew = format!("kubectl dr renew {component} --site east");
-        save("first");
-        // It is killed while it waits to revoke the first token.
-        terminal.does(&format!(
-            "mkfifo said; {renew} --grace 1h > said & read -r line < said; kill -9 $!; rm said"
-        ));
-        save("second");
-        terminal.does("kubectl --kubeconfig first auth whoami && kubectl --kubeconfig second auth whoami && ! cmp first second");
-        terminal.does(&format!("{renew} --grace 0"));
-        save("third");
-        terminal.does("kubectl --kubeconfig third auth whoami");
-        for revoked in ["first", "second"] {
-            terminal.exits(1, &format!("kubectl --kubeconfig {revoked} auth whoami"));
-        }
-    }
+    let save =
+        "kubectl -n ramen-system get secret east -o jsonpath='{.data.kubeconfig}' | base64 -d";
+    terminal.does(&format!("{save} > installed"));
+    terminal.does("kubectl dr renew testudo --site east --grace 0 && kubectl dr renew ramen --site east --grace 0");
+    assert_ne!(versions(terminal), before);
+    terminal.exits(1, "kubectl --kubeconfig installed auth whoami");
     terminal.does("kubectl dr check --wait");
 }
 
@@ -489,4 +471,41 @@ fn ramen_has_two_releases_on_a_hub_that_is_a_site() {
     let listed = terminal.does("helm --kube-context west -n ramen-system list --short");
     assert_eq!(listed, "ramen\nramen-hub\n");
     assert!(terminal.close());
+}
+
+/// The lab's token is bound to no Secret, like those of release 0.3.0.
+#[needs(kubectl)]
+#[test]
+fn a_renewal_revokes_the_old_tokens_and_an_interrupted_one_leaves_a_valid_one() {
+    let terminal = Terminal::open_with(&["--testudo"]);
+    terminal.does("kubectl apply -f .farshore/testudo.yaml && kubectl wait clusters.testudo.softcdata.com east --for=condition=Ready --timeout=2m");
+    let save = |file: &str| {
+        terminal.does(&format!(
+            "kubectl -n disaster-system get secret east-kubeconfig -o jsonpath='{{.data.kubeconfig}}' | base64 -d > {file}"
+        ))
+    };
+    let request =
+        |file: &str| format!("kubectl --kubeconfig {file} -n velero get backups.velero.io");
+    let renew = "kubectl dr renew testudo --site east";
+    for flags in ["--revoke-all", ""] {
+        save("first");
+        // It is killed after it has stored the second token.
+        terminal.does(&format!(
+            "mkfifo said; {renew} {flags} --grace 1h > said & read -r line < said; kill -9 $!; rm said"
+        ));
+        save("second");
+        terminal.does(&format!(
+            "{} && {} && ! cmp first second",
+            request("first"),
+            request("second")
+        ));
+        terminal.does(&format!("{renew} {flags} --grace 0"));
+        save("third");
+        terminal.does(&request("third"));
+        for revoked in ["first", "second"] {
+            says(&terminal.exits(1, &request(revoked)), &["logged in"]);
+        }
+    }
+    let left = terminal.does("kubectl --context east get serviceaccounts,rolebindings,clusterrolebindings,secrets -A -o name");
+    assert!(!left.contains("renewal"), "{left}");
 }
