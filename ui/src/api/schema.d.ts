@@ -5031,7 +5031,7 @@ export interface components {
         };
         /** @description An earlier state of a workload that can be tested and restored. */
         Point: {
-            /** @description It holds no write from after this time. By default, `time`. */
+            /** @description It holds no write from after this time, which the tools show as its time. By default, `time`. */
             completedAt?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
             /** @description Its name, unique within the workload. */
             name: string;
@@ -5046,7 +5046,7 @@ export interface components {
             reason: components["schemas"]["PointReason"];
             /** @description The cluster on which it can be tested and restored. */
             site: string;
-            /** @description When it was begun. */
+            /** @description When its data began to be taken. A point of production has every write from before this time. */
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
             /** @description When a test last verified it. */
             verifiedAt?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
@@ -5919,7 +5919,7 @@ export interface components {
         StepPoint: {
             /** @description Its name. */
             name: string;
-            /** @description When it was taken. */
+            /** @description It holds no write from after this time. */
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
         };
         /**
