@@ -33,6 +33,12 @@ fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
     maintain_the_replicas(&terminal);
     change_the_vm(&terminal);
 
+    // TLS restarts the agents, and one that starts ignores an earlier request.
+    for site in ["east", "west"] {
+        terminal.does(&format!(
+            "kubectl --context {site} -n trilio-site-recovery-system rollout status daemonset --timeout=3m"
+        ));
+    }
     terminal.fault("link cut");
     says(
         &terminal.exits(1, &format!("{check}=east-1,west-2 -o json")),

@@ -1,4 +1,4 @@
-//! Whether a claim, and the volume that it is bound to, may become a replica. [`mark`] decides; this adds what only Site
+//! Whether a claim, and the volume that it is bound to, may become a replica. [`mod@mark`] decides; this adds what only Site
 //! Recovery knows.
 //!
 //! Kubernetes prefers any available PersistentVolume that fits to provisioning one, even for a claim with a `dataSource`.
