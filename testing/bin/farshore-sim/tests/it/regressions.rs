@@ -29,7 +29,15 @@ fn what_was_fixed_in_testudo_stays_fixed() {
 #[needs(linux)]
 #[test]
 fn the_schedule_of_a_mutation_passes_without_it() {
-    replay::<SiteRecovery>("mutations", |name| !name.starts_with("ramen-"));
+    replay::<SiteRecovery>("mutations", |name| {
+        !(name.starts_with("ramen-") || name.starts_with("testudo-"))
+    });
+}
+
+#[needs(linux)]
+#[test]
+fn the_schedule_of_a_mutation_of_testudo_passes_without_it() {
+    replay::<Testudo>("mutations", |name| name.starts_with("testudo-"));
 }
 
 #[needs(linux)]
