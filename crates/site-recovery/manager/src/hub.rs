@@ -31,7 +31,7 @@ use tokio::time::Instant;
 
 use crate::findings::Findings;
 use crate::heartbeats::Heartbeats;
-use crate::site_access;
+use crate::site_locks::SiteLocks;
 
 /// Pause between reads of the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
@@ -65,7 +65,7 @@ pub struct Hub {
     starting: Arc<Mutex<BTreeMap<String, Instant>>>,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) findings: Arc<Findings>,
-    pub(crate) site_access: Arc<site_access::Locks>,
+    pub(crate) site_access: Arc<SiteLocks>,
 }
 
 impl Deref for Hub {

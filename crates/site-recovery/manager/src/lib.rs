@@ -25,6 +25,7 @@ mod rule;
 mod services;
 mod site_access;
 mod site_groups;
+mod site_locks;
 mod status;
 mod surroundings;
 mod test_failover;

@@ -3,22 +3,21 @@
 //! A request grants them before it creates a DRBDResource, and revokes them with the last. A task restores what is missing,
 //! on each site by itself, so that a lost site delays nothing on the other.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::converge::{Decided, Outcome, Reads};
 use farshore_common::kind::NAMESPACE;
 use farshore_common::{CauseKind, meta};
 use farshore_runtime::converge;
-use farshore_runtime::frame::{ClusterClient, Frame, lock};
+use farshore_runtime::frame::{ClusterClient, Frame};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, names};
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
 use farshore_site_recovery_core::points::record;
 use farshore_site_recovery_core::site_access::{self, Access};
 use futures::future::join_all;
-use tokio::sync::OwnedMutexGuard;
 use tokio::time::{sleep, timeout};
 
 use crate::hub::Hub;
@@ -29,17 +28,6 @@ const REST: Duration = Duration::from_secs(2);
 const LONGEST_REST: Duration = Duration::from_secs(30);
 /// How long the task believes that a Role exists. A zone's credential may not watch them.
 const ROLE_VALID: Duration = Duration::from_mins(5);
-
-/// A lock for each site: the VMs of a namespace share its Roles.
-#[derive(Default)]
-pub(crate) struct Locks(Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>);
-
-impl Locks {
-    async fn hold(&self, site: &ClusterClient) -> OwnedMutexGuard<()> {
-        let own = lock(&self.0).entry(site.name.clone()).or_default().clone();
-        own.lock_owned().await
-    }
-}
 
 async fn run(
     site: &ClusterClient,

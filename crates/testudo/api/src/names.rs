@@ -96,6 +96,11 @@ pub fn restore(app_restore: &str) -> String {
     label(&format!("res-{app_restore}"))
 }
 
+/// Velero Restore that creates and binds an AppRestore's PVCs, and its ConfigMap of modifiers.
+pub fn binder(app_restore: &str) -> String {
+    label(&format!("bind-{app_restore}"))
+}
+
 /// ConfigMap with the resource modifiers of an AppRestore.
 pub fn modifiers(app_restore: &str, uid: &str) -> String {
     label(&format!("am-{app_restore}-{}", head(uid, 8)))

@@ -14,7 +14,7 @@ use farshore_testudo_core::instance::Syncs;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-use crate::{Context, Requeue, Result, application, instance, points};
+use crate::{Context, Requeue, Result, application, instance_syncs, points};
 
 pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterDrill>) -> Result<Requeue> {
     let Extended {
@@ -113,7 +113,7 @@ async fn members(
         let (Some(instance), kept) = points::instance(cx, Some(&name)).await? else {
             return missing("DisasterInstance", &name);
         };
-        let mut syncs = instance::syncs(cx, &instance).await?;
+        let mut syncs = instance_syncs::read(cx, &instance).await?;
         match point.map(|point| kept.testable(point)) {
             Some(Ok(point)) => syncs.rewind(Some(point), ""),
             Some(Err(refusal)) => return Ok(Err(refusal.message)),

@@ -13,24 +13,23 @@ use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, con
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::points::InstancePoints;
-use farshore_testudo_api::sync::{DataSync, ResourceSync};
-use farshore_testudo_api::{DisasterDrill, DisasterPolicy, names};
+use farshore_testudo_api::sync::DataSync;
+use farshore_testudo_api::{DisasterDrill, DisasterPolicy};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
-use farshore_testudo_core::instance::{Action, Observed, Syncs, decide, lost_points, notices};
+use farshore_testudo_core::instance::{Action, Observed, decide, lost_points, notices};
 use farshore_testudo_core::sync::downtime::Contention;
 use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
 use kube::ResourceExt;
-use kube::api::ObjectMeta;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::application::{self, Depth};
 use crate::context::{labelled, owned_by};
 use crate::recoverable::{self, Refresh};
-use crate::{Context, Requeue, Result, in_use, orphans, points};
+use crate::{Context, Requeue, Result, in_use, instance_syncs, orphans, points};
 
 pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) -> Result<Requeue> {
     let before = InstancePoints::from(&read);
@@ -51,7 +50,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
         if !busy || forced {
             if meta::has_finalizer(&instance.metadata, finalizers::INSTANCE) {
                 cx.stores().listed.remove(&instance.name_any());
-                let syncs = syncs(cx, &instance).await?;
+                let syncs = instance_syncs::read(cx, &instance).await?;
                 Box::pin(orphans::leave(cx, &read, &syncs)).await?;
             }
             cx.remove_finalizer(&mut instance, finalizers::INSTANCE)
@@ -183,7 +182,7 @@ async fn observe(
         let may_ask = !unreachable && queue::next(&operations).is_none();
         rivals = Box::pin(earlier_instances(cx, &instance, config.as_ref(), may_ask)).await?;
     }
-    let syncs = syncs(cx, &instance).await?;
+    let syncs = instance_syncs::read(cx, &instance).await?;
     let mut standby = None;
     if is_due(&instance, &syncs, &operations, periodic) {
         let is_lost = matches!(&applications, Some([Seen::Unknown(_), _]))
@@ -296,30 +295,6 @@ pub(crate) async fn operations(
     }
     all.retain(|operation| operation.spec.instance_name == instance.metadata.name);
     Ok(all)
-}
-
-/// The syncs of an instance. Those that an earlier instance of its name has left behind do not count.
-pub(crate) async fn syncs(cx: &Context, instance: &DisasterInstance) -> Result<Syncs> {
-    let name = instance.name_any();
-    let data = cx
-        .hub::<Extended<DataSync>>()
-        .get(&names::data_sync(&name))
-        .await?;
-    let resources = cx
-        .hub::<Extended<ResourceSync>>()
-        .get(&names::resource_sync(&name))
-        .await?;
-    let ours = |sync: &ObjectMeta| {
-        sync.owner_references
-            .iter()
-            .flatten()
-            .all(|owner| Some(&owner.uid) == instance.metadata.uid.as_ref())
-    };
-    Ok(Syncs::of(
-        &name,
-        data.filter(|sync| ours(&sync.metadata)),
-        resources.filter(|sync| ours(&sync.metadata)),
-    ))
 }
 
 async fn create_sync(

@@ -18,6 +18,7 @@ mod hub_access;
 mod hub_copy;
 mod in_use;
 mod instance;
+mod instance_syncs;
 mod location;
 mod operation;
 mod orphans;

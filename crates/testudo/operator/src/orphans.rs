@@ -17,7 +17,7 @@ use kube::ResourceExt;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::{Context, Result, Velero, app_backup};
+use crate::{Context, Result, Velero, app_backup, instance_syncs};
 
 /// Time between two searches for expired points.
 const INTERVAL: Duration = Duration::from_mins(30);
@@ -87,7 +87,7 @@ pub(crate) async fn leave_before_sync(cx: &Context, instance: &str) -> Result<()
     let Some(instance) = instance.filter(|it| it.metadata.deletion_timestamp.is_some()) else {
         return Ok(());
     };
-    let syncs = crate::instance::syncs(cx, &instance.object).await?;
+    let syncs = instance_syncs::read(cx, &instance.object).await?;
     leave(cx, &instance, &syncs).await
 }
 

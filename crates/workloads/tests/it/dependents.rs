@@ -39,7 +39,7 @@ fn a_plan_is_named_for_each_engine_and_through_a_group() {
 fn points_are_counted_and_what_was_not_read_is_unknown() {
     for (kind, fate) in [
         ("ProtectionGroup", "keep its 2 recovery points"),
-        ("DisasterInstance", "deletes its 2 recovery points"),
+        ("DisasterInstance", "its 2 recovery points stay"),
     ] {
         let found = Dependents {
             plans: Seen::Unknown("forbidden".into()),

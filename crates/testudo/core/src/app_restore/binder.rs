@@ -29,11 +29,6 @@ use crate::volumes::claim_name;
 /// How far `status.since` may lag while the binder is at work. The limits of the later checks count from it.
 const SINCE_LAG: Duration = Duration::from_secs(20);
 
-/// The name of an AppRestore's binder, and of its ConfigMap of modifiers.
-pub fn name(app_restore: &str) -> String {
-    names::label(&format!("bind-{app_restore}"))
-}
-
 /// Whether the binder has ended, and has left PVCs unbound.
 pub fn has_left_unbound(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> bool {
     let has_ended = |binder: &Value| !is_queued(binder) && !is_active(binder);
@@ -55,7 +50,9 @@ impl Pass<'_> {
     /// Whether this restore's binder has created a PVC.
     pub(super) fn has_created(&self, volume: &Volume, target: &Target) -> bool {
         let claim = find(&target.claims, &volume.namespace, &volume.pvc);
-        claim.is_some_and(|claim| object::label(claim, velero::RESTORE_NAME) == name(self.name()))
+        claim.is_some_and(|claim| {
+            object::label(claim, velero::RESTORE_NAME) == names::binder(self.name())
+        })
     }
 
     /// Creates the binder. `claim_rules` choose and mark the volumes.
@@ -113,7 +110,7 @@ impl Pass<'_> {
         template.include_cluster_resources = Some(false);
         template.existing_resource_policy = Some("none".into());
         template.hooks = None;
-        let name = name(self.name());
+        let name = names::binder(self.name());
         self.create_restore(&name, template, modifiers.map(|text| (name.clone(), text)));
         Ok(())
     }

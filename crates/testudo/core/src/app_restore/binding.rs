@@ -16,13 +16,13 @@ use farshore_testudo_api::app_restore::{
     AppRestoreSpec, INTENDED_VOLUME, Part, Volume as Entry, VolumeState, reason,
 };
 use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
-use farshore_testudo_api::velero;
+use farshore_testudo_api::{names, velero};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::plan::{last_patch, mapped, mapped_class, only_for};
 use super::proof::{self, Proof};
-use super::{Observed, Plan, Step, Target, binder};
+use super::{Observed, Plan, Step, Target};
 use crate::claim_marks::{ClaimPatch, FORMER_OWNER};
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use crate::modifiers::system::{annotate, patch, rule};
@@ -359,7 +359,7 @@ impl<'a> Binding<'a> {
         let mut steps = Vec::new();
         // Velero copies the source's policy only to a PV that is bound when the Restore of its PVC ends.
         if is_new
-            && label(live, velero::RESTORE_NAME) == binder::name(name(&observed.restore.metadata))
+            && label(live, velero::RESTORE_NAME) == names::binder(name(&observed.restore.metadata))
             && volume.is_provisioned_for(live)
             && self.source().is_some_and(is_retained)
             && !is_retained(volume)

@@ -7,10 +7,11 @@ use farshore_common::object::{is_deleted, label, name, path, phase, uid};
 use farshore_common::projection::Pod;
 use farshore_common::{Note, words};
 use farshore_testudo_api::app_restore::{RestorePhase, reason};
+use farshore_testudo_api::names;
 use farshore_testudo_api::velero::{COMPLETED, RESTORE_NAME, has_ended};
 use serde_json::Value;
 
-use super::{Pass, Step, Target, binder, import, is_active, is_queued, queue};
+use super::{Pass, Step, Target, import, is_active, is_queued, queue};
 use crate::app_backup::volumes;
 
 /// How long the clean-up may delay the end. It goes on afterwards.
@@ -154,7 +155,7 @@ impl Pass<'_> {
                     && (phase(copy) != "Canceled" || status["acceptedTimestamp"].is_string()))
         };
         // The pod alone empties a volume, unless it is the binder's.
-        let binder = binder::name(self.name());
+        let binder = names::binder(self.name());
         let prunes = |pod: &Pod| self.owns(pod) && label(pod, RESTORE_NAME) != binder;
         let empties = self.carried().any(|v| v.bytes == 0) && target.pods.iter().any(prunes);
         if empties || target.volume_restores.iter().any(began) {

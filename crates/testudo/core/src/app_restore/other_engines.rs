@@ -3,7 +3,7 @@
 //! A PVC stays in the plan if a pod of the instance mounts it, and the restore is then refused: a failover would start that
 //! pod without its data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{Object, labels, name, namespace, path};
 use farshore_common::projection::{Claim, Pod};
@@ -12,7 +12,6 @@ use farshore_testudo_api::velero::RestoreSpec;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::plan::Contents;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::other_engines::{is_their_pod, protector};
 use crate::selectors::require_in_restore;
@@ -27,14 +26,16 @@ pub(super) struct OtherEngines {
 }
 
 impl OtherEngines {
-    pub(super) fn take_from(contents: &mut Contents) -> Self {
+    /// `backup` has the objects by their plural.
+    pub(super) fn take_from(backup: &mut BTreeMap<&'static str, Vec<Value>>) -> Self {
+        let of = |plural: &str| backup.get(plural).map_or(&[][..], Vec::as_slice);
         let mut taken = Self::default();
-        let saved = contents.of(CLAIM).iter().chain(contents.of(POD));
+        let saved = of(CLAIM.plural).iter().chain(of(POD.plural));
         if saved.into_iter().all(|object| protector(object).is_none()) {
             return taken;
         }
-        let claims: Vec<Claim> = typed(contents.of(CLAIM));
-        let (mut their_pods, mut own_pods): (Vec<Pod>, Vec<Pod>) = typed(contents.of(POD))
+        let claims: Vec<Claim> = typed(of(CLAIM.plural));
+        let (mut their_pods, mut own_pods): (Vec<Pod>, Vec<Pod>) = typed(of(POD.plural))
             .into_iter()
             .partition(|pod| is_their_pod(pod, &claims));
         let own_claims = claims.iter().filter(|claim| protector(claim).is_none());
@@ -60,7 +61,7 @@ impl OtherEngines {
             }
         }
         let mut remove = |plural, paths: Vec<String>| {
-            let objects = contents.objects.entry(plural).or_default();
+            let objects = backup.entry(plural).or_default();
             objects.retain(|object| !paths.contains(&path(object)));
         };
         remove(POD.plural, their_pods.iter().map(path).collect());

@@ -163,7 +163,7 @@ impl Plan {
         let template = &spec.template;
         let mut of_other_engines = OtherEngines::default();
         if spec.standby == Some(Part::Data) {
-            of_other_engines = OtherEngines::take_from(&mut contents);
+            of_other_engines = OtherEngines::take_from(&mut contents.objects);
         }
         let claims = contents.of(kinds::PERSISTENT_VOLUME_CLAIM).iter();
         let mut volumes: Vec<Volume> = claims

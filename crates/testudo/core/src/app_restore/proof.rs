@@ -12,7 +12,7 @@ use farshore_testudo_api::sync::{DataSync, Run};
 use farshore_testudo_api::{names, velero};
 use jiff::Timestamp;
 
-use super::{Observed, Pass, Target, binder, is_restored_by};
+use super::{Observed, Pass, Target, is_restored_by};
 use crate::claim_marks;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 
@@ -142,7 +142,7 @@ pub(super) fn proof(observed: &Observed, target: &Target, claim: &Claim) -> Proo
     let home = find(&target.namespaces, "", namespace(claim));
     let is_of_drill = !drill.is_empty() && home.is_some_and(|it| label(it, labels::DRILL) == drill);
     let own = name(&restore.metadata);
-    let is_created = [names::restore(own), binder::name(own)]
+    let is_created = [names::restore(own), names::binder(own)]
         .iter()
         .any(|own| label(claim, velero::RESTORE_NAME) == own);
     match Mark::read(claim) {

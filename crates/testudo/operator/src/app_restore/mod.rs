@@ -9,7 +9,7 @@ use std::time::Duration;
 use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppRestore, names};
-use farshore_testudo_core::app_restore::{Step, binder, decide, is_at_rest};
+use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
 use farshore_testudo_core::kinds;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -85,7 +85,7 @@ async fn act(cx: &Context, restore: &AppRestore, steps: &[Step]) -> Result<()> {
             Step::DeleteRestore => restores.delete(&names::restore(&name)).await?,
             Step::DeleteBinder => {
                 // Without its modifiers Velero refuses it, should it get there first.
-                let binder = binder::name(&name);
+                let binder = names::binder(&name);
                 velero(kinds::CONFIG_MAP).delete(&binder).await?;
                 restores.delete(&binder).await?;
             }

@@ -134,7 +134,7 @@ async fn target(
         && (target.restore.is_none() || status.outcome.is_some())
     {
         target.binder = objects(kinds::RESTORE)
-            .get(&binder::name(&restore.name_any()))
+            .get(&names::binder(&restore.name_any()))
             .await?;
     }
     if target.restore.is_none() && wants_to_start(restore) {

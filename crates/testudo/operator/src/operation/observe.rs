@@ -18,7 +18,7 @@ use kube::ResourceExt;
 use super::{lossless, restore_hooks, undo_point};
 use crate::application::{self, Depth};
 use crate::restored_objects::read_record;
-use crate::{Context, Result, group, instance, points, recoverable, served, sync};
+use crate::{Context, Result, group, instance, instance_syncs, points, recoverable, served, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -35,7 +35,7 @@ pub(super) async fn group(
         .iter()
         .filter(|member| checks::needs_member(operation, member))
     {
-        members.push((member, instance::syncs(&cx.unwatched(), member).await?));
+        members.push((member, instance_syncs::read(&cx.unwatched(), member).await?));
     }
     let mut seen = levels::Observed {
         standbys: recoverable::for_members(cx, &members).await?,
@@ -93,7 +93,7 @@ pub(super) async fn instance(
     };
     seen.operations = instance::operations(cx, instance).await?;
     seen.config = cx.hub().get(&instance.spec.config).await?;
-    seen.syncs = instance::syncs(cx, instance).await?;
+    seen.syncs = instance_syncs::read(cx, instance).await?;
     let starts_standby = [OperationType::Failover, OperationType::Drill];
     if operation.state() == OperationState::Pending
         && starts_standby.contains(&operation.spec.operation_type)

@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Array;
-use super::recorded::site;
-use super::volume::Volume;
+use super::volume::{Volume, site};
 use crate::Records;
 
 /// A failover must use a snapshot that has been ready for so long. A younger one may have come after its choice.

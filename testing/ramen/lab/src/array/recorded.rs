@@ -8,9 +8,8 @@ use farshore_lab::recording::parse;
 use serde_json::{Value, json};
 
 use super::lineage::Copying;
-use super::volume::{BOTH, Replica, Volume};
+use super::volume::{Replica, Volume, site};
 use super::{Array, Start, Writer};
-use crate::SITES;
 
 impl Array {
     /// The entries `volumes/<handle>`, `pods/<uid>`, `starts/<number>` and `copying`. A resync that waits will wait again.
@@ -81,11 +80,6 @@ impl Array {
         }
         Ok(array)
     }
-}
-
-pub(super) fn site(name: &Value) -> &'static str {
-    let mut all = SITES.into_iter().chain([BOTH]);
-    all.find(|site| name == site).unwrap_or_default()
 }
 
 fn volume(entry: &Value) -> Result<Volume> {

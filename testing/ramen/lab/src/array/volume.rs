@@ -286,3 +286,9 @@ impl Volume {
         self.copies.is_empty()
     }
 }
+
+/// The site of this name in a recording.
+pub(super) fn site(name: &serde_json::Value) -> &'static str {
+    let mut all = SITES.into_iter().chain([BOTH]);
+    all.find(|site| name == site).unwrap_or_default()
+}
