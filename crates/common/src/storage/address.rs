@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::volume::Volume;
 use crate::object::{annotation, items, text};
 
-/// Annotation of a PersistentVolume: with `true`, its address means other storage than on the other site.
+/// Annotation of a PersistentVolume: with `true`, it is other storage than the volumes whose addresses resemble its own.
 pub const SEPARATE_STORAGE: &str = "testudo.softcdata.com/separate-storage";
 
 /// Built-in volume types without folders, and the fields that identify a volume of each.
@@ -28,6 +28,8 @@ struct Address {
     path: Vec<String>,
     /// Whether each cluster has its own system of this name.
     is_local: bool,
+    /// Whether the system is a server, which other volumes can reach by another name or by its IP address.
+    is_server: bool,
 }
 
 impl Address {
@@ -45,7 +47,26 @@ impl Address {
             is_local: system.ends_with(".svc") || system.ends_with(".svc.cluster.local"),
             system,
             path: parts,
+            is_server: false,
         }
+    }
+
+    fn on_server(server: &str, path: &str) -> Self {
+        Self {
+            is_server: true,
+            ..Self::new(server, path)
+        }
+    }
+
+    /// Whether `inner` may be this folder or one in it. NFSv4 drops the start of an export's path, and SMB ignores case.
+    fn may_contain(&self, inner: &Self) -> bool {
+        let [own, other] =
+            [self, inner].map(|it| Vec::from_iter(it.path.iter().map(|part| part.to_lowercase())));
+        let are_services = self.is_local && inner.is_local;
+        (self.is_server && inner.is_server && !are_services)
+            && (other.starts_with(&own)
+                || other.ends_with(&own)
+                || (!other.is_empty() && own.ends_with(&other)))
     }
 }
 
@@ -61,7 +82,7 @@ fn attribute<'a>(volume: &'a Volume, keys: &[&str]) -> Option<&'a str> {
 /// The folder on an NFS or SMB server.
 fn share(volume: &Volume) -> Option<Address> {
     if let Some(nfs) = volume.spec.other.get("nfs") {
-        return Some(Address::new(text(&nfs["server"]), text(&nfs["path"])));
+        return Some(Address::on_server(text(&nfs["server"]), text(&nfs["path"])));
     }
     let smb = attribute(volume, &["source"]).and_then(|it| it.strip_prefix("//")?.split_once('/'));
     let nfs = attribute(volume, &["server"]).zip(attribute(volume, &["share", "path"]));
@@ -70,7 +91,7 @@ fn share(volume: &Volume) -> Option<Address> {
     let azure = azure.filter(|(_, name)| !name.contains('$'));
     let (server, export) = nfs.or(smb).or(azure)?;
     let folder = attribute(volume, &["subDir", "folderName"]).unwrap_or_default();
-    Some(Address::new(server, &format!("{export}/{folder}")))
+    Some(Address::on_server(server, &format!("{export}/{folder}")))
 }
 
 fn addresses(volume: &Volume) -> Vec<Address> {
@@ -85,14 +106,17 @@ fn addresses(volume: &Volume) -> Vec<Address> {
         let folder = ["rootPath", "subvolumePath", "shareName", "bucketName"];
         all.push(Address::new(driver, &spec.csi.volume_handle));
         if let Some(folder) = attribute(volume, &folder) {
-            all.push(Address::new(&format!("{driver} {system}"), folder));
+            all.push(Address::on_server(&format!("{driver} {system}"), folder));
         }
     }
     let source = |type_: &str| spec.other.get(type_).unwrap_or(&Value::Null);
     for type_ in ["cephfs", "rbd"] {
         let path = ["path", "pool", "image"].map(|field| text(&source(type_)[field]));
         for monitor in items(&source(type_)["monitors"]) {
-            all.push(Address::new(&format!("{type_} {monitor}"), &path.join("/")));
+            all.push(Address::on_server(
+                &format!("{type_} {monitor}"),
+                &path.join("/"),
+            ));
         }
     }
     for type_ in ["local", "hostPath"] {
@@ -125,9 +149,13 @@ pub fn is_remote(inline: &Value) -> bool {
             || attribute(&volume, &["shareName", "bucketName"]).is_some())
 }
 
+/// Whether a user has set [`SEPARATE_STORAGE`].
+pub fn is_separate(volume: &Volume) -> bool {
+    annotation(volume, SEPARATE_STORAGE) == "true"
+}
+
 /// Whether the data of `inner` is that of `outer`, or a folder in it.
 pub fn contains(outer: &Volume, inner: &Volume, same_cluster: bool) -> bool {
-    let is_separate = |volume: &Volume| annotation(volume, SEPARATE_STORAGE) == "true";
     if !same_cluster && (is_separate(outer) || is_separate(inner)) {
         return false;
     }
@@ -142,6 +170,24 @@ pub fn contains(outer: &Volume, inner: &Volume, same_cluster: bool) -> bool {
 /// Whether a write to one of two PVs can change the other.
 pub fn overlaps(one: &Volume, other: &Volume, same_cluster: bool) -> bool {
     contains(one, other, same_cluster) || contains(other, one, same_cluster)
+}
+
+/// Whether the paths allow that `inner` is `outer`, or a folder in it. Two names are no proof of two servers.
+pub fn may_contain(outer: &Volume, inner: &Volume) -> bool {
+    let inner = addresses(inner);
+    (addresses(outer).iter()).any(|outer| inner.iter().any(|it| outer.may_contain(it)))
+}
+
+/// Whether the paths allow that a write to one of two PVs changes the other.
+pub fn may_overlap(one: &Volume, other: &Volume) -> bool {
+    may_contain(one, other) || may_contain(other, one)
+}
+
+/// Whether a PV's folder is named after the UID of its claim. No folder on any server had that name before.
+pub fn has_unique_folder(volume: &Volume) -> bool {
+    let claim = volume.spec.claim_ref.uid.as_str();
+    let is_unique = |it: &Address| it.is_server && it.path.iter().any(|part| part.contains(claim));
+    !claim.is_empty() && addresses(volume).iter().any(is_unique)
 }
 
 /// The PV that a StorageClass would provision for a PVC, if the class names its folder.
@@ -193,6 +239,36 @@ mod tests {
             assert_eq!(found, expected, "{one:?} {other:?}");
             one.metadata.annotations = Some([(SEPARATE_STORAGE.into(), "true".into())].into());
             assert!(!overlaps(&other, &one, false));
+        }
+    }
+
+    #[test]
+    fn only_their_paths_show_that_folders_on_servers_are_separate() {
+        let nfs = |server: &str, path: &str| json!({"nfs": {"server": server, "path": path}});
+        let csi = |attributes: Value| json!({"csi": {"driver": "d", "volumeHandle": "h", "volumeAttributes": attributes}});
+        let smb = |source: &str| csi(json!({"source": source}));
+        let ceph = |monitor: &str| json!({"cephfs": {"monitors": [monitor], "path": "/a"}});
+        let disk = || json!({"local": {"path": "/a"}});
+        for (one, other, expected) in [
+            (nfs("filer", "/a"), nfs("192.0.2.1", "/a"), true),
+            (nfs("filer", "/a/b"), nfs("alias", "/a"), true),
+            (nfs("filer", "/export/a"), nfs("filer", "/a"), true),
+            (nfs("filer", "/east/a"), nfs("alias", "/west/a"), false),
+            (nfs("f.n.svc", "/a"), nfs("192.0.2.1", "/a"), true),
+            (nfs("f.n.svc", "/"), nfs("g.n.svc", "/"), false),
+            (
+                nfs("f", "/a"),
+                csi(json!({"server": "g", "share": "/a"})),
+                true,
+            ),
+            (smb("//filer/Shop"), smb("//alias/shop"), true),
+            (ceph("mon"), ceph("192.0.2.1"), true),
+            (nfs("filer", "/"), csi(json!({})), false),
+            (disk(), disk(), false),
+        ] {
+            let [one, other] =
+                [one, other].map(|spec| Volume::deserialize(json!({"spec": spec})).unwrap());
+            assert_eq!(may_overlap(&one, &other), expected, "{one:?} {other:?}");
         }
     }
 }
