@@ -29,6 +29,7 @@ pub mod problem;
 pub mod progress;
 pub mod projection;
 pub mod quantity;
+pub mod redact;
 pub mod redirect;
 pub mod retention;
 pub mod schedule;

@@ -2,6 +2,7 @@
 //! is discarded, since it may hold secrets.
 
 use farshore_common::object::text;
+use farshore_common::redact;
 use farshore_common::text::line;
 use futures::future::BoxFuture;
 use http::{Request, StatusCode};
@@ -65,13 +66,17 @@ async fn run(client: &Client, exec: &Exec) -> Result<(), String> {
         let status: Value = serde_json::from_slice(&body).unwrap_or_default();
         return Err(format!(
             "the API server refused it ({code}): {}",
-            line(text(&status["message"]))
+            message(&status)
         ));
     }
     let stream = hyper::upgrade::on(response)
         .await
         .map_err(|why| format!("the connection was not upgraded: {why}"))?;
     result(TokioIo::new(stream)).await
+}
+
+fn message(status: &Value) -> String {
+    line(&redact::message(text(&status["message"])))
 }
 
 async fn result(mut stream: impl AsyncRead + Unpin) -> Result<(), String> {
@@ -86,7 +91,7 @@ async fn result(mut stream: impl AsyncRead + Unpin) -> Result<(), String> {
             {
                 // The message would quote the command.
                 Some(code) => format!("the command exited with code {}", line(code)),
-                None => line(text(&status["message"])),
+                None => message(&status),
             },
         ),
         Err(_) => Err(format!(
@@ -159,6 +164,12 @@ mod tests {
         assert_eq!(
             result(&frames[..]).await,
             Err("the command exited with code 7".into())
+        );
+        let status = br#"{"status":"Failure","message":"exec: \"mysql -phunter2\": executable file not found"}"#;
+        let frames = frame(0x82, &[&[RESULT], &status[..]].concat());
+        assert_eq!(
+            result(&frames[..]).await,
+            Err("exec (the program was not found)".into())
         );
     }
 }

@@ -2,13 +2,13 @@
 
 use std::error::Error;
 
-use farshore_common::{Cause, CauseKind};
+use farshore_common::{Cause, CauseKind, redact};
 use rustls::AlertDescription as Alert;
 
 use crate::proxy::ProxyError;
 use crate::tls;
 
-/// Classifies a failed request. The text is the API server's own message, where it sent one.
+/// Classifies a failed request. The text is the API server's own message, where it sent one, without what may quote a secret.
 pub fn cause_of(error: &kube::Error) -> Cause {
     match error {
         kube::Error::Api(status) => {
@@ -19,7 +19,7 @@ pub fn cause_of(error: &kube::Error) -> Cause {
                 502..=504 => CauseKind::Unreachable,
                 _ => CauseKind::Other,
             };
-            let mut cause = match status.message.as_str() {
+            let mut cause = match redact::message(&status.message).as_str() {
                 "" => Cause::new(kind, error.to_string()),
                 message => Cause::new(
                     kind,
@@ -95,4 +95,21 @@ pub fn is_certificate(error: &(dyn Error + 'static)) -> bool {
                     )
             )
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::Status;
+
+    use super::*;
+
+    #[test]
+    fn the_refusal_of_a_job_names_the_webhook_and_not_the_command() {
+        let refusal = r#"admission webhook "gate" denied the request: mysql -phunter2"#;
+        let status = Status::failure(refusal, "BadRequest").with_code(400);
+        let cause = cause_of(&kube::Error::Api(status.boxed()));
+        let text = cause.to_string();
+        assert!(cause.is_invalid);
+        assert!(text.contains("gate") && !text.contains("hunter2"), "{text}");
+    }
 }

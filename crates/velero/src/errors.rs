@@ -1,6 +1,7 @@
-//! Velero's own error messages, made fit for a status: few, short, and without the data of Secrets.
+//! Velero's own error messages, made fit for a status: few, short, and without the data of Secrets or users' commands.
 
 use farshore_common::object::{items, text};
+use farshore_common::redact;
 use farshore_common::text::{line, shell};
 use serde_json::Value;
 
@@ -79,9 +80,8 @@ pub fn quote_all<S: AsRef<str>>(messages: &[S]) -> String {
 /// One message, as one line of bounded length.
 pub fn quote(message: &str) -> String {
     let words: Vec<&str> = message.split_whitespace().collect();
-    let all: Vec<char> = line(&without_secret(without_objects(words.join(" "))))
-        .chars()
-        .collect();
+    let redacted = without_secret(without_objects(redact::message(&words.join(" "))));
+    let all: Vec<char> = line(&redacted).chars().collect();
     if all.len() <= HEAD + TAIL {
         return all.into_iter().collect();
     }
@@ -178,6 +178,14 @@ mod tests {
             (
                 r#"Object 'Kind' is missing in '{"data":{"a":"hunter2"}}' here"#,
                 "in '{…}' here",
+            ),
+            (
+                r#"error restoring pods/shop/db: admission webhook "gate" denied the request: hunter2 is weak"#,
+                r#"pods/shop/db: admission webhook "gate" denied the request ("#,
+            ),
+            (
+                r#" name: /db message: /Error executing hook error: /exec: "mysql -phunter2": executable file not found"#,
+                "/db message: /Error executing hook",
             ),
             (r#"cut off: "{\"data\":\"hunter2"#, "cut off"),
         ] {

@@ -10,6 +10,7 @@ use farshore_common::object;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::redaction::redacted;
 use crate::board::HubObjects;
 use crate::board::rows::Engine;
 use crate::points::Workload;
@@ -51,7 +52,8 @@ impl Records {
     }
 
     /// Adds an object of a source.
-    pub fn add(&mut self, source: &Source, mut object: Value) {
+    pub fn add(&mut self, source: &Source, object: Value) {
+        let mut object = redacted(object);
         let path = object::path(&object);
         object["metadata"]["managedFields"].take();
         let added = self.add_points(source, &object);

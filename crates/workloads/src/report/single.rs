@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::model::ReportOperation;
 use super::operations;
+use super::redaction::redacted;
 use crate::board::operations::{Details, seconds};
 use crate::board::runs::RunDetails;
 use crate::points::Workload;
@@ -159,7 +160,7 @@ impl Proof {
 impl Evidence {
     /// `seal` gives the digest and the signature of a text.
     pub fn of(object: &Value, seal: impl Fn(&str) -> (String, Option<String>)) -> Self {
-        let json = without_secrets(object.clone()).to_string();
+        let json = without_secrets(redacted(object.clone())).to_string();
         let (sha256, signature) = seal(&json);
         Self {
             object: format!("{} {}", text(&object["kind"]), path(object)),

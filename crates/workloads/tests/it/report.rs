@@ -5,6 +5,7 @@ use farshore_api::restore::POINT_RESTORED;
 use farshore_api::restore_request::RESTORED_BY;
 use farshore_workloads::board::operations::with_requester;
 use farshore_workloads::board::rows::Engine;
+use farshore_workloads::report::single::Evidence;
 use farshore_workloads::report::{Format, PeriodReport, Records};
 use farshore_workloads::sources::Source;
 use farshore_workloads::unprotected::Contents;
@@ -426,6 +427,27 @@ fn the_text_of_a_user_stays_text() {
         csv.contains(",\"'=1+1,\"\"<script>\\u202e\\r\nnext\","),
         "{csv}"
     );
+}
+
+#[test]
+fn no_command_that_an_earlier_release_has_stored_is_reported() {
+    for message in [
+        "Pod shop/db on cluster east may still be frozen: the post hooks of Backup b may have failed or not run. Run: kubectl --context east -n shop exec db -c main -- mysql -phunter2",
+        r#"Pod shop/db: admission webhook "gate" denied the request: -phunter2 is weak"#,
+    ] {
+        let spec = json!({"operationType": "failover", "instanceName": "shop"});
+        let status = json!({"state": "Failed", "message": message, "completionTime": at("11:01")});
+        let stored = object("DisasterOperation", "old", "11:00", spec, status);
+        let evidence = Evidence::of(&stored, |_| (String::new(), None)).json;
+        let report = report(records(&[stored]));
+        let formats = Format::ALL.map(|it| it.render(&report));
+        for shown in formats.iter().chain([&evidence]) {
+            assert!(
+                shown.contains("Pod shop/db") && !shown.contains("hunter2"),
+                "{shown}"
+            );
+        }
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use farshore_api::ramen::{DRPlacementControl, DRTest};
 use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
 use farshore_workloads::board::operations::{Details, OperationRecord};
+use farshore_workloads::report::redacted;
 use farshore_workloads::report::single::{Evidence, Proof};
 use serde_json::Value;
 
@@ -38,6 +39,7 @@ pub async fn find(call: &Call, plural: &str) -> Result<(Details, Value)> {
             .hub()
             .read(&hub::path::<K>(&call.namespace(), call.name("name"))?)
             .await?;
+        let object = redacted(object);
         let details = hub::parse::<K>(object.clone())?.details();
         Ok((
             details

@@ -11,7 +11,9 @@ use farshore_common::{meta, time};
 use farshore_plan_api::RecoveryRun;
 use farshore_workloads::board::{Board, Health};
 use farshore_workloads::report::single::{OperationReport, RunReport};
-use farshore_workloads::report::{DEFAULT_SINCE, Document, Format, PeriodReport, Records, html};
+use farshore_workloads::report::{
+    DEFAULT_SINCE, Document, Format, PeriodReport, Records, html, redacted,
+};
 use farshore_workloads::unprotected::Contents;
 use futures::future::join_all;
 use http::StatusCode;
@@ -113,7 +115,7 @@ pub async fn of_operation(call: Call) -> Result<OperationReport> {
 /// The run is the only evidence: it has a copy of the plan as it was executed.
 pub async fn of_run(call: Call) -> Result<RunReport> {
     let path = hub::path::<RecoveryRun>(&call.namespace(), call.name("name"))?;
-    let object = call.hub().read(&path).await?;
+    let object = redacted(call.hub().read(&path).await?);
     let proof = evidence::proof(&call, [&object]);
     Ok(RunReport::of(&hub::parse(object)?, proof))
 }

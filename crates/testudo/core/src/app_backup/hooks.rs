@@ -1,6 +1,8 @@
 //! Pods that a backup may have left frozen. Velero runs no post hook after it has restarted, after its wait for the volumes
 //! has timed out, or after a pre hook has failed with `onError: Fail`. It reports only how many hooks it ran.
 
+use std::collections::BTreeSet;
+
 use farshore_common::object::{self, annotation, items, name, namespace, path, phase, text};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
@@ -13,8 +15,8 @@ use serde_json::Value;
 use super::Observed;
 use crate::selectors;
 
-/// Characters of a command beyond which it is not shown. A part of a command is of no use.
-const LONGEST_COMMAND: usize = 600;
+/// The annotation of a pod with the command of its post hook.
+const POST_COMMAND: &str = "post.hook.backup.velero.io/command";
 
 /// The latest backup that came as far as its hooks, unless it completed.
 pub(super) fn doubtful<'a>(
@@ -57,7 +59,8 @@ fn takes_pods(spec: &BackupSpec) -> bool {
     (included.iter().all(|list| list.is_empty()) || has(included)) && !has(excluded)
 }
 
-/// Names those of `pods` whose post hooks this backup may have left out, with the commands that run them.
+/// Names those of `pods` whose post hooks this backup may have left out, with the commands that print those hooks.
+/// A hook is never quoted: it may have a password, and the hub has more readers than the pod's namespace.
 pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Pod]) -> Option<String> {
     let template = &seen.app.spec.template;
     // The template may have been corrected since.
@@ -66,13 +69,13 @@ pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Pod]) -> Op
         None => template.hooks.as_ref(),
     };
     let spec = spec.unwrap_or(&Value::Null);
-    let hooked: Vec<(&Pod, usize, Vec<Hook>)> = pods
+    let hooked: Vec<(&Pod, usize, usize)> = pods
         .iter()
         .filter(|pod| phase(pod) == "Running" && selects(template, pod))
         .filter(|pod| existed_at(pod, record.completion_timestamp.as_ref()))
-        .map(|pod| (pod, hooks(spec, pod, "pre").len(), hooks(spec, pod, "post")))
+        .map(|pod| (pod, count(spec, pod, "pre"), count(spec, pod, "post")))
         .collect();
-    let expected: usize = hooked.iter().map(|(_, pre, post)| pre + post.len()).sum();
+    let expected: usize = hooked.iter().map(|(_, pre, post)| pre + post).sum();
     let ran = record.velero_status.as_ref();
     if ran.and_then(|v| v.hook_status.as_ref()).is_some_and(|ran| {
         ran.hooks_failed.unwrap_or(0) == 0 && ran.hooks_attempted.unwrap_or(0) >= expected as i64
@@ -81,18 +84,17 @@ pub(super) fn frozen(record: &BackupRecord, seen: &Observed, pods: &[Pod]) -> Op
     }
     let suspects: Vec<_> = hooked
         .iter()
-        .filter(|(_, pre, post)| *pre > 0 && !post.is_empty())
+        .filter(|(_, pre, post)| *pre > 0 && *post > 0)
         .collect();
-    let commands: Vec<String> = (suspects.iter().take(3))
-        .map(|(pod, _, post)| thaw_command(&record.cluster, pod, post))
-        .collect();
+    let first = suspects.iter().take(3);
+    let commands = BTreeSet::from_iter(first.map(|(pod, ..)| show_command(record, seen, pod)));
     (!suspects.is_empty()).then(|| {
         format!(
-            "Pod {} on cluster {} may still be frozen: the post hooks of Backup {} may have failed or not run. Run: {}",
+            "Pod {} on cluster {} may still be frozen: the post hooks of Backup {} may have failed or not run. The following prints the post hooks; run each in its pod. Run: {}",
             words::list_by(&suspects, |(pod, ..)| path(pod)),
             record.cluster,
             record.name,
-            commands.join("; ")
+            Vec::from_iter(commands).join("; ")
         )
     })
 }
@@ -120,24 +122,13 @@ fn in_namespaces<S: AsRef<str>>(included: &[S], excluded: &[S], pod: &Pod) -> bo
         && excluded.iter().all(|name| name.as_ref() != namespace(pod))
 }
 
-struct Hook {
-    /// Empty for the pod's first.
-    container: String,
-    command: Vec<String>,
-}
-
-/// The hooks of a stage. One in the pod's annotations replaces those of the spec.
-fn hooks(spec: &Value, pod: &Pod, stage: &str) -> Vec<Hook> {
-    let legacy = (stage == "pre").then(String::new);
-    for prefix in [format!("{stage}.")].into_iter().chain(legacy) {
-        let field = |key| annotation(pod, &format!("{prefix}hook.backup.velero.io/{key}"));
-        let command = field("command");
-        if !command.is_empty() {
-            return vec![Hook {
-                container: field("container").into(),
-                command: serde_json::from_str(command).unwrap_or_else(|_| vec![command.into()]),
-            }];
-        }
+/// The number of hooks of a stage. One in the pod's annotations replaces those of the spec.
+fn count(spec: &Value, pod: &Pod, stage: &str) -> usize {
+    let has = |prefix: &str| {
+        !annotation(pod, &format!("{prefix}hook.backup.velero.io/command")).is_empty()
+    };
+    if has(&format!("{stage}.")) || (stage == "pre" && has("")) {
+        return 1;
     }
     let texts = |list: &Value| -> Vec<String> { items(list).map(|t| text(t).into()).collect() };
     let applies = |group: &&Value| {
@@ -148,28 +139,27 @@ fn hooks(spec: &Value, pod: &Pod, stage: &str) -> Vec<Hook> {
     items(&spec["resources"])
         .filter(applies)
         .flat_map(|group| items(&group[stage]))
-        .map(|hook| Hook {
-            container: text(&hook["exec"]["container"]).into(),
-            command: texts(&hook["exec"]["command"]),
-        })
-        .collect()
+        .count()
 }
 
-fn thaw_command(cluster: &str, pod: &Pod, post: &[Hook]) -> String {
-    let kubectl = words::kubectl(cluster, namespace(pod), "exec");
-    let exec = |hook: &Hook| {
-        let container = match hook.container.as_str() {
-            "" => pod.spec.containers.first().map_or("", |first| &first.name),
-            named => named,
-        };
-        let words: Vec<String> = hook.command.iter().map(|word| shell(word)).collect();
-        let (pod, container) = (shell(name(pod)), shell(container));
-        format!("{kubectl} {pod} -c {container} -- {}", words.join(" "))
+/// The command that prints the post hooks of a pod.
+fn show_command(record: &BackupRecord, seen: &Observed, pod: &Pod) -> String {
+    let get = |kind: &str, object: &str, field: &str| {
+        format!("get {kind} {} -o 'jsonpath={{{field}}}'", shell(object))
     };
-    let command = post.iter().map(exec).collect::<Vec<_>>().join("; ");
-    if command.len() <= LONGEST_COMMAND {
-        command
-    } else {
-        format!("{kubectl} -it {} -- sh", shell(name(pod)))
+    if !annotation(pod, POST_COMMAND).is_empty() {
+        let field = format!(".metadata.annotations.{}", POST_COMMAND.replace('.', r"\."));
+        return words::kubectl(
+            &record.cluster,
+            namespace(pod),
+            &get("pod", name(pod), &field),
+        );
     }
+    if seen.backup(&record.name).is_some() {
+        let arguments = get("backups.velero.io", &record.name, ".spec.hooks");
+        return words::kubectl(&record.cluster, &seen.velero_namespace, &arguments);
+    }
+    let own = &seen.app.metadata;
+    let arguments = get("appbackup", name(own), ".spec.template.hooks");
+    format!("kubectl -n {} {arguments}", shell(namespace(own)))
 }

@@ -250,7 +250,7 @@ fn pods_may_be_frozen_unless_velero_has_run_all_hooks() {
 }
 
 #[test]
-fn each_frozen_pod_is_named_with_its_post_hook_until_it_is_replaced() {
+fn each_frozen_pod_is_named_without_its_post_hook_until_it_is_replaced() {
     let mut seen = with_hooks();
     seen.begun(json!({"phase": "Failed"}));
     seen.app.spec.template.hooks = None;
@@ -258,9 +258,10 @@ fn each_frozen_pod_is_named_with_its_post_hook_until_it_is_replaced() {
     let frozen = seen.frozen(2).unwrap();
     assert!(frozen.starts_with("Pod shop/db, shop/kv on cluster east may still be frozen"));
     assert!(frozen.ends_with(
-        "Run: kubectl --context east -n shop exec db -c main -- fsfreeze -u '/my data'; \
-         kubectl --context east -n shop exec kv -c side -- unlock -a"
+        "Run: kubectl --context east -n shop get pod kv -o 'jsonpath={.metadata.annotations.post\\.hook\\.backup\\.velero\\.io/command}'; \
+         kubectl --context east -n velero get backups.velero.io bak-a-0 -o 'jsonpath={.spec.hooks}'"
     ));
+    assert!(!frozen.contains("fsfreeze") && !frozen.contains("unlock"));
     assert!(seen.message().ends_with(&frozen));
     for pod in seen.pods.iter_mut().flatten() {
         pod.metadata.creation_timestamp = typed(minute(2));

@@ -440,9 +440,9 @@ pub(super) fn result(o: &Observed, request: &Value) -> Option<Result<(), String>
     } else {
         errors::quote_all(&all)
     };
+    let (kind, home, own) = (text(&request["kind"]), namespace(request), name(request));
     Some(Err(format!(
-        "Velero's {} {} is {phase}: {quoted}",
-        text(&request["kind"]),
-        farshore_common::object::path(request)
+        "Velero's {kind} {home}/{own} is {phase}: {quoted} (details on that cluster: velero -n {home} {} describe {own} --details)",
+        kind.to_lowercase()
     )))
 }

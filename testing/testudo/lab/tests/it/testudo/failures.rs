@@ -136,7 +136,7 @@ async fn a_backup_that_no_node_agent_begins_makes_way_for_another_instance() -> 
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_may_be_frozen_is_reported_until_a_backup_has_run_its_hooks() -> Result<()> {
-    const THAW: &str = "Run: kubectl --context east -n shop exec db-0 -c main -- fsfreeze -u /data";
+    const THAW: &str = r"Run: kubectl --context east -n shop get pod db-0 -o 'jsonpath={.metadata.annotations.post\.hook\.backup\.velero\.io/command}'";
     let user = lab().await?;
     let mut app = App::new("shop").stateful_set("db", 1);
     app.manifest("StatefulSet", "db")["spec"]["template"]["metadata"]["annotations"] = json!({
@@ -164,6 +164,10 @@ async fn a_pod_that_may_be_frozen_is_reported_until_a_backup_has_run_its_hooks()
     };
     user.until("DataSync", DATA, frozen).await?;
     user.until("DisasterInstance", "shop", frozen).await?;
+    for kind in ["DisasterInstance", "DataSync", "AppBackup", "Event"] {
+        let shown = json!(user.hub(kind).list("").await?).to_string();
+        assert!(!shown.contains("fsfreeze"), "{shown}");
+    }
 
     velero.switch(|s| s.prepare_queue_full = false);
     assert_eq!(user.sync("DataSync", DATA).await?["state"], "Ready");
