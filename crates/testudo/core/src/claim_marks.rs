@@ -4,6 +4,7 @@
 //! | --- | --- | --- |
 //! | a sync begins to back it up | primary | `sync::source_marks` |
 //! | an operation starts the application on it | primary | [`Application::to_primary`] |
+//! | the instance finds it on the primary, or sees a pod of the application write to it | primary | `instance::mark_claims` |
 //! | a restore has created it, or has other proof | standby | `app_restore::proof` |
 //! | its instance is deleted | unmarked | [`removals`] |
 //!
@@ -14,11 +15,21 @@ use std::collections::BTreeSet;
 use farshore_common::object::{Object, annotation, name, namespace, uid};
 use farshore_common::projection::Claim;
 use farshore_common::storage::mark::{self, Engine, Mark, Owner, Role};
+use farshore_testudo_api::names;
 use farshore_testudo_api::sync::SyncStatus;
 use serde_json::{Value, json};
 
-/// Annotation of a standby's PVC whose instance was deleted: `<instance>/<UID of the PVC>`.
+/// Annotation of a standby's PVC whose instance was deleted: `<instance>/<UID of the PVC>`. It identifies the PVC, and
+/// allows no sync to overwrite it: the application may have run there since.
 pub(crate) const FORMER_OWNER: &str = "testudo.softcdata.com/former-owner";
+
+/// The annotation of a Cluster that could not be reached when this instance was deleted, and so still has its marks.
+pub fn stale_marks_key(instance: &str) -> String {
+    format!(
+        "stale-marks.testudo.softcdata.com/{}",
+        names::label(instance)
+    )
+}
 
 /// A merge patch for a PVC. It fails on another PVC of the same name.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,12 +78,13 @@ pub(crate) fn to_primary(claim: &Claim, instance: &str) -> Option<ClaimPatch> {
 
 /// Whether an unmarked PVC was a standby when an instance of this name was deleted. Any later mark ends that.
 pub(crate) fn is_former_standby(claim: &dyn Object, instance: &str) -> bool {
-    annotation(claim, FORMER_OWNER) == format!("{instance}/{}", uid(claim))
+    Mark::read(claim).is_none()
+        && annotation(claim, FORMER_OWNER) == format!("{instance}/{}", uid(claim))
         && annotation(claim, mark::ROLE) == Role::Standby.as_str()
 }
 
 /// The patches that remove an instance's marks, so that another engine can protect these PVCs. A standby remembers its
-/// owner, so that a recreated instance goes on with it. No instance overwrites a former primary without a consent.
+/// owner, so that a recreated instance can save it and take it back. A former primary needs a consent.
 pub fn removals<'a>(
     claims: impl IntoIterator<Item = &'a Claim>,
     instance: &str,

@@ -31,7 +31,7 @@ use crate::{ClusterClient, Context, Result, served};
 /// How much of it is read.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Depth {
-    /// The workloads that have replicas, and the source pods of a last sync.
+    /// The workloads that have replicas, the PVCs, and the source pods of a last sync.
     Replicas,
     /// These and all pods, of which a standby should have none.
     Standby,
@@ -92,14 +92,9 @@ async fn read(
             ),
             Depth::Standby | Depth::Pods => String::new(),
         };
-        let (pods, claims) = (remote.view(kinds::POD, namespace), async {
-            if depth != Depth::Pods {
-                return Ok(Vec::new());
-            }
-            let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
-            claims.list("").await
-        });
-        let (mut pods, claims) = try_join(pods.list(&selector), claims).await?;
+        let pods = remote.view(kinds::POD, namespace);
+        let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);
+        let (mut pods, claims) = try_join(pods.list(&selector), claims.list("")).await?;
         pods.retain(|pod| !other_engines::is_their_pod(pod, &claims));
         application.add_claims(&claims);
         application.add(instance.spec.label_selector.as_ref(), &workloads, &pods);

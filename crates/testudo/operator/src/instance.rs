@@ -29,7 +29,7 @@ use tokio::time::Instant;
 use crate::application::{self, Depth};
 use crate::context::{labelled, owned_by};
 use crate::recoverable::{self, Refresh};
-use crate::{Context, Requeue, Result, in_use, instance_syncs, orphans, points};
+use crate::{Context, Requeue, Result, claim_marks, in_use, instance_syncs, orphans, points};
 
 pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) -> Result<Requeue> {
     let before = InstancePoints::from(&read);
@@ -130,6 +130,9 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
             Action::Create(part, trigger) => create_sync(cx, &instance, part, trigger).await?,
             Action::Trigger(part, trigger) => {
                 patch_sync(cx, &instance.name_any(), part, &json!({"trigger": trigger})).await?
+            }
+            Action::MarkClaims(cluster, claims) => {
+                Box::pin(claim_marks::mark_primary(cx, &instance, &cluster, &claims)).await
             }
             Action::DeletePod(cluster, pod) => {
                 let pods = cx.cluster(&cluster).await.json(kinds::POD, &pod.namespace);

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use super::plan::{last_patch, mapped, mapped_class, only_for};
 use super::proof::{self, Proof};
-use super::{Observed, Plan, Step, Target};
+use super::{Observed, Plan, Step, Target, refusal};
 use crate::claim_marks::{ClaimPatch, FORMER_OWNER};
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use crate::modifiers::system::{annotate, patch, rule};
@@ -346,7 +346,10 @@ impl<'a> Binding<'a> {
             }
             (Err(Refusal::Unbound), _) if phase(live) != "Bound" => return Ok(Vec::new()),
             (judged, _) => {
-                return Err(self.refusal(&judged.err().unwrap_or(Refusal::Unbound), live));
+                let why = judged.err().unwrap_or(Refusal::Unbound);
+                let all = bindings(self.spec, self.plan, self.target);
+                let written = Vec::from_iter(all.iter().filter_map(|it| it.live));
+                return Err(refusal::fault(observed, self.target, &why, live, &written));
             }
         };
         let is_new = proof != Proof::ClaimAndVolume && proved_volume(live) != mark.volume;
@@ -369,18 +372,6 @@ impl<'a> Binding<'a> {
         let patch = mark.patch(live).map(|patch| ClaimPatch::new(live, patch));
         steps.extend(patch.map(Step::MarkClaim));
         Ok(steps)
-    }
-
-    fn refusal(&self, refusal: &Refusal, live: &Claim) -> Fault {
-        let problem = refusal.problem("", &self.spec.cluster, live);
-        let advice = problem.advice.unwrap_or_default();
-        Fault {
-            command: problem.command,
-            ..Fault::new(
-                reason::TARGET_IN_USE,
-                format!("{}. {advice}", problem.cause).trim_end(),
-            )
-        }
     }
 
     /// Whether a PV of the source's cluster is the one that was backed up, even if its object was recreated.

@@ -28,6 +28,7 @@ pub mod prune;
 pub mod queue;
 pub mod recreate;
 mod redirect;
+mod refusal;
 pub(crate) mod scan;
 pub mod skeleton;
 #[cfg(test)]

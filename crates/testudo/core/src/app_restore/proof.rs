@@ -1,11 +1,18 @@
 //! What shows that a PVC on the target is a restore's to overwrite, where its mark does not: it replicated before PVCs had
 //! marks, an operation has made its cluster the standby, or no instance is involved. [`mark::may_write`] then judges it.
+//!
+//! An operation answers only for the PVCs that the syncs copy, and for those in its undo point. Any other PVC of a former
+//! primary has the only copy of its data, and stays a primary.
 
-use farshore_common::object::{creation_time, find, label, name, namespace, uid};
+use std::collections::BTreeSet;
+
+use farshore_common::object::{creation_time, find, label, name, namespace, path, uid};
+use farshore_common::points::PointReason;
 use farshore_common::projection::Claim;
 use farshore_common::storage::mark::{self, Engine, Mark, Owner, Role};
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::config::DisasterConfig;
+use farshore_testudo_api::extension::{Extended, InstanceStatusExtension};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::sync::{DataSync, Run};
@@ -15,6 +22,7 @@ use jiff::Timestamp;
 use super::{Observed, Pass, Target, is_restored_by};
 use crate::claim_marks;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
+use crate::volumes::claim_path;
 
 /// What the DataSync of a restore has recorded.
 #[derive(Clone, Debug, Default)]
@@ -27,13 +35,19 @@ pub struct Record {
     pub copied: Vec<(String, String, Timestamp)>,
     /// Whether an operation has decided, since the last sync, that the target is overwritten.
     pub may_demote: bool,
+    /// The PVCs, as `namespace/name`, that this decision is about: those that the syncs copy.
+    pub synced: BTreeSet<String>,
+    /// The PVCs in the undo point that was taken of the target since the last sync.
+    pub saved: BTreeSet<String>,
+    /// Whether a point is restored while a site is lost. That asks for the target's data to be replaced, and can save none.
+    pub restores_in_outage: bool,
 }
 
 impl Record {
     /// The record for a restore on `cluster`.
     pub fn new(
         sync: &DataSync,
-        instance: &DisasterInstance,
+        instance: &Extended<DisasterInstance>,
         config: Option<&DisasterConfig>,
         cluster: &str,
     ) -> Self {
@@ -59,12 +73,18 @@ impl Record {
         }
         let unlocked = (instance.status.as_ref()).and_then(|it| it.standby_unlock_time.as_ref());
         let is_handed_over = match last {
-            Some(last) => last.target_cluster != cluster || unlocked >= Some(&last.start_time),
+            // The sync of a reprotect begins in the second of the unlock.
+            Some(last) => last.target_cluster != cluster || unlocked > Some(&last.start_time),
             // A recreated instance begins with the roles of its config, and a cancel alone does not confirm those.
             None => {
                 unlocked.is_some() && config.is_some_and(|it| it.spec.target_cluster != cluster)
             }
         };
+        let is_of_point = status.run.as_ref().is_some_and(Run::is_of_point);
+        // A point may be older than the last sync.
+        let synced = (status.volumes.iter())
+            .filter(|it| it.state.is_carried() || (is_of_point && it.backup_time.is_some()));
+        let synced_until = (last.map(|run| run.start_time.0)).or(creation_time(&sync.metadata));
         Self {
             instance: sync.spec.instance.clone(),
             // A rebuilt hub has recreated the DataSync after its last run.
@@ -72,7 +92,10 @@ impl Record {
                 .chain(last.map(|run| run.start_time.0))
                 .min(),
             copied,
-            may_demote: is_handed_over || status.run.as_ref().is_some_and(Run::is_of_point),
+            may_demote: is_handed_over || is_of_point,
+            synced: synced.map(claim_path).collect(),
+            saved: saved_claims(&instance.extension.status, cluster, synced_until),
+            restores_in_outage: is_of_point && config.is_some_and(|it| !it.is_ready()),
         }
     }
 
@@ -86,11 +109,16 @@ impl Record {
     }
 
     fn proof(&self, spec: &AppRestoreSpec, claim: &Claim, is_original: bool) -> Proof {
+        let is_saved = self.saved.contains(&path(claim));
         let Some(mark) = Mark::read(claim) else {
-            if self.has_copied(claim) || (is_original && self.may_demote) {
+            let was_standby = claim_marks::is_former_standby(claim, &self.instance);
+            if self.has_copied(claim)
+                || (was_standby && is_saved)
+                || (is_original && self.restores_in_outage)
+            {
                 return Proof::ClaimAndVolume;
             }
-            if claim_marks::is_former_standby(claim, &self.instance)
+            if (was_standby && self.restores_in_outage)
                 || (is_restored_by(spec, claim) && creation_time(claim) >= self.since)
             {
                 return Proof::Claim;
@@ -98,8 +126,12 @@ impl Record {
             return Proof::None;
         };
         let is_own = mark.owner == claim_marks::owner(&self.instance);
+        let has_no_data = claim.spec.volume_name.is_empty();
+        let is_replaced = is_saved
+            || (self.may_demote && (has_no_data || self.synced.contains(&path(claim))))
+            || (is_original && self.restores_in_outage);
         match mark.role {
-            Role::Primary if is_own && self.may_demote => Proof::ClaimAndVolume,
+            Role::Primary if is_own && is_replaced => Proof::ClaimAndVolume,
             // Another instance has created it for a pod that excludes it, and has never written to it.
             Role::Standby if !is_own && is_of_testudo(&mark) && mark.volume.is_none() => {
                 Proof::Claim
@@ -107,6 +139,29 @@ impl Record {
             _ => Proof::None,
         }
     }
+}
+
+/// The PVCs in the newest undo point of a cluster, if that was taken after this time.
+fn saved_claims(
+    status: &InstanceStatusExtension,
+    cluster: &str,
+    after: Option<Timestamp>,
+) -> BTreeSet<String> {
+    let undo_point = status.recovery_points.iter().rfind(|point| {
+        let reason = &point.summary.reason;
+        matches!(
+            reason,
+            PointReason::BeforeDiscard | PointReason::BeforeRestore
+        ) && point.source_cluster == cluster
+            && Some(point.summary.time.0) > after
+    });
+    let Some(point) = undo_point else {
+        return BTreeSet::new();
+    };
+    (status.recovery_point_claims.iter())
+        .filter(|claims| claims.points.contains(&point.summary.name))
+        .flat_map(|claims| claims.copied.clone())
+        .collect()
 }
 
 /// What is known of a PVC beyond its mark.

@@ -896,6 +896,7 @@ fn a_claim_is_written_only_with_its_mark_a_record_of_that_very_claim_or_a_consen
         let seen = seen.map(|second| Timestamp::from_second(second).unwrap());
         record.copied = Vec::from_iter(seen.map(|at| ("shop".into(), "data-db-0".into(), at)));
         record.may_demote = may_demote;
+        record.synced.insert("shop/data-db-0".into());
         let found = outcome(env);
         assert!(
             found.contains(expected),
@@ -914,6 +915,7 @@ fn a_former_primary_is_demoted_only_after_an_operation_has_handed_it_over() {
         ("east", None, Some(3), true),
         ("west", Some("west"), None, false),
         ("west", Some("west"), Some(1), false),
+        ("west", Some("west"), Some(2), false),
         ("west", Some("west"), Some(3), true),
         ("west", Some("east"), Some(3), true),
     ] {
@@ -950,8 +952,128 @@ fn a_former_primary_that_no_sync_has_copied_stays_a_primary() {
         record.may_demote = true;
         let copied = ("shop".into(), "other".into(), Timestamp::UNIX_EPOCH);
         record.copied.extend(was_copied.then_some(copied));
+        record
+            .synced
+            .extend(was_copied.then(|| "shop/other".into()));
         assert_eq!(outcome(env), expected);
     }
+}
+
+/// The record on west, which a reprotect has unlocked at 3:00. `point` is the reason, cluster and hour of one with the PVC.
+fn after_reprotect(state: &str, point: Option<(&str, &str, u8)>) -> Record {
+    let at = |hour: u8| format!("2027-01-01T0{hour}:00:00Z");
+    let mut sync: farshore_testudo_api::DataSync =
+        typed(json!({"metadata": {}, "spec": {"instance": "shop"}}));
+    let status = sync.status.get_or_insert_default();
+    let last = farshore_testudo_api::sync::Run::new(typed("Manual"), "west", "east", typed(at(1)));
+    status.last_success = Some(last);
+    status.volumes = typed(json!([{"namespace": "shop", "pvc": "data-db-0", "state": state}]));
+    let points = Vec::from_iter(point.map(|(reason, cluster, hour)| {
+        json!({
+            "name": "p", "time": at(hour), "reason": reason, "site": cluster, "sourceCluster": cluster,
+            "storageRepository": "s3", "resourceBackup": "r", "resourceTime": at(hour),
+        })
+    }));
+    let status = json!({
+        "standbyUnlockTime": at(3), "recoveryPoints": points,
+        "recoveryPointClaims": [{"points": ["p"], "copied": ["shop/data-db-0"]}],
+    });
+    let spec = json!({"config": "c", "namespaces": ["shop"]});
+    let instance = typed(json!({"metadata": {}, "spec": spec, "status": status}));
+    Record::new(&sync, &instance, None, "west")
+}
+
+#[test]
+fn a_former_primary_that_the_syncs_skipped_is_demoted_only_if_the_undo_point_has_it() {
+    for (state, point, is_demoted) in [
+        ("Verified", None, true),
+        ("NotMounted", None, false),
+        ("Excluded", None, false),
+        ("NotMounted", Some(("BeforeDiscard", "west", 2)), true),
+        ("NotMounted", Some(("BeforeRestore", "west", 2)), true),
+        ("NotMounted", Some(("BeforeDiscard", "west", 0)), false),
+        ("NotMounted", Some(("BeforeDiscard", "east", 2)), false),
+        ("NotMounted", Some(("Scheduled", "west", 2)), false),
+    ] {
+        // Whether the new primary's backup has data for it.
+        for has_data in [false, true] {
+            let (mut env, mut backup) = (RestoreEnv::pending(), contents());
+            if !has_data {
+                backup.objects.remove("pods");
+                backup.volume_backups.clear();
+                env.target().volume_backups.clear();
+            }
+            env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+            env.0.record = Some(after_reprotect(state, point));
+            let mut claim = standby();
+            claim["metadata"]["annotations"][ROLE] = json!("primary");
+            env.target().claims = typed([claim]);
+            let expected = match (is_demoted, has_data) {
+                (true, _) => "restores [testudo/shop standby v1]",
+                (false, true) => "was last a primary",
+                (false, false) => "restores []",
+            };
+            let found = outcome(env);
+            assert!(found.contains(expected), "{state} {point:?}: {found}");
+        }
+    }
+}
+
+/// A PVC as the deletion of its instance leaves a standby.
+fn former_standby(name: &str, uid: &str) -> Value {
+    let mut claim = claim(name);
+    claim["metadata"]["uid"] = json!(uid);
+    claim["metadata"]["annotations"] = json!({
+        "testudo.softcdata.com/former-owner": format!("shop/{uid}"), ROLE: "standby", VOLUME: "v1",
+    });
+    claim
+}
+
+#[test]
+fn the_standby_of_a_deleted_instance_is_written_only_after_an_undo_point_or_by_a_restore_in_an_outage()
+ {
+    let marks = "restores [testudo/shop standby v1]";
+    for (is_saved, restores_in_outage, expected) in [
+        (false, false, "was the standby of a deleted instance"),
+        (true, false, marks),
+        (false, true, marks),
+    ] {
+        let mut env = RestoreEnv::pending();
+        env.target().claims = typed([former_standby("data-db-0", "c1")]);
+        let record = env.0.record.as_mut().unwrap();
+        (record.may_demote, record.restores_in_outage) = (true, restores_in_outage);
+        record
+            .saved
+            .extend(is_saved.then(|| "shop/data-db-0".into()));
+        let found = outcome(env);
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
+}
+
+#[test]
+fn one_command_consents_to_all_claims_that_are_refused_for_the_same_cause() {
+    let (mut env, mut backup) = (RestoreEnv::pending(), contents());
+    for name in ["logs", "theirs"] {
+        let mut copy = copy();
+        copy["metadata"]["name"] = json!(name);
+        copy["spec"]["pod"]["name"] = json!(name);
+        env.target().volume_backups.push(copy.clone());
+        backup.volume_backups.push(copy);
+        let objects = &mut backup.objects;
+        (objects.entry("pods").or_default()).push(pod(name, name, "Running"));
+        (objects.entry("persistentvolumeclaims").or_default()).push(claim(name));
+    }
+    env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+    env.target().claims = typed([
+        former_standby("data-db-0", "c1"),
+        former_standby("logs", "c2"),
+        claim("theirs"),
+    ]);
+    let annotate = "kubectl --context west -n shop annotate --overwrite pvc";
+    let command =
+        format!("Run: {annotate} data-db-0 {OVERWRITE}=c1 && {annotate} logs {OVERWRITE}=c2");
+    let found = outcome(env);
+    assert!(found.ends_with(&command), "{found}");
 }
 
 #[test]

@@ -30,7 +30,7 @@ use pod::{claims, is_trafficless};
 pub use unheld::{Restarter, UnheldPod};
 pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
 
-use crate::claim_marks::{self, ClaimPatch};
+use crate::claim_marks::{self, ClaimPatch, FORMER_OWNER};
 use crate::other_engines::protector;
 
 /// Owner references can form a circle.
@@ -75,6 +75,10 @@ pub struct Application {
     standby_claims: Vec<Claim>,
     /// Whether Testudo has marked any as a primary.
     has_primary_claim: bool,
+    /// Whether any was the standby of an instance that was deleted.
+    has_former_standby: bool,
+    /// The PVCs that the pods of its workloads can write to, as `namespace/name`.
+    managed_writes: Vec<String>,
 }
 
 impl Application {
@@ -152,6 +156,9 @@ impl Application {
             let name = format!("Pod {}", path(pod));
             if is_held {
                 self.pods.push(name);
+                let written = claims(pod).filter(|claim| claim.is_written);
+                (self.managed_writes)
+                    .extend(written.map(|claim| format!("{}/{}", namespace(pod), claim.name)));
                 continue;
             }
             // A pod of another application shares a PVC by excluding it.
@@ -191,12 +198,29 @@ impl Application {
         let mut marks = claims.iter().filter_map(|claim| Mark::read(claim));
         self.has_primary_claim |=
             marks.any(|mark| mark.owner.engine == Engine::Testudo && mark.role == Role::Primary);
+        self.has_former_standby |= claims.iter().any(|claim| {
+            Mark::read(claim).is_none() && !object::annotation(claim, FORMER_OWNER).is_empty()
+        });
     }
 
     /// The patches that make an instance's PVCs here its primary.
     pub fn to_primary(&self, instance: &str) -> impl Iterator<Item = ClaimPatch> {
         (self.standby_claims.iter())
             .filter_map(move |claim| claim_marks::to_primary(claim, instance))
+    }
+
+    /// The same, only for the PVCs that its pods can write to.
+    pub fn written_to_primary(&self, instance: &str) -> impl Iterator<Item = ClaimPatch> {
+        self.to_primary(instance).filter(|patch| {
+            let claim = format!("{}/{}", patch.namespace, patch.name);
+            self.managed_writes.contains(&claim)
+                || (self.unmanaged_writes.iter()).any(|(written, _)| *written == claim)
+        })
+    }
+
+    /// Whether a PVC may hold writes that no sync has brought.
+    pub fn may_have_own_writes(&self) -> bool {
+        self.has_primary_claim || self.has_former_standby
     }
 
     /// The workloads that are not held.

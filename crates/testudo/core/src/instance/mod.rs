@@ -19,6 +19,7 @@ mod rpo;
 mod state;
 mod syncs;
 
+use crate::claim_marks::ClaimPatch;
 use crate::sync::{downtime, last};
 use crate::{queue, readiness};
 use farshore_common::meta::{self, time};
@@ -78,6 +79,8 @@ pub enum Action {
     Trigger(Part, Value),
     /// Deletes a pod that a lossless failover has left on this cluster.
     DeletePod(String, TrafficlessPod),
+    /// Marks these PVCs of this cluster as primary.
+    MarkClaims(String, Vec<ClaimPatch>),
 }
 
 /// What to write: the status first, since syncs take their direction from it.
@@ -133,6 +136,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
                 .filter_map(|sync| sync_new_scope(sync, &status)),
         );
     }
+    actions.extend(mark_claims(seen));
     actions.extend(delete_source_pods(seen));
     status.last_data_sync_time = seen.syncs.data.status.last_sync_time.clone();
     status.last_resource_sync_time = seen.syncs.resources.status.last_sync_time.clone();
@@ -227,6 +231,33 @@ fn follow_former_primary(seen: &Observed, status: &mut DisasterInstanceStatus) {
     if runs_there || status.standby_lock != Some(StandbyLock::FormerPrimary) {
         status.former_primary_is_saved = false;
     }
+}
+
+/// No operation waits for its marks, and a standby that is started by hand has none. A sync would overwrite what that wrote
+/// as soon as it stops.
+fn mark_claims(seen: &Observed) -> Vec<Action> {
+    let (Some((primary, secondary)), Some([on_primary, on_secondary])) =
+        (seen.instance.roles(), &seen.applications)
+    else {
+        return Vec::new();
+    };
+    let instance = meta::name(&seen.instance.metadata);
+    let mut actions = Vec::new();
+    let mut mark = |cluster: &str, claims: Vec<ClaimPatch>| {
+        if !claims.is_empty() {
+            actions.push(Action::MarkClaims(cluster.into(), claims));
+        }
+    };
+    if let Some(application) = on_primary.present() {
+        mark(primary, application.to_primary(instance).collect());
+    }
+    if let Some(application) = on_secondary.present() {
+        mark(
+            secondary,
+            application.written_to_primary(instance).collect(),
+        );
+    }
+    actions
 }
 
 /// An operation cannot delete its source pods if it ends while their cluster is unreachable.

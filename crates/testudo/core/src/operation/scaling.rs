@@ -73,6 +73,9 @@ impl Step<'_> {
 
     /// A restore hook may be what makes its pod ready, so it does not wait for that.
     pub(super) fn check_started(&mut self) -> Outcome {
+        if let Some(application) = self.target.seen.present() {
+            self.mark_primary(self.target.cluster, application);
+        }
         let hooks = self.run_restore_hooks()?;
         match self.check_replicas() {
             Ok(found) => Ok(found + &hooks),
@@ -396,7 +399,7 @@ impl Step<'_> {
         ))
     }
 
-    /// The application writes to these PVCs from now on. Nothing waits for the marks.
+    /// The application writes to these PVCs from now on. Nothing waits for the marks: the instance adds those that fail.
     pub(super) fn mark_primary(&mut self, cluster: &str, application: &Application) {
         let instance = self.spec.instance_name.as_deref().unwrap_or_default();
         let claims = Vec::from_iter(application.to_primary(instance));

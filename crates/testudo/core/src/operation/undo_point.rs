@@ -99,9 +99,12 @@ impl<'a> Step<'a> {
         result
     }
 
-    /// Before a reprotect stops its target. Only the running application has kept syncs away from what it wrote there.
+    /// Before a reprotect stops its target. Without a lock, only the running application or the marks of its PVCs have kept
+    /// syncs away from what it wrote there.
     pub(super) fn prepare_undo_point(&mut self) -> Outcome<()> {
-        if self.target.seen.present().is_some_and(may_write) {
+        if let Some(target) = self.target.seen.present()
+            && (may_write(target) || (self.lock().is_none() && target.may_have_own_writes()))
+        {
             self.out.status.target_was_running = true;
         }
         if !self.out.status.target_was_running {

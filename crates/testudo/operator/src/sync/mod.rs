@@ -191,6 +191,9 @@ async fn act(cx: &Context, sync: &AnySync, step: &Step) -> Result<()> {
             cx.hub::<AppBackup>().ensure(&backup).await
         }
         Step::CreateRestore(name, spec) => {
+            if sync.part == Part::Data {
+                Box::pin(claim_marks::remove_stale(cx, &sync.instance, &spec.cluster)).await?;
+            }
             let mut restore = json!({"apiVersion": API_VERSION, "kind": "AppRestore", "metadata": metadata(sync, name), "spec": spec});
             restore["metadata"]["finalizers"] = json!([finalizers::COMMON]);
             cx.hub::<AppRestore>().create(&restore).await.map(drop)

@@ -127,6 +127,12 @@ impl TestudoRun {
             "Failover" => Some(Failover),
             "Undo" => Some(Undo),
             "FormerPrimary" => Some(Reprotect),
+            // The standby was started by hand, or has outlasted its instance.
+            _ if instance["reason"] == "TargetInUse"
+                && text(&instance["message"]).contains("create a reprotect operation") =>
+            {
+                Some(Reprotect)
+            }
             _ if instance["reason"] == "RoleDriftDetected" => {
                 let standby = peer_of(self.primary());
                 (!self.checker().is_stopped(standby)).then_some(Reprotect)

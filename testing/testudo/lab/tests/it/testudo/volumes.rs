@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use farshore_lab::objects::{condition, text};
+use farshore_lab::scenario::until;
 use farshore_testudo_lab::{App, User};
 use serde_json::{Value, json};
 
@@ -80,16 +81,119 @@ async fn the_idle_claim_of_another_application_is_overwritten_only_with_a_consen
     Ok(())
 }
 
+/// Starts the standby by hand. It takes an order.
+async fn start(user: &User, cluster: &str) -> Result<()> {
+    user.objects(cluster, "Deployment", "shop")
+        .patch("web", json!({"spec": {"replicas": 1}}))
+        .await?;
+    until("the standby's start", async || {
+        Ok(user.places("shop").contains(&cluster))
+    })
+    .await?;
+    user.volume(cluster, "shop", "web")?
+        .write("order", "only copy", user.lab.clock.now());
+    Ok(())
+}
+
+/// The syncs keep the order until a reprotect has saved it.
+async fn order_is_kept_and_saved(user: &User, cluster: &str) -> Result<()> {
+    let has_order = || -> Result<bool> {
+        let volume = user.volume(cluster, "shop", "web")?;
+        Ok(volume.tree().contains_key("order"))
+    };
+    let names_consent = |it: &Value| text(&it["message"]).contains("farshore.io/overwrite=");
+    user.until("DisasterInstance", "shop", names_consent)
+        .await?;
+    assert!(has_order()?);
+    let status = user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(status["undoPoint"]["copied"], json!(["shop/web"]));
+    assert!(!has_order()?);
+    Ok(())
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_recreated_instance_goes_on_with_a_standby_and_refuses_a_former_primary() -> Result<()> {
+async fn a_recreated_instance_keeps_what_its_standby_wrote_meanwhile() -> Result<()> {
+    for is_down_at_deletion in [false, true] {
+        let user = lab().await?;
+        user.protect(&small_shop(), json!({})).await?;
+        if is_down_at_deletion {
+            user.fault("west down").await?;
+            user.in_state("DisasterConfig", "east-west", "NotReady")
+                .await?;
+        }
+        delete_instance(&user).await?;
+        if is_down_at_deletion {
+            user.fault("west up").await?;
+        }
+        start(&user, "west").await?;
+        stop(&user, "west").await?;
+        user.create_instance("shop", json!({})).await?;
+        order_is_kept_and_saved(&user, "west").await?;
+        assert_eq!(marks(&user).await?, [PRIMARY, STANDBY]);
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_that_was_seen_running_keeps_what_it_wrote() -> Result<()> {
     let user = lab().await?;
     user.protect(&small_shop(), json!({})).await?;
-    delete_instance(&user).await?;
-    assert_eq!(marks(&user).await?, ["", ""]);
-    user.create_instance("shop", json!({})).await?;
-    user.in_state("DisasterInstance", "shop", "Protected")
-        .await?;
+    user.operate("shop", "failover", json!({})).await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    start(&user, "east").await?;
+    user.in_state("DisasterInstance", "shop", "Failed").await?;
+    says(&user.sync("DataSync", DATA).await?, "TargetInUse", "web");
+    stop(&user, "east").await?;
+    order_is_kept_and_saved(&user, "east").await
+}
 
+#[tokio::test(start_paused = true)]
+async fn marks_that_are_refused_throughout_a_failover_follow_without_a_sync() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&small_shop(), json!({})).await?;
+    user.testudo.allow_forbidden(true);
+    let roles = user.objects("west", "ClusterRole", "");
+    let all = roles.get("testudo").await?["rules"].take();
+    let mut fewer = all.clone();
+    for rule in fewer.as_array_mut().unwrap() {
+        if rule["resources"] == json!(["persistentvolumeclaims"]) {
+            rule["verbs"] = json!(["list"]);
+        }
+    }
+    roles.patch("testudo", json!({"rules": fewer})).await?;
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(marks(&user).await?, [PRIMARY, STANDBY]);
+
+    roles.patch("testudo", json!({"rules": all})).await?;
+    until("the mark", async || {
+        Ok(marks(&user).await? == [PRIMARY, PRIMARY])
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_that_neither_a_sync_nor_the_undo_point_has_stays_a_primary() -> Result<()> {
+    let user = lab().await?;
+    let spec = json!({"copyUnmountedVolumes": false, "recoveryPoints": {"retention": "30d"}});
+    user.protect(&small_shop().claim("archive"), spec).await?;
+    let has_point = |it: &Value| it["recoveryPoints"][0].is_object();
+    let status = user.until("DisasterInstance", "shop", has_point).await?;
+    let restore = json!({"point": status["recoveryPoints"][0]["name"]});
+    user.operate("shop", "restore", restore).await?;
+    let is_reprotected = |it: &Value| it["lastSuccess"]["targetCluster"] == "east";
+    user.until("DataSync", DATA, is_reprotected).await?;
+
+    assert_eq!(marks(&user).await?, [STANDBY, PRIMARY]);
+    let claims = user.objects("east", "PersistentVolumeClaim", "shop");
+    let annotations = claims.get("archive").await?["metadata"]["annotations"].take();
+    assert_eq!(annotations["farshore.io/role"], "primary");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recreated_instance_refuses_a_former_primary() -> Result<()> {
+    let user = lab().await?;
+    user.protect(&small_shop(), json!({})).await?;
     user.operate("shop", "failover", json!({})).await?;
     assert_eq!(marks(&user).await?, [PRIMARY, PRIMARY]);
     stop(&user, "west").await?;
