@@ -8,7 +8,6 @@ use farshore_site_recovery_api::{DRBDResource, restore};
 use crate::drbd::link_test;
 use crate::drbd::options::Options;
 use crate::drbd::sync::Link;
-use crate::failover::evidence::half_restored;
 use crate::failover::observed::Observed;
 use crate::failover::restore_scope::Scope;
 use crate::points::contents::Match;
@@ -64,12 +63,10 @@ pub(super) fn downtime(seen: &Observed, last: Option<&(String, i64)>) -> String 
 /// What a restore takes from production.
 pub(super) fn discarded(seen: &Observed) -> Option<String> {
     let point = restore::find(seen.group.as_ref()?, seen.request.point()?, None).ok()?;
-    let undo = match half_restored(seen).is_empty() {
-        _ if seen.request.skips_undo_point() => {
-            "The present disks are released, so you cannot undo this"
-        }
-        true => "An undo point keeps the present state of its disks",
-        false => "No undo point is taken, because disks are half restored",
+    let undo = if seen.request.skips_undo_point() {
+        "The present disks are released, so you cannot undo this"
+    } else {
+        "An undo point keeps the present state of its disks"
     };
     let changed = match &changed_disks(seen)[..] {
         [] => String::new(),

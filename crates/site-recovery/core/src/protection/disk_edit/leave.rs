@@ -8,8 +8,9 @@
 //!
 //! A disk that never joined begins at step 3. One disk joins or leaves at a time.
 
-use farshore_common::Note;
+use farshore_common::last_copy::{self, Discard, OtherCopy};
 use farshore_common::object::has_finished;
+use farshore_common::{Note, Seen};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::protection_request::ProtectedVolume;
@@ -190,6 +191,9 @@ fn clean_up(ctx: &RequestContext, decision: &mut Decision, old: &ProtectedVolume
     for (cluster, side) in [(ctx.source, ctx.s), (ctx.target, ctx.t)] {
         match backing::delete(ctx, cluster, &old.pvc) {
             Some(_) if is_named(side, old) => {}
+            Some(_) if cluster == ctx.source && is_last_copy(ctx, old) => {
+                steps.extend(backing::disown(ctx, &old.pvc));
+            }
             Some(deletion) => steps.push(deletion),
             None => steps.extend(marks::release(ctx, cluster, &old.pvc)),
         }
@@ -212,6 +216,29 @@ fn clean_up(ctx: &RequestContext, decision: &mut Decision, old: &ProtectedVolume
         decision.status.volume_indexes.remove(&old.pvc);
     }
     decision.steps.extend(steps);
+}
+
+/// Whether a failover has interrupted the removal, and the site on which the data was to stay has lost it.
+fn is_last_copy(ctx: &RequestContext, old: &ProtectedVolume) -> bool {
+    // A read-only disk has no writes.
+    if volumes::is_copy(&ctx.resource, &old.pvc) {
+        return false;
+    }
+    let stays = ctx.t.claim(&old.pvc).is_some_and(|claim| {
+        claim.metadata.deletion_timestamp.is_none() && !backing::made(ctx, claim)
+    });
+    let other = if stays {
+        Seen::Present(OtherCopy::Complete)
+    } else {
+        Seen::Absent
+    };
+    let discard = Discard {
+        other_cluster: ctx.target,
+        other: &other,
+        has_point: false,
+        has_consent: false,
+    };
+    last_copy::may_discard(&discard).is_err()
 }
 
 /// The step that deletes a claim, if the DRBDResource owns it.

@@ -320,6 +320,31 @@ fn a_disk_that_is_removed_after_a_failover_outlasts_the_protection() {
 }
 
 #[test]
+fn the_replica_of_a_removed_disk_stays_if_the_site_that_kept_its_data_has_lost_it() {
+    for is_lost in [false, true] {
+        let mut world = World::new(observed());
+        world.settle();
+        remove_root(&mut world, EAST);
+        for _ in 0..10 {
+            if world.seen.request.leaving().is_none() {
+                step(&mut world);
+            }
+        }
+        assert!(world.seen.request.leaving().is_some());
+        stop_both(&mut world);
+        world.seen.request.spec.source_cluster = WEST.into();
+        if is_lost {
+            let pvcs = &mut world.side(EAST).pvcs;
+            pvcs.insert("db01-root".into(), Seen::Absent);
+        }
+        world.settle();
+        assert_eq!(world.seen.request.leaving(), None);
+        let replica = &world.seen.sides[WEST].pvcs["db01-root"];
+        assert_eq!(replica.present().is_some(), is_lost);
+    }
+}
+
+#[test]
 fn a_copy_that_became_writable_outlasts_its_volume_and_its_protection() {
     let set = |world: &mut World, read_only: bool| {
         let Seen::Present(machine) = &mut world.side(EAST).vm else {

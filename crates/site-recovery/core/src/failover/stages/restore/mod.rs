@@ -20,7 +20,7 @@ use crate::drbd::restore::{
     Delay, Order, Phase, Restore, awaits_resync, is_half_restored, undo_point,
 };
 use crate::failover::context::FailoverContext;
-use crate::failover::evidence::{all_primary, group_reports, half_restored, is_in_sync};
+use crate::failover::evidence::{all_primary, group_reports, is_in_sync};
 use crate::failover::journal::{Failure, Journal, VMS_LEFT_OUT};
 use crate::failover::observed::Observed;
 use crate::failover::restore_scope::Scope;
@@ -349,11 +349,9 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
         return None;
     };
     let undo = Some(undo_point(seen.uid()));
-    // Half-restored disks are no state to keep. The restore that left them so has its own undo point.
-    if journal.reason_of(POINT_RESTORED) != Some(WRITING)
-        && !seen.request.skips_undo_point()
-        && half_restored(seen).is_empty()
-    {
+    // Also after a restore that has stopped half way. Its undo point lacks the disks that it did not reach, and what the
+    // other VMs have written since.
+    if journal.reason_of(POINT_RESTORED) != Some(WRITING) && !seen.request.skips_undo_point() {
         journal.status_mut().undo_point.clone_from(&undo);
     }
     let all = restores(seen).into_iter();
@@ -361,7 +359,13 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     let all_disks = all.iter().map(|(_, it)| it.disks.len()).sum();
     // Only force admits disks that are inconsistent, outdated or from different moments.
     let is_partial = unplanned::is(seen) && seen.request.spec.force
-        || (all.iter()).any(|(of, it)| it.disks.len() < of.spec.volumes.len());
+        || (all.iter()).any(|(of, it)| {
+            let was_half_restored = match &it.order {
+                Some(order) => order.was_half_restored,
+                None => is_half_restored(of),
+            };
+            was_half_restored || it.disks.len() < of.spec.volumes.len()
+        });
     let (mut steps, mut done) = (Vec::new(), 0);
     for (resource, mut restore) in all {
         if restore.phase >= Phase::Swapped {
