@@ -7,8 +7,8 @@ use farshore_api::conditions::group::{
 };
 use farshore_api::conditions::replication::STALE;
 use farshore_api::conditions::request::{
-    NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
-    SYNCED, UNREPLICATED_VOLUME,
+    NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE,
+    SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
 };
 use farshore_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
 use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
@@ -543,7 +543,7 @@ fn exposure(request: &ProtectionRequest, in_doubt: bool) -> Exposure {
         .min()
         .is_some_and(|state| state < DiskState::Outdated)
         || Skew::reported(request) == Some(Skew::ReplicatedSeparately)
-        || met(&status.conditions, &[UNREPLICATED_VOLUME]).is_some()
+        || met(&status.conditions, &[UNREPLICATED_VOLUME, SHARED_STORAGE]).is_some()
         || unmet(&status.conditions, &[PROTECTED]).is_some_and(|c| c.reason == RESOURCE_MISSING);
     match status.phase {
         _ if no_copy => Exposure::Everything,

@@ -114,6 +114,8 @@ pub const RESTORE_REFUSED: &str = "RestoreRefused";
 pub const UNREPLICATED_STATE: &str = "UnreplicatedState";
 /// Only while it is True: a node holds or could take a disk of a protected VM, or the sector sizes differ.
 pub const NODE_STORAGE_RISK: &str = "NodeStorageRisk";
+/// There while a replica is on the primary's own storage. Also a reason of `Protected=False`.
+pub const SHARED_STORAGE: &str = "SharedStorage";
 /// There while the VM's state may outgrow its replicated volume.
 pub const STATE_TOO_SMALL: &str = "StateTooSmall";
 /// Reason of `StateTooSmall` and of `Validated=False`: KubeVirt tracks more blocks than that volume has room for.

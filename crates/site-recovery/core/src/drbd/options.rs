@@ -40,6 +40,9 @@ pub struct Options {
     /// The backing claim of the persistent state is from a recovery point, so the plain claim is not copied over it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub state_restored: bool,
+    /// Both sides are on the same storage, so the standby gets no full resync.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub shares_storage: bool,
     /// The storage class of new metadata and state claims, in place of the disk's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_class: Option<String>,

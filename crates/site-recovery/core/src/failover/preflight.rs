@@ -151,6 +151,7 @@ pub fn obstacle(seen: &FailoverContext, overlap: Option<Overlap>) -> Option<Obst
         .or_else(|| stoppable(seen))
         .or_else(|| readiness::detached(seen).map(|it| Obstacle::new(NODE_DRAINED, it)))
         .or_else(|| equipped(seen))
+        .or_else(|| keeps_undo_point(seen))
         .or_else(|| protected(seen, &advice))
         .or_else(|| mirrored(seen))
         .or_else(|| former_member(seen))
@@ -732,6 +733,22 @@ fn keeps_restore(seen: &FailoverContext) -> Option<Obstacle> {
     let problem = Problem::new("The failover would undo a restore", cause)
         .advise("Restore one of that cluster's points instead. A request with force: true starts the VMs on that data");
     Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
+}
+
+/// The resync after a restore overwrites the other site's disks, which must not be those of the undo point.
+fn keeps_undo_point(seen: &FailoverContext) -> Option<Obstacle> {
+    if seen.request.point().is_none() || seen.request.skips_undo_point() {
+        return None;
+    }
+    let mut members = seen.members.iter();
+    let shared = members.find(|it| it.condition(condition::SHARED_STORAGE).is_some())?;
+    let cause = format!("both sites have VM {} on the same storage", shared.vm());
+    let cause = Cause::from(cause).about(refs::object("ProtectionRequest", &shared.metadata));
+    let problem = Problem::new("The restore would overwrite its undo point", cause).advise(format!(
+        "Restore the point as a copy. To discard the present data instead, use a new unplanned request with the annotation {}",
+        restore::SKIP_UNDO_POINT
+    ));
+    Some(Obstacle::new(condition::SHARED_STORAGE, problem))
 }
 
 /// Whether the disks of each VM on the target are from one moment.

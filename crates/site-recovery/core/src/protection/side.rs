@@ -29,9 +29,12 @@ pub struct Side {
     pub resource: Seen<DRBDResource>,
     /// The PVCs that back its disks, by name.
     pub pvcs: BTreeMap<String, Seen<PersistentVolumeClaim>>,
-    /// The PersistentVolumes of claims that may lead to the other side's storage, by claim; read before their first sync.
+    /// The PersistentVolumes of claims that may lead to the other side's storage, by claim.
     #[serde(skip)]
     pub volumes: BTreeMap<String, Volume>,
+    /// Whether the claim of every replicated disk is bound, and `volumes` lacks none that may lead there.
+    #[serde(skip)]
+    pub has_all_volumes: bool,
     /// Names of the storage classes; read only while validating.
     pub storage_classes: Seen<Vec<String>>,
     /// Its nodes and the topology of its storage; read only while validating.
@@ -86,6 +89,7 @@ impl Side {
             resource: Seen::Absent,
             pvcs: BTreeMap::new(),
             volumes: BTreeMap::new(),
+            has_all_volumes: false,
             storage_classes: Seen::Present(Vec::new()),
             ports: Seen::Present(Vec::new()),
             namespace: Seen::Absent,

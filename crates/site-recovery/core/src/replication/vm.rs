@@ -200,6 +200,7 @@ pub(super) fn age(vm: &mut VmReplication, answered: Option<Timestamp>, now: Time
 fn bypassed(member: &ProtectionRequest) -> bool {
     let all = member.status.as_ref().map_or(&[][..], |s| &s.conditions);
     conditions::is_true(all, request_condition::UNREPLICATED_VOLUME)
+        || conditions::is_true(all, request_condition::SHARED_STORAGE)
         || conditions::get(all, request_condition::SYNCED)
             .is_some_and(|c| c.reason == request_condition::UNREPLICATED_VOLUME)
 }

@@ -12,6 +12,7 @@
 use farshore_common::converge::Write;
 use farshore_common::object::is_deleted;
 use farshore_common::{conditions, meta, words};
+use farshore_site_recovery_api::conditions::request::SHARED_STORAGE;
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::failover_request::plan::NO_RISK;
@@ -147,8 +148,13 @@ impl<'a> Leftovers<'a> {
         }
         let request = self.seen.protection(self.vm);
         let was_bypassed = request.is_some_and(|it| it.status.iter().any(|it| it.bypassed));
+        // To overwrite such a replica is to overwrite the undo point.
+        let is_shared = request.is_some_and(|it| it.condition(SHARED_STORAGE).is_some());
         let is_equal = |own: &DRBDResource| {
-            is_current(own) && !was_bypassed && [own, other].into_iter().all(is_replicating)
+            is_current(own)
+                && !was_bypassed
+                && !is_shared
+                && [own, other].into_iter().all(is_replicating)
         };
         self.seen.request.spec.skip_undo_point
             || !has_data(other)

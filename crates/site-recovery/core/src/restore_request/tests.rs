@@ -562,8 +562,14 @@ fn the_other_replica_is_overwritten_only_if_the_undo_point_has_its_data() {
 
 #[test]
 fn data_that_the_undo_point_would_lack_is_not_overwritten() {
-    let changes: [fn(&mut Observed); 2] = [
+    let changes: [fn(&mut Observed); 3] = [
         |it| _ = it.east().claims.insert("removed-disk".into(), false),
+        |it| {
+            let shared = json!({"type": "SharedStorage", "status": "True", "reason": "", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            let request = Arc::make_mut(&mut it.requests[0]);
+            let all = &mut request.status.get_or_insert_default().conditions;
+            all.push(serde_json::from_value(shared).unwrap());
+        },
         |it| {
             Arc::make_mut(&mut it.requests[0])
                 .status

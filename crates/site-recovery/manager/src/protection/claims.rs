@@ -1,13 +1,14 @@
 //! Reads the PVCs of a protection.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use farshore_common::kind::PERSISTENT_VOLUME;
 use farshore_common::snapshot::is_named_after;
 use farshore_common::storage::Volume;
 use farshore_common::{Seen, conditions, object};
-use farshore_runtime::frame::ClusterClient;
-use farshore_site_recovery_api::conditions::request::RECOVERABLE;
+use farshore_runtime::frame::{ClusterClient, LONGEST_MEMORY};
+use farshore_site_recovery_api::conditions::request::{RECOVERABLE, SHARED_STORAGE};
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::drbd::options::Options;
@@ -102,45 +103,66 @@ pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
     }
 }
 
-/// Adds the PersistentVolumes of the disks that await their first sync, if a replica could be on the primary's storage. Both
-/// sites' claims have the same name, from which provisioners of folders make a path, and for which static volumes are reserved.
+/// Adds the PersistentVolumes of the disks, if a replica could be on the primary's storage. Both sites' claims have the same
+/// name, from which provisioners of folders make a path, and for which static volumes are reserved.
 pub async fn volumes(seen: &mut Observed, clusters: &Clusters) {
+    if clusters.len() < seen.sides.len() {
+        return;
+    }
     let request = &seen.request;
     let source = seen.sides.get(&request.spec.source_cluster);
-    let is_staged = source
+    // A first write and a deletion wait for the comparison. A pair that replicates does not.
+    let is_awaited = source
         .and_then(|it| it.resource.present())
-        .is_some_and(|it| Options::of(it).staged);
-    let joining = request.status.iter().flat_map(|it| &it.joining);
-    let staged = if is_staged { request.volumes() } else { &[] };
-    let mut wanted = Vec::new();
-    for disk in staged.iter().chain(joining) {
-        let (mut bound, mut may_be_shared) = (Vec::new(), false);
-        for (cluster, side) in &seen.sides {
-            if let Some(Seen::Present(claim)) = side.pvcs.get(&disk.pvc)
+        .is_some_and(|it| Options::of(it).staged)
+        || request.status.iter().any(|it| it.joining.is_some())
+        || request.leaving().is_some()
+        || request.metadata.deletion_timestamp.is_some();
+    // The address of a volume never changes, but its annotation and its reclaim policy do.
+    let age = if is_awaited || request.condition(SHARED_STORAGE).is_some() {
+        Duration::ZERO
+    } else {
+        LONGEST_MEMORY
+    };
+    let (mut bound, mut may_be_shared) = (Vec::new(), false);
+    for (cluster, client) in clusters {
+        let Some(side) = seen.sides.get_mut(cluster) else {
+            continue;
+        };
+        side.has_all_volumes = true;
+        for disk in request.all_volumes().chain(request.leaving()) {
+            let found: Seen<PersistentVolumeClaim> = match side.pvcs.get(&disk.pvc) {
+                Some(found) => found.clone(),
+                None => {
+                    let claims = client.objects(&request.spec.vm_namespace);
+                    claims.unwatched().look(&disk.pvc).await
+                }
+            };
+            if let Seen::Present(claim) = &found
                 && let Some(spec) = &claim.spec
                 && let Some(volume) = &spec.volume_name
             {
                 may_be_shared |= spec.volume_mode.as_deref() != Some("Block")
                     || !is_named_after(volume, object::uid(&claim.metadata));
-                bound.push((cluster.clone(), disk.pvc.clone(), volume.clone()));
+                bound.push((cluster, disk.pvc.clone(), volume.clone()));
+            } else if request.volumes().contains(disk) {
+                side.has_all_volumes = false;
             }
         }
-        if may_be_shared && bound.len() == seen.sides.len() {
-            wanted.extend(bound);
-        }
     }
-    for (cluster, claim, name) in wanted {
-        let Some((client, side)) = clusters.get(&cluster).zip(seen.sides.get_mut(&cluster)) else {
+    let is_on_both = (clusters.keys()).all(|name| bound.iter().any(|(of, ..)| *of == name));
+    if !may_be_shared || !is_on_both {
+        return;
+    }
+    for (cluster, claim, name) in bound {
+        let Some((client, side)) = clusters.get(cluster).zip(seen.sides.get_mut(cluster)) else {
             continue;
         };
-        match client
-            .view::<Volume>(PERSISTENT_VOLUME, "")
-            .look(&name)
-            .await
-        {
+        let volumes = client.view::<Volume>(PERSISTENT_VOLUME, "").max_age(age);
+        match volumes.look(&name).await {
             Seen::Present(volume) => _ = side.volumes.insert(claim, volume),
-            Seen::Absent => {}
-            Seen::Unknown(cause) => *side = Side::unreachable(cause),
+            Seen::Unknown(cause) if is_awaited => *side = Side::unreachable(cause),
+            Seen::Unknown(_) | Seen::Absent => side.has_all_volumes = false,
         }
     }
 }

@@ -276,11 +276,11 @@ pub async fn observe(
         if needs.added {
             claims::owned(&mut seen, &reachable).await;
         }
-        if !needs.deleting {
-            claims::volumes(&mut seen, &reachable).await;
-        }
     } else if needs.settled || needs.changing_roles {
         claims::in_use(&mut seen, &reachable, needs.settled).await;
+    }
+    if needs.building || needs.settled {
+        Box::pin(claims::volumes(&mut seen, &reachable)).await;
     }
     if needs.deleting {
         claims::made(&mut seen, &reachable).await;

@@ -385,6 +385,19 @@ fn an_image_that_is_lost_below_a_device_fails_the_resource_and_disturbs_nothing(
 }
 
 #[test]
+fn a_standby_on_the_primarys_storage_gets_no_new_metadata() {
+    for (options, is_created) in [("{}", true), (r#"{"sharesStorage":true}"#, false)] {
+        let mut seen = with_options(options);
+        seen.resource.spec.role = Role::Secondary;
+        seen.kernel.clear();
+        seen.volumes[0].has_metadata = Some(false);
+        let steps = decide(&seen, now()).steps;
+        let creates = |step: &Step| matches!(step, Step::CreateMetadata(_));
+        assert_eq!(steps.iter().any(creates), is_created, "{steps:?}");
+    }
+}
+
+#[test]
 fn options_that_cannot_be_parsed_allow_nothing_but_a_demotion() {
     let mut seen = with_options(r#"{"strict": "yes"}"#);
     state(&mut seen).no_quorum = true;

@@ -194,6 +194,16 @@ fn attach(seen: &Observed, volume: &DRBDVolumeSpec, plan: &mut Plan) {
                 ),
             );
         }
+        Some(false) if seen.options().shares_storage && !spec_is_primary(resource) => {
+            return plan.fail(
+                "MetadataLost",
+                format!(
+                    "Volume {} of DRBDResource {} has lost its DRBD metadata, and a full resync would write to the primary's own storage. See the condition SharedStorage of its ProtectionRequest.",
+                    volume.index,
+                    label(resource)
+                ),
+            );
+        }
         Some(false) => plan.steps.push(Step::CreateMetadata(wanted.clone())),
         Some(true) => {}
     }

@@ -8,6 +8,7 @@ use farshore_site_recovery_api::protection_request::ProtectedVolume;
 use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
+use super::shared_storage;
 use crate::drbd::options::{Origin, VolumeOptions};
 use crate::placement::REQUESTED_BYTES;
 use crate::protection::context::{RequestContext, Which};
@@ -53,12 +54,16 @@ pub(crate) fn is_taken_on_standby(ctx: &RequestContext, name: &str) -> bool {
     claim.is_some_and(|it| is_foreign(ctx, it) && it.metadata.deletion_timestamp.is_none())
 }
 
-/// The step that deletes a PVC, if it is one that this request has [`made`] and is not being deleted yet.
+/// The next step that deletes a PVC, if it is one that this request has [`made`] and is not being deleted yet.
 pub(crate) fn delete(ctx: &RequestContext, cluster: &str, name: &str) -> Option<Step> {
     let claim = ctx.side(cluster).claim(name).filter(|c| made(ctx, c))?;
-    let (cluster, name) = (cluster.into(), name.into());
-    let stays = claim.metadata.deletion_timestamp.is_none();
-    stays.then_some(Step::DeletePvc { cluster, name })
+    if claim.metadata.deletion_timestamp.is_some() {
+        return None;
+    }
+    shared_storage::retain(ctx, cluster, name).or(Some(Step::DeletePvc {
+        cluster: cluster.into(),
+        name: name.into(),
+    }))
 }
 
 /// The step that makes the source's claim of a disk its owner's, so that it is never deleted. It may have begun as a replica.

@@ -13,5 +13,6 @@ pub mod ports;
 pub(super) mod report;
 pub mod resource;
 pub mod role_change;
+pub(super) mod shared_storage;
 pub(super) mod state;
 pub(super) mod tls;

@@ -1,13 +1,12 @@
 //! Whether the storage of both nodes can carry a VM's disks. The standby's disks are still blank when that is decided,
 //! so its node's settings are judged by what the source's disks hold.
 
+use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::storage::address;
-use farshore_common::storage::mark::Refusal;
-use farshore_common::{Note, object};
 use farshore_site_recovery_api::conditions::{request as condition, resource::DISK_HELD};
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, Signature};
 
+use super::shared_storage;
 use crate::protection::context::RequestContext;
 use crate::protection::{Decision, Side};
 
@@ -48,16 +47,16 @@ pub(crate) fn faults(ctx: &RequestContext, only: Option<&str>) -> Vec<String> {
             ));
         }
     }
-    for (pvc, replica) in &ctx.t.volumes {
-        let mut production = ctx.s.volumes.values();
-        if only.is_none_or(|only| only == pvc)
-            && let Some(used) = production.find(|it| address::overlaps(it, replica, false))
+    let (request, is_staged) = (&ctx.seen.request, ctx.s.options().staged);
+    for disk in request.all_volumes() {
+        // A disk that replicates already has a condition of its own.
+        let is_new = is_staged || !request.volumes().contains(disk);
+        if is_new
+            && only.is_none_or(|only| only == disk.pvc)
+            && let Some(fault) = shared_storage::fault(ctx, &disk.pvc)
         {
             found.push(format!(
-                "PVC {}/{pvc} on {} {}. Give that cluster storage of its own, then protect the VM again",
-                ctx.vm.namespace,
-                ctx.target,
-                Refusal::SharesStorage(object::name(used).into())
+                "{fault}. Give that cluster storage of its own, then protect the VM again"
             ));
         }
     }

@@ -8,6 +8,7 @@ use farshore_common::progress::rounded;
 use farshore_common::{Cause, Problem, Seen, conditions, meta, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource::STRICT_MODE;
+use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 
@@ -20,7 +21,7 @@ use crate::placement::{self, Constraints, Load, Misfit, Node, OUT_OF_SERVICE, To
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::originals::Originals;
 use crate::protection::pair::health::{self, Health};
-use crate::protection::pair::{backing, marks};
+use crate::protection::pair::{backing, marks, shared_storage};
 use crate::protection::{Side, Site, roles};
 use crate::zone::network::Cidr;
 
@@ -465,11 +466,20 @@ impl<'a> Replica<'a> {
         }))
     }
 
-    /// A former primary that has reported unreplicated writes is in a split brain, although DRBD cannot see that yet.
+    /// Whether the primary is known to have all that this replica holds. What a node has reported is no proof: it may have
+    /// acknowledged writes after its last report.
     fn check_last_copy(&self, plan: &Plan) -> Result<(), Obstacle> {
         let ctx = self.ctx;
-        let unreplicated = self.side.status().and_then(|it| it.out_of_sync_bytes);
-        let primary = if plan.discards_former_primary(ctx) && unreplicated > Some(0) {
+        if !plan.discards() {
+            return Ok(());
+        }
+        if shared_storage::is_found(ctx) {
+            let trouble = shared_storage::trouble(ctx);
+            return self.refuse(trouble.cause, &trouble.advice);
+        }
+        // After a bypass, the VM may run on other data than the replica has.
+        let is_bypassed = ctx.seen.request.status.iter().any(|it| it.bypassed);
+        let primary = if is_bypassed || is_former_primary(ctx) {
             OtherCopy::LacksWrites
         } else {
             OtherCopy::Complete
@@ -510,21 +520,26 @@ impl<'a> Replica<'a> {
     }
 }
 
+/// Whether an unplanned failover has left the standby, and it has not connected since. A node that was lost right after its
+/// promotion has no mark yet, but it has not confirmed its demotion either.
+fn is_former_primary(ctx: &RequestContext) -> bool {
+    let epoch = roles::epoch_with(&ctx.seen.request, ctx.source);
+    let is_demoted = roles::seen(&ctx.t.resource, Role::Secondary, epoch);
+    ctx.is_forced(epoch) && (!is_demoted || !marks::discard(ctx).is_empty())
+}
+
 impl Plan {
-    /// Whether it discards a replica that an unplanned failover has left, and that has not connected since.
-    fn discards_former_primary(&self, ctx: &RequestContext) -> bool {
-        let discards = match self {
+    fn discards(&self) -> bool {
+        match self {
             Self::Move(record) => record.stage == Stage::Discarding,
             Self::Abandon => true,
-        };
-        let epoch = roles::epoch_with(&ctx.seen.request, ctx.source);
-        discards && ctx.is_forced(epoch) && !marks::discard(ctx).is_empty()
+        }
     }
 
     /// What happens, and what it costs.
     pub fn describe(&self, ctx: &RequestContext) -> Vec<String> {
         let mut lines = self.describe_move(ctx);
-        if self.discards_former_primary(ctx) {
+        if self.discards() && is_former_primary(ctx) {
             lines.push(format!(
                 "This replica was the primary before the unplanned failover. Writes that never reached {} are lost.",
                 ctx.source

@@ -21,8 +21,8 @@ use super::disk_edit::join;
 use super::manifest::{disk_io, disks};
 use super::pair::drbd_volumes;
 use super::pair::health::{self, Health};
-use super::pair::report;
 use super::pair::{backing, backup, block_tracking, disk_labels, marks, resource, state, tls};
+use super::pair::{report, shared_storage};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{Decision, MOVING, Side, Step, WAITING, replace_node, roles, standby};
@@ -84,6 +84,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         );
         health.bypassed(ctx.about_vm(ctx.source, cause));
     }
+    shared_storage::report(ctx, decision, &mut health);
     let mut joins = None;
     if flips {
         join::leave_behind(ctx, decision, &mut health);
@@ -108,6 +109,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
                 options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
                 drain::set_options(ctx, which, live, options);
                 options.verify = verify::run(ctx, which);
+                options.shares_storage = shared_storage::is_found(ctx);
             }));
         verify::report(ctx, decision);
         decision.steps.extend(follow_restore(ctx, &health));
@@ -248,7 +250,8 @@ fn resync_after_bypass(
     let own = ctx.s.status();
     let is_whole = own.is_some_and(|s| s.disk_state == Some(DiskState::UpToDate))
         && roles::seen(&ctx.s.resource, Role::Primary, epoch)
-        && !health.split_brain;
+        && !health.split_brain
+        && !shared_storage::is_found(ctx);
     let is_chosen = ctx.keeps().as_deref() == Some(source);
     match &ctx.t.resource {
         Seen::Absent => match conditions::get(ctx.s.conditions(), BYPASSED) {
@@ -350,6 +353,10 @@ fn replace_target(ctx: &RequestContext, decision: &mut Decision, health: &mut He
         || ctx.t.pvcs.values().any(|it| it.unknown().is_some())
         || !roles::seen(&ctx.s.resource, Role::Primary, epoch)
     {
+        return;
+    }
+    if shared_storage::is_found(ctx) {
+        health.trouble = Some(shared_storage::trouble(ctx));
         return;
     }
     decision.steps.extend(namespace::follow(ctx));

@@ -15,6 +15,7 @@ use crate::activity::Activity;
 use crate::drbd::options::VerifyRun;
 use crate::drbd::verification::{differing, latest, pending, progress};
 use crate::protection::context::{RequestContext, Which};
+use crate::protection::pair::shared_storage;
 use crate::protection::{Decision, Step};
 
 fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
@@ -39,6 +40,7 @@ fn sees_both_sides(ctx: &RequestContext) -> bool {
 fn asks_for_resync(ctx: &RequestContext) -> bool {
     meta::annotation(&ctx.seen.request.metadata, RESYNC_FROM) == ctx.source
         && differing(ctx.resources()).is_some()
+        && !shared_storage::is_found(ctx)
 }
 
 /// What a side is asked for. A role change ends the run, and with it the permission to overwrite.
@@ -83,7 +85,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
         });
         if !asks_for_resync(ctx) {
             let message = format!(
-                "The annotation resync-from was removed without effect. It applies only while the replicas differ, and must name the primary, {}.",
+                "The annotation resync-from was removed without effect. It applies only while the replicas differ and have separate storage, and must name the primary, {}.",
                 ctx.source
             );
             decision

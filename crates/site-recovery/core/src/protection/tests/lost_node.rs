@@ -301,11 +301,17 @@ fn a_primary_leaves_a_failed_node_only_if_that_is_off_and_its_volumes_can_follow
 }
 
 #[test]
-fn a_former_primary_with_unreplicated_writes_is_replaced_only_when_they_are_discarded() {
-    for (bytes, has_consent, is_allowed) in
-        [(4096, false, false), (4096, true, true), (0, false, true)]
-    {
+fn a_replica_that_may_have_writes_of_its_own_is_replaced_only_when_they_are_discarded() {
+    use farshore_site_recovery_api::drbd::Role::{Primary, Secondary};
+    // Its mark, the role that it has last reported, a bypass, and whether it may have such writes. It has reported none.
+    for (mark, reported, is_bypassed, is_in_doubt) in [
+        (Role::Primary, Secondary, false, true),
+        (Role::Standby, Primary, false, true),
+        (Role::Standby, Secondary, true, true),
+        (Role::Standby, Secondary, false, false),
+    ] {
         let (mut world, node) = settled();
+        world.seen.request.status.as_mut().unwrap().bypassed = is_bypassed;
         let west = world.side(WEST);
         west.node_lost = true;
         let (Seen::Present(resource), Some(Seen::Present(claim))) =
@@ -313,22 +319,31 @@ fn a_former_primary_with_unreplicated_writes_is_replaced_only_when_they_are_disc
         else {
             panic!("no replica");
         };
-        resource.status.as_mut().unwrap().out_of_sync_bytes = Some(bytes);
+        let status = resource.status.as_mut().unwrap();
+        (status.role, status.out_of_sync_bytes) = (Some(reported), Some(0));
         let name = resource.metadata.name.as_deref().unwrap();
-        claim.metadata.annotations = Some(crate::binding::mark(name, Role::Primary).annotations());
+        claim.metadata.annotations = Some(crate::binding::mark(name, mark).annotations());
         replace(&mut world, &node);
         let notes = world.seen.request.metadata.annotations.as_mut().unwrap();
         notes.insert(FORCE_PRIMARY.into(), "1".into());
-        notes.extend(has_consent.then(|| (RESOLVE_SPLIT_BRAIN.into(), EAST.into())));
-        match replace_node::preview(&world.seen, world.now) {
-            Ok(lines) => assert!(
-                is_allowed && lines.concat().contains("are lost"),
-                "{lines:?}"
-            ),
-            Err(why) => assert!(
-                !is_allowed && why.contains("resolve-split-brain=east"),
-                "{why}"
-            ),
-        }
+        let refusal = replace_node::preview(&world.seen, world.now).err();
+        let asks = refusal.is_some_and(|why| why.contains("resolve-split-brain=east"));
+        assert_eq!((asks, abandons(&world)), (is_in_doubt, !is_in_doubt));
+
+        let notes = world.seen.request.metadata.annotations.as_mut().unwrap();
+        notes.insert(RESOLVE_SPLIT_BRAIN.into(), EAST.into());
+        let lines = replace_node::preview(&world.seen, world.now).unwrap();
+        let is_named = lines.concat().contains("are lost");
+        assert_eq!(is_named, is_in_doubt && !is_bypassed, "{lines:?}");
     }
+}
+
+#[test]
+fn a_standby_on_the_primarys_storage_is_not_discarded_with_its_node() {
+    let (mut world, node) = settled();
+    super::shared_storage::share(&mut world);
+    world.side(WEST).node_lost = true;
+    replace(&mut world, &node);
+    assert!(!abandons(&world));
+    assert_eq!(begins(&world), None);
 }

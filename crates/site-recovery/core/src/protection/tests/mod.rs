@@ -15,6 +15,7 @@ mod networks;
 mod restored;
 mod safety;
 mod settings;
+mod shared_storage;
 mod source_first;
 mod surroundings;
 mod unprotect;

@@ -299,7 +299,16 @@ impl World {
                 let notes = self.seen.request.metadata.annotations.as_mut();
                 notes.and_then(|n| n.remove(*annotation));
             }
-            Step::SetReclaimPolicy { .. } => {}
+            Step::SetReclaimPolicy {
+                cluster,
+                volume,
+                policy,
+            } => {
+                let mut all = self.side(cluster).volumes.values_mut();
+                if let Some(found) = all.find(|it| it.metadata.name.as_ref() == Some(volume)) {
+                    found.spec.persistent_volume_reclaim_policy = (*policy).into();
+                }
+            }
             Step::Abandon { cluster } => {
                 let side = self.side(cluster);
                 side.resource = Seen::Absent;

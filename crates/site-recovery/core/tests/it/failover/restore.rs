@@ -357,3 +357,37 @@ fn an_order_that_no_agent_can_carry_out_is_withdrawn_when_the_request_ends() {
     let unmarks = |step: &&Step| matches!(step, Step::Annotate { patch, .. } if patch["metadata"]["annotations"].get(MARK) == Some(&json!(null)));
     assert_eq!(world.trace.iter().filter(unmarks).count(), 2);
 }
+
+#[test]
+fn a_restore_over_half_restored_disks_keeps_them_in_a_partial_undo_point() {
+    let mut world = restoring(|_| {});
+    let resources = World::resources(&mut world.seen.target);
+    let first = Arc::make_mut(resources.get_mut(&vms()[0]).unwrap());
+    let all = first.metadata.annotations.get_or_insert_default();
+    all.insert(MARK.into(), "dawn".into());
+    assert_eq!(world.run(), Completed);
+    assert!(world.status().undo_point.is_some());
+    for resource in World::each_resource(&mut world.seen.target) {
+        let order = Restore::of(resource).unwrap().order.unwrap();
+        assert!(order.keeps_disks && order.is_partial);
+    }
+}
+
+#[test]
+fn shared_storage_blocks_only_a_restore_that_promises_an_undo_point() {
+    let mut waived = restoring(|_| {});
+    annotate(&mut waived, SKIP_UNDO_POINT, "true");
+    for (mut world, end) in [
+        (World::new(), Completed),
+        (restoring(|_| {}), Failed),
+        (waived, Completed),
+    ] {
+        world.seen.request.spec.failover_type = FailoverType::Unplanned;
+        let shared = json!({"type": "SharedStorage", "status": "True", "reason": "", "message": "", "lastTransitionTime": world.now});
+        let member = Arc::make_mut(&mut world.seen.members[0]);
+        let all = &mut member.status.as_mut().unwrap().conditions;
+        all.push(serde_json::from_value(shared).unwrap());
+        assert_eq!(world.run(), end);
+        assert_eq!(world.touched_production(), end == Completed);
+    }
+}
