@@ -146,7 +146,11 @@ impl Plan {
         if all.iter().all(|volume| volume.claim.is_none()) {
             plan.refused.push("The VM has no disk to replicate.".into());
         }
-        if volumes::has_persistent_state(vm) {
+        if volumes::has_declared_state(vm) {
+            let why = volumes::DECLARED_STATE;
+            plan.refused
+                .push(format!("The VM cannot be protected: {why}."));
+        } else if volumes::has_persistent_state(vm) {
             plan.plan.push(format!(
                 "Replicate the persistent TPM and EFI state to {target}."
             ));

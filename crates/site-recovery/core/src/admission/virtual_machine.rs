@@ -8,6 +8,7 @@
 //! | VM-5 | it is not deleted |
 //! | VM-6 | the standby is not edited |
 //! | VM-7 | it has the values of its site |
+//! | VM-8 | it gets no `virtualMachineState` |
 //!
 //! A VM is protected when it says so itself, by the annotation `protected-by`, which is written before
 //! anything else is done to it; or when a DRBDResource that stays is there for it. So it is known without
@@ -32,6 +33,7 @@ use super::{
 };
 use crate::activity::Activities;
 use crate::protection::manifest::blueprint::Edit;
+use crate::protection::manifest::volumes::{DECLARED_STATE, has_declared_state};
 use crate::protection::manifest::{disks, site_values};
 use crate::vm;
 
@@ -125,7 +127,9 @@ fn update(old: &Value, new: &Value, by: &Requester, facts: &Facts) -> Verdict {
         Some("kubevirt-controller") => Edit::default(),
         _ => Edit::of(old, new),
     };
-    if moved.is_none() && !volumes && writable.is_empty() && !started && edit == Edit::default() {
+    let declares_state = has_declared_state(new) && !has_declared_state(old);
+    let changes_storage = volumes || !writable.is_empty() || declares_state;
+    if moved.is_none() && !changes_storage && !started && edit == Edit::default() {
         return Verdict::default();
     }
     let mut warning = None;
@@ -139,6 +143,14 @@ fn update(old: &Value, new: &Value, by: &Requester, facts: &Facts) -> Verdict {
                 &format!("spec.template.spec.{field}"),
                 message,
             ));
+        }
+        if declares_state {
+            let message = format!(
+                "VirtualMachine {} is protected by Site Recovery: {DECLARED_STATE}",
+                path(old)
+            );
+            let field = "spec.template.spec.virtualMachineState";
+            return Err(Denial::forbidden(field, message));
         }
         warning = shared(new, &edit, facts)?;
         if volumes {

@@ -107,6 +107,15 @@ pub fn has_persistent_state(vm: &Value) -> bool {
         || domain["firmware"]["bootloader"]["efi"]["persistent"] == true
 }
 
+/// Why a VM with [`has_declared_state`] cannot be protected, as a clause.
+pub const DECLARED_STATE: &str =
+    "the TPM and EFI state in spec.template.spec.virtualMachineState is not replicated";
+
+/// Whether the manifest chooses the claim of that state. Protection swaps it by a label, which KubeVirt then ignores.
+pub fn has_declared_state(vm: &Value) -> bool {
+    !vm["spec"]["template"]["spec"]["virtualMachineState"].is_null()
+}
+
 /// The claim in which a running instance keeps that state.
 pub(crate) fn state_claim_of(instance: &Value) -> Option<&str> {
     let mut all = instance["status"]["volumeStatus"].as_array()?.iter();

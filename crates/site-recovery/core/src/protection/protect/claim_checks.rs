@@ -26,6 +26,12 @@ const IMPORT_PHASE: &str = "cdi.kubevirt.io/storage.pod.phase";
 pub(crate) fn all(ctx: &RequestContext, vm: &Value) -> Result<Vec<ProtectedVolume>, Verdict> {
     let planned = volumes::plan(vm);
     supported(ctx, vm, &planned)?;
+    if volumes::has_declared_state(vm) {
+        let problem = cannot(volumes::DECLARED_STATE.to_owned()).advise(
+            "Nothing was changed. Use tpm.persistent and efi.persistent instead of that field",
+        );
+        return refuse(condition::UNSUPPORTED_VOLUME_TYPE, problem);
+    }
     let has_state = volumes::has_persistent_state(vm)
         || block_tracking::is_on(vm)
         || backing::state_claims(ctx.s, &ctx.vm.name).next().is_some();

@@ -186,7 +186,9 @@ fn left_behind(ctx: &RequestContext, conditions: &[Condition]) -> Option<String>
             Fate::Replicated | Fate::Copied | Fate::Recreated => None,
         });
     let mut all: Vec<String> = named.collect();
-    if conditions::is_true(conditions, condition::UNREPLICATED_STATE) {
+    if volumes::has_declared_state(machine) {
+        all.push(volumes::DECLARED_STATE.into());
+    } else if conditions::is_true(conditions, condition::UNREPLICATED_STATE) {
         all.push("the persistent TPM and EFI state is not replicated, so the guest would get a new TPM and lose its boot entries (unprotect the VM and protect it again)".into());
     }
     (!all.is_empty()).then(|| all.join("; "))

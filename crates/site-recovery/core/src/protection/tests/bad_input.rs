@@ -429,3 +429,31 @@ fn the_node_of_a_left_over_resource_is_the_only_candidate() {
         }
     }
 }
+
+#[test]
+fn virtual_machine_state_is_refused_by_name_and_ends_no_replication() {
+    let declare = |seen: &mut Observed| {
+        let Seen::Present(vm) = &mut seen.sides.get_mut(EAST).unwrap().vm else {
+            panic!("no VM")
+        };
+        vm["spec"]["template"]["spec"]["virtualMachineState"] = json!({"source": {"name": "tpm"}});
+    };
+    let mut new = validating();
+    declare(&mut new);
+    let found = verdict(&new);
+    assert!(
+        found.starts_with("Failed") && found.contains("virtualMachineState"),
+        "{found}"
+    );
+
+    let mut world = World::new(observed());
+    world.settle();
+    declare(&mut world.seen);
+    world.settle();
+    assert_eq!(world.phase(), Some(ProtectionPhase::Protected));
+    let (status, _, message) = world.says("Recoverable").unwrap();
+    assert!(
+        status == "False" && message.contains("virtualMachineState"),
+        "{message}"
+    );
+}

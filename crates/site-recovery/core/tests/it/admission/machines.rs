@@ -366,3 +366,20 @@ fn only_a_launcher_that_was_evicted_with_its_guest_running_counts_as_evicted() {
         assert_eq!(found, expected, "{pod} {instance}");
     }
 }
+
+#[test]
+fn a_protected_vm_gets_no_virtual_machine_state_and_may_keep_one() {
+    let primary = vm_facts(Seen::Present(resource("Primary", &[7000, 7001])));
+    let field = in_pod("virtualMachineState");
+    let state = || json!({"source": {"name": "tpm"}});
+    let mut with_state = protected_machine();
+    set(&mut with_state, &field, state());
+    let is_allowed = |asked: Asked<Value>, facts: &virtual_machine::Facts| {
+        virtual_machine::judge(&asked, facts).is_allowed()
+    };
+    let added = |vm: &Value| edited(vm, &field, state());
+    assert!(!is_allowed(added(&protected_machine()), &primary));
+    assert!(is_allowed(added(&machine()), &vm_facts(Seen::Absent)));
+    let renamed = edited(&with_state, &in_pod("hostname"), json!("db"));
+    assert!(is_allowed(renamed, &primary));
+}
