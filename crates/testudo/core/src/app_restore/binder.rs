@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::placement::{self, Placements};
 use super::plan::mapped;
 use super::prepare::{collected_claims, gated};
-use super::{Pass, Plan, Step, Target, binding, is_active, is_overdue, is_queued, verify};
+use super::{Pass, Plan, Step, Target, binding, by_hand, is_active, is_overdue, is_queued, verify};
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::modifiers::system::{self, patch, rule};
 use crate::modifiers::{BackedUpPod, for_velero, is_trafficless};
@@ -40,11 +40,8 @@ impl Pass<'_> {
     /// Whether a PVC has to be bound before the data is restored.
     pub(super) fn needs_binder(&self, plan: &Plan, target: &Target) -> bool {
         let spec = &self.observed.restore.spec;
-        // A restore by hand can have volumes from snapshots, or modifiers of its own. A binder would lose those.
-        let has_only_files = spec.standby.is_none()
-            && self.observed.resource_modifier.is_none()
-            && plan.volumes.iter().all(|volume| volume.state.is_carried());
-        (self.is_data() || has_only_files) && !binding::unbound(spec, plan, target).is_empty()
+        (self.is_data() || spec.standby.is_none())
+            && !binding::unbound(spec, plan, target).is_empty()
     }
 
     /// Whether this restore's binder has created a PVC.
@@ -63,6 +60,7 @@ impl Pass<'_> {
         mut template: velero::RestoreSpec,
         claim_rules: Vec<ResourceModifierRule>,
     ) -> Result<(), Fault> {
+        by_hand::check_binder(self.observed, plan, target)?;
         let spec = &self.observed.restore.spec;
         // Velero drops the source's volume name only together with the PV.
         let mut rules = vec![system::volume_name_cleanup(&[])];

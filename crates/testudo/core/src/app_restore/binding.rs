@@ -9,9 +9,11 @@ use farshore_common::object::{
     annotation, find, items, label, matches, name, namespace, phase, text, uid,
 };
 use farshore_common::projection::Claim;
-use farshore_common::quantity;
+use farshore_common::storage::address::SEPARATE_STORAGE;
 use farshore_common::storage::mark::{self, Mark, Refusal, Role, Write};
 use farshore_common::storage::{Volume, address};
+use farshore_common::text::given;
+use farshore_common::{quantity, words};
 use farshore_testudo_api::app_restore::{
     AppRestoreSpec, INTENDED_VOLUME, Part, Volume as Entry, VolumeState, reason,
 };
@@ -20,9 +22,9 @@ use farshore_testudo_api::{names, velero};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::plan::{last_patch, mapped, mapped_class, only_for};
+use super::plan::{class_or_default, last_patch, mapped, mapped_class, only_for};
 use super::proof::{self, Proof};
-use super::{Observed, Plan, Step, Target, refusal};
+use super::{Observed, Plan, Step, Target, by_hand, refusal};
 use crate::claim_marks::{ClaimPatch, FORMER_OWNER};
 use crate::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use crate::modifiers::system::{annotate, patch, rule};
@@ -82,6 +84,7 @@ pub(super) fn unbound<'a>(
 /// Whether a PVC has yet to bind, or to be compared with the target's other PVs.
 pub fn needs_all_volumes(spec: &AppRestoreSpec, plan: &Plan, target: &Target) -> bool {
     (bindings(spec, plan, target).iter()).any(|it| it.bound().and_then(proved_volume).is_none())
+        || !by_hand::moved(spec, plan, target).is_empty()
 }
 
 /// The PVs to read where they are not listed: those of the PVCs that are written to, or that become a standby.
@@ -112,6 +115,7 @@ pub(super) struct Claims {
 
 /// Refuses unless each PVC that is written to is the restore's own, and has or will get its own volume.
 pub(super) fn judge(observed: &Observed, plan: &Plan, target: &Target) -> Result<Claims, Fault> {
+    by_hand::check_data_mover(observed, plan, target)?;
     // Velero takes one ConfigMap of modifiers.
     let may_modify = observed.resource_modifier.is_none();
     let mut claims = Claims {
@@ -143,6 +147,21 @@ pub(super) fn judge(observed: &Observed, plan: &Plan, target: &Target) -> Result
         }
     }
     Ok(claims)
+}
+
+/// Keeps each volume that a provisioner may have handed out a second time. Deleting its PVC would erase the other's files.
+pub(super) fn retentions(observed: &Observed, plan: &Plan, target: &Target) -> Vec<Step> {
+    let binder = names::binder(name(&observed.restore.metadata));
+    let all = bindings(&observed.restore.spec, plan, target);
+    let retention = |binding: &Binding| {
+        let live = binding.bound()?;
+        let volume = find(&target.volumes, "", &live.spec.volume_name)?;
+        let is_at_risk = label(live, velero::RESTORE_NAME) == binder
+            && volume.spec.persistent_volume_reclaim_policy == "Delete"
+            && binding.possible_alias(volume).is_some();
+        is_at_risk.then(|| Step::RetainVolume(name(volume).into()))
+    };
+    all.iter().filter_map(retention).collect()
 }
 
 /// The rule under which a new PVC has the mark of the restore's instance, if any, and none of the source's.
@@ -355,6 +374,7 @@ impl<'a> Binding<'a> {
         let is_new = proof != Proof::ClaimAndVolume && proved_volume(live) != mark.volume;
         if is_new {
             self.check_neighbors(volume, &format!("PV {bound}"))?;
+            self.check_aliases(volume)?;
         }
         if observed.record.is_none() {
             return Ok(Vec::new());
@@ -439,6 +459,51 @@ impl<'a> Binding<'a> {
         Err(self.fault(reason::TARGET_IN_USE, &why))
     }
 
+    /// A PV of the source or the target that may be the same folder under another name of its server, with its cluster.
+    fn possible_alias(&self, volume: &Volume) -> Option<(&'a Volume, &'a str)> {
+        // A PVC without data in this backup may have some in the next.
+        if (!self.is_written() && self.entry.state == VolumeState::Excluded)
+            || (self.is_in_place() && self.is_source(volume))
+            || address::is_separate(volume)
+            || address::has_unique_folder(volume)
+        {
+            return None;
+        }
+        let is_production = |source: &&Volume| {
+            !self.is_in_place()
+                && (self.is_on_source_cluster() || !address::is_separate(source))
+                && address::may_overlap(source, volume)
+        };
+        if let Some(source) = self.sources().iter().find(is_production) {
+            let cluster = given(&self.spec.source_cluster).unwrap_or(&self.spec.cluster);
+            return Some((source, cluster));
+        }
+        let is_hit = |other: &&Volume| {
+            name(*other) != name(volume)
+                && (address::may_contain(volume, other)
+                    || (self.is_copy() && address::may_contain(other, volume)))
+                && !self.shares_on_source(other)
+        };
+        let other = self.target.volumes.iter().find(is_hit)?;
+        Some((other, self.spec.cluster.as_str()))
+    }
+
+    /// Only the user knows whether two names are two servers.
+    fn check_aliases(&self, volume: &Volume) -> Result<(), Fault> {
+        let Some((other, cluster)) = self.possible_alias(volume) else {
+            return Ok(());
+        };
+        let (own, other) = (name(volume), name(other));
+        let why = format!(
+            "is bound to PV {own}, which may be the same folder as PV {other} on {cluster}: their paths match, and one server can have several names. If it is, bind the PVC to a separate volume. If not, confirm that with the following command, and Farshore erases all data in PV {own}"
+        );
+        let confirm = format!("kubectl annotate --overwrite pv {own} {SEPARATE_STORAGE}=true");
+        Err(Fault {
+            command: Some(words::in_context(&confirm, &self.spec.cluster)),
+            ..self.fault(reason::TARGET_IN_USE, &why)
+        })
+    }
+
     /// Whether another PV of the target stands for one with which this PVC shares its storage on the source too.
     fn shares_on_source(&self, other: &Volume) -> bool {
         let user = &other.spec.claim_ref;
@@ -454,14 +519,11 @@ impl<'a> Binding<'a> {
 
     /// The name of its StorageClass on the target.
     fn class(&self) -> &'a str {
-        let given = match self.live {
+        let asked = match self.live {
             Some(live) => live.spec.storage_class_name.as_deref(),
             None => mapped_class(self.spec, self.saved),
         };
-        let is_default =
-            |it: &&Value| annotation(*it, "storageclass.kubernetes.io/is-default-class") == "true";
-        let default = self.target.storage_classes.iter().find(is_default);
-        given.or(default.map(name)).unwrap_or_default()
+        class_or_default(asked, &self.target.storage_classes)
     }
 
     /// Whether Kubernetes could bind it to this PV. It prefers that to provisioning a volume.

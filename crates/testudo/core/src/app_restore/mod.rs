@@ -7,6 +7,7 @@
 mod batch;
 pub mod binder;
 pub mod binding;
+mod by_hand;
 mod claim_labels;
 pub mod clones;
 pub mod controllers;

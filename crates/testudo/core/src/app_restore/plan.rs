@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use farshore_common::object::{
-    has_finished, is_deleted, is_owned_by, items, matches, name, namespace, phase, text, volumes_of,
+    annotation, has_finished, is_deleted, is_owned_by, items, matches, name, namespace, phase,
+    text, volumes_of,
 };
 use farshore_common::storage;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
@@ -349,6 +350,14 @@ pub(super) fn mapped_class<'a>(spec: &'a AppRestoreSpec, claim: &'a Value) -> Op
         Some(patch) => Some(patch.value.as_deref().unwrap_or_default().trim_matches('"')),
         None => claim["spec"]["storageClassName"].as_str(),
     }
+}
+
+/// The name of the StorageClass that a PVC gets if it asks for `given`.
+pub(super) fn class_or_default<'a>(given: Option<&'a str>, classes: &'a [Value]) -> &'a str {
+    let is_default =
+        |it: &&Value| annotation(*it, "storageclass.kubernetes.io/is-default-class") == "true";
+    let default = classes.iter().find(is_default);
+    given.or(default.map(name)).unwrap_or_default()
 }
 
 /// Twelve hexadecimal digits that stand for a text.

@@ -133,6 +133,9 @@ impl Pass<'_> {
         } = match binding::judge(observed, plan, target) {
             Ok(claims) => claims,
             Err(fault) => {
+                self.out
+                    .steps
+                    .extend(binding::retentions(observed, plan, target));
                 // Only the user can resolve this, and the instance reports it once the restore has failed.
                 self.wait(fault, self.since(), IN_USE_LIMIT);
                 return Ok(());

@@ -1,5 +1,6 @@
 use farshore_common::storage::mark::{OVERWRITE, OWNER, ROLE, VOLUME};
 use farshore_testudo_api::app_restore::VolumeState;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{from_value, json};
 
 use super::*;
@@ -1109,6 +1110,135 @@ fn a_new_claim_is_bound_without_files_and_compared_before_its_data_is_restored()
         let found = outcome(env);
         assert!(found.contains(expected), "{expected}: {found}");
     }
+}
+
+/// A first sync whose binder has got this folder on a server of another name than the source's.
+fn bound_on_alias(path: &str) -> RestoreEnv {
+    let mut env = RestoreEnv::pending();
+    let (mut claim, mut volume) = (standby(), bound("pvc-c1", path));
+    claim["metadata"]["annotations"] = json!({OWNER: "testudo/shop", ROLE: "standby"});
+    claim["spec"]["volumeName"] = json!("pvc-c1");
+    volume["spec"]["nfs"]["server"] = json!("192.0.2.1");
+    env.target().claims = typed([claim]);
+    env.target().volumes = typed([volume, export("other", "/x/y")]);
+    env
+}
+
+#[test]
+fn another_name_is_no_proof_of_another_server() {
+    let (restores, separate) = (
+        "restores [testudo/shop standby v1]",
+        "testudo.softcdata.com/separate-storage",
+    );
+    let confirm = format!("kubectl --context west annotate --overwrite pv pvc-c1 {separate}=true");
+    for (path, expected) in [
+        ("/db", confirm.as_str()),
+        ("/db/dr", "same folder as PV pv on east"),
+        ("/export/db", "same folder as PV pv on east"),
+        ("/x", "same folder as PV other on west"),
+        ("/dr", restores),
+        ("/db/pvc-c1", restores),
+    ] {
+        let found = outcome(bound_on_alias(path));
+        assert!(found.contains(expected), "{path}: {found}");
+    }
+
+    let annotate = |metadata: &mut ObjectMeta, key: &str, value: &str| {
+        let all = metadata.annotations.get_or_insert_default();
+        all.insert(key.into(), value.into());
+    };
+    let [mut confirmed, mut overwritten, mut replicating] = ["/db"; 3].map(bound_on_alias);
+    annotate(
+        &mut confirmed.target().volumes[0].metadata,
+        separate,
+        "true",
+    );
+    assert_eq!(outcome(confirmed), restores);
+    annotate(
+        &mut overwritten.target().claims[0].metadata,
+        OVERWRITE,
+        "c1",
+    );
+    assert!(outcome(overwritten).contains(&confirm));
+    annotate(&mut replicating.target().claims[0].metadata, VOLUME, "v1");
+    assert_eq!(outcome(replicating), "restores []");
+}
+
+#[test]
+fn a_refused_folder_is_not_erased_together_with_its_claim() {
+    let mut env = bound_on_alias("/db");
+    let target = env.target();
+    target.claims[0].metadata.labels = typed(json!({velero::RESTORE_NAME: names::binder("rec")}));
+    target.volumes[0].spec.persistent_volume_reclaim_policy = "Delete".into();
+    assert_eq!(env.at(0), [Step::RetainVolume("pvc-c1".into())]);
+}
+
+/// A restore by hand to an empty cluster, of a backup that also has a PVC `logs` without files.
+fn by_hand(annotations: &Value) -> RestoreEnv {
+    let (mut env, mut backup) = (RestoreEnv::pending(), contents());
+    let mut logs = claim("logs");
+    logs["metadata"]["annotations"] = annotations.clone();
+    logs["spec"]["volumeName"] = json!("disk");
+    let claims = backup.objects.get_mut("persistentvolumeclaims").unwrap();
+    claims.push(logs);
+    (env.0.restore.spec.standby, env.0.record) = (None, None);
+    env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
+    let class = json!({"metadata": {"name": "nfs", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}});
+    let target = env.target();
+    (target.claims, target.volumes, target.storage_classes) = (vec![], vec![], vec![class]);
+    env
+}
+
+/// The name of the Velero Restore that is created, or why none is.
+fn first_restore(mut env: RestoreEnv) -> String {
+    match env.at(0).pop() {
+        Some(Step::CreateRestore(restore)) => object::name(&restore).into(),
+        _ => env.status().message.clone().unwrap(),
+    }
+}
+
+#[test]
+fn a_restore_by_hand_binds_first_or_is_refused() {
+    let (plain, binder) = (json!({}), names::binder("rec"));
+    assert_eq!(first_restore(by_hand(&plain)), binder);
+
+    let mut env = by_hand(&plain);
+    env.0.resource_modifier = Some(json!({"kind": "ConfigMap", "name": "mine"}));
+    assert!(first_restore(env).contains("Move its rules"));
+
+    let spoiled = "PVC logs without its snapshot";
+    let mut env = by_hand(&plain);
+    env.target().backup = Some(json!({"status": {"volumeSnapshotsCompleted": 1}}));
+    assert!(first_restore(env).contains(spoiled));
+    for key in [
+        "velero.io/volume-snapshot-name",
+        "velero.io/data-upload-name",
+    ] {
+        let mut env = by_hand(&json!({key: "s"}));
+        assert!(first_restore(RestoreEnv(env.0.clone())).contains(spoiled));
+        env.target().claims = typed([claim("logs")]);
+        assert_eq!(first_restore(env), binder);
+    }
+}
+
+#[test]
+fn the_data_mover_gets_no_volume_that_exists() {
+    let env = || {
+        let mut env = by_hand(&json!({"velero.io/data-upload-name": "s"}));
+        env.target().claims = typed([standby()]);
+        env.target().volumes = typed([bound("pv", "/dr")]);
+        env
+    };
+    assert_eq!(first_restore(env()), names::restore("rec"));
+
+    let (mut with_volume, mut with_folder) = (env(), env());
+    let mut available = export("idle", "/idle");
+    available["spec"]["storageClassName"] = json!("nfs");
+    with_volume.target().volumes.push(typed(available));
+    assert!(first_restore(with_volume).contains("the available PV idle"));
+    with_folder.target().storage_classes[0]["parameters"] =
+        json!({"server": "alias", "share": "/", "subDir": "db"});
+    assert!(first_restore(with_folder).contains("the folder of PV pv"));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use farshore_testudo_lab::{App, User};
 use serde_json::{Value, json};
 
 use super::data_sync::{DATA, arrives, list, says};
-use super::{lab, small_shop};
+use super::{CheckedUser, lab, small_shop};
 
 async fn claim(user: &User, cluster: &str, namespace: &str) -> Result<Value> {
     let claims = user.objects(cluster, "PersistentVolumeClaim", namespace);
@@ -240,14 +240,14 @@ async fn claims_without_marks_get_them_from_the_record_and_a_drill_gets_none() -
 }
 
 /// Plays a provisioner that names each folder after its PVC, on one server for both sites.
-async fn provision(user: &User, cluster: &str) -> Result<()> {
+async fn provision(user: &User, cluster: &str, server: &str) -> Result<()> {
     let claims = user.objects(cluster, "PersistentVolumeClaim", "shop");
     let claim = user.until_object(claims, "web", &Value::is_object).await?;
     let uid = text(&claim["metadata"]["uid"]);
     let volume = json!({"metadata": {"name": format!("pvc-{uid}")}, "spec": {
         "storageClassName": "folders", "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"],
         "persistentVolumeReclaimPolicy": "Delete", "claimRef": {"namespace": "shop", "name": "web", "uid": uid},
-        "nfs": {"server": "filer.example", "path": "/export/shop/web"},
+        "nfs": {"server": server, "path": "/export/shop/web"},
     }});
     user.objects(cluster, "PersistentVolume", "")
         .create(volume)
@@ -255,8 +255,8 @@ async fn provision(user: &User, cluster: &str) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_provisioner_that_hands_out_productions_folder_gets_no_file() -> Result<()> {
+/// A lab in which the standby's PVC has got production's path, on the server of this name.
+async fn with_productions_path(server: &str) -> Result<CheckedUser> {
     let user = lab().await?;
     for cluster in ["east", "west"] {
         let class = json!({"metadata": {"name": "folders"}, "provisioner": "example.com/nfs"});
@@ -266,15 +266,40 @@ async fn a_provisioner_that_hands_out_productions_folder_gets_no_file() -> Resul
     }
     let mut app = small_shop();
     app.manifest("PersistentVolumeClaim", "web")["spec"]["storageClassName"] = json!("folders");
-    tokio::try_join!(user.deploy("east", &app), provision(&user, "east"))?;
+    tokio::try_join!(
+        user.deploy("east", &app),
+        provision(&user, "east", "filer.example")
+    )?;
     user.create_instance("shop", json!({})).await?;
-    provision(&user, "west").await?;
-    let status = user.in_state("DataSync", DATA, "Failed").await?;
-    says(&status, "TargetInUse", "storage that production uses");
-    assert_eq!(
-        list(&user, "west", "PodVolumeRestore", "").await,
-        [] as [Value; 0]
-    );
+    provision(&user, "west", server).await?;
+    Ok(user)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_provisioner_that_hands_out_productions_folder_gets_no_file() -> Result<()> {
+    for (server, refusal, is_separable) in [
+        ("filer.example", "storage that production uses", false),
+        ("192.0.2.1", "one server can have several names", true),
+    ] {
+        let user = with_productions_path(server).await?;
+        let status = user.in_state("DataSync", DATA, "Failed").await?;
+        says(&status, "TargetInUse", refusal);
+        assert_eq!(
+            list(&user, "west", "PodVolumeRestore", "").await,
+            [] as [Value; 0]
+        );
+        let volumes = user.objects("west", "PersistentVolume", "");
+        let volume = volumes.list("").await?.remove(0);
+        assert_eq!(volume["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+        if is_separable {
+            let separate = json!({"metadata": {"annotations": {"testudo.softcdata.com/separate-storage": "true"}}});
+            volumes
+                .patch(text(&volume["metadata"]["name"]), separate)
+                .await?;
+            user.in_state("DisasterInstance", "shop", "Protected")
+                .await?;
+        }
+    }
     Ok(())
 }
 
