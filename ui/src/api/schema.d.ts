@@ -4644,6 +4644,8 @@ export interface components {
             /** @description The id of its operation or run. */
             id: string;
             passed: boolean;
+            /** @description Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty. */
+            poweredOn?: boolean;
             time: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"];
             /** @description Whether it restored the volumes and started no workload. That verifies nothing, so `changes` is not empty. */
             volumesOnly?: boolean;
@@ -5493,6 +5495,8 @@ export interface components {
             /** @description The id of its operation or run, which may have been deleted since. */
             id: string;
             passed: boolean;
+            /** @description Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty. */
+            poweredOn?: boolean;
             /**
              * Format: int64
              * @description Seconds until everything in that test was running.

@@ -172,8 +172,8 @@ function Workloads({ of }: { of: Schema["ReportWorkload"][] }) {
         "Last test": ({ lastTest: test }) =>
           test ? (
             <>
-              {test.passed ? "Passed" : "Failed"}
-              {test.volumesOnly ? ", volumes only" : test.changes.length > 0 && ", changed since"}
+              {test.poweredOn ? "Powered on" : test.passed ? "Passed" : "Failed"}
+              {test.volumesOnly ? ", volumes only" : !test.poweredOn && test.changes.length > 0 && ", changed since"}
               <div className="subtle unbroken">{moment(test.time)}</div>
             </>
           ) : (

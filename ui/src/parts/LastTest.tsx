@@ -9,6 +9,7 @@ export function testState({ lastTest: test }: Schema["Subject"]): Pick<Schema["V
   if (!test) return { health: "warning", state: "Never tested" };
   if (!test.passed) return { health: "critical", state: "Test failed" };
   if (test.volumesOnly) return { health: "warning", state: "Volumes only" };
+  if (test.poweredOn) return { health: "warning", state: "Powered on" };
   return test.changes.length > 0 ? { health: "warning", state: "Changed" } : { health: "ok", state: "Verified" };
 }
 

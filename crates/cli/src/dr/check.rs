@@ -257,6 +257,10 @@ impl Judge<'_> {
                 (age, true, _) if test.volumes_only => {
                     check.warning(format!("test: it passed {age} ago, with volumes only"), fix)
                 }
+                (age, true, _) if test.powered_on => check.warning(
+                    format!("test: that of {age} ago only powered the VMs on"),
+                    format!("Give each VM a readinessProbe or the guest agent. {fix}"),
+                ),
                 (age, true, []) => check.passed(format!("test: it passed {age} ago")),
                 (age, true, changes) => check.warning(
                     format!(

@@ -275,6 +275,7 @@ pub fn all(board: &Board, resources: &Resources) -> Vec<Object> {
                 time: test.time.clone(),
                 passed: true,
                 volumes_only: false,
+                powered_on: false,
                 changes: Vec::from_iter(
                     row.changed_since_verified
                         .iter()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::test::{COMPLETE, FAILED, STARTED, VERIFIED};
+use farshore_api::conditions::test::{COMPLETE, FAILED, GUESTS_SEEN, STARTED, VERIFIED};
 use farshore_api::test_failover::{NetworkIsolation, TestPhase};
 use farshore_api::{ProtectionGroup, TestFailover, restore};
 use farshore_common::{conditions, words};
@@ -84,6 +84,10 @@ fn lines(test: &TestFailover) -> Vec<Line> {
     let mut lines = vec![line(&title(test), phase(test).as_str(), why)];
     if !has_ended(test) {
         lines.extend(vm_lines(test));
+    }
+    if test.spec.start_vms && conditions::is_true(all, STARTED) && !status.has_seen_guests() {
+        let why = unmet(all, GUESTS_SEEN);
+        lines.push(line("Result:", "Powered on", why));
     }
     if phase(test) == TestPhase::Running {
         lines.push(

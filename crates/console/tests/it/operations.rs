@@ -374,8 +374,8 @@ async fn a_test_from_the_console_names_each_field_of_the_group_that_has_changed_
     let started = setting.ask(&olga, "POST", &path, json!({})).await;
     let name = started.json["name"].as_str().expect(&started.text);
     let vm = json!({"vmNamespace": "shop", "vmName": "db01", "phase": "Running", "endTime": "2026-01-01T00:00:00Z"});
-    let status =
-        json!({"status": {"phase": "Completed", "targetCluster": "west", "vmStatuses": [vm]}});
+    let seen = json!({"type": "GuestsSeen", "status": "True", "reason": "GuestsSeen", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let status = json!({"status": {"phase": "Completed", "targetCluster": "west", "vmStatuses": [vm], "conditions": [seen]}});
     let path = format!("{SITE_RECOVERY}/testfailovers/{name}/status");
     setting.kube("PATCH", &path, status).await;
     let changes = async |user: &str| {

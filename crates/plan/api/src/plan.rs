@@ -390,11 +390,23 @@ pub struct Verification {
     /// The steps that it could not test.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_tested: Vec<String>,
+    /// The steps of ProtectionGroups whose guests all passed a readiness probe or connected their agent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub guests_seen: Vec<String>,
     /// The number of probes and Jobs that passed.
     pub probes: i32,
     /// For each step, the value or hash of each of its fields, and of its workload's, at that time.
     #[serde(default)]
     pub fingerprints: BTreeMap<String, Fingerprint>,
+}
+
+impl Verification {
+    /// Whether it has started the VMs of this step without a sign of each guest.
+    pub fn is_only_powered_on(&self, step: &Step) -> bool {
+        step.protection_group.is_some()
+            && !self.not_tested.contains(&step.name)
+            && !self.guests_seen.contains(&step.name)
+    }
 }
 
 /// The value or hash of each field.

@@ -228,6 +228,22 @@ pub struct Task {
     /// In a test: the copy of each namespace of the workload.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub test_namespaces: BTreeMap<String, String>,
+    /// In the test of a ProtectionGroup: whether every guest has passed a readiness probe or connected its agent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guests_seen: bool,
+}
+
+/// Whether these actions have tested no ProtectionGroup without a sign of all its guests. Only then do they have an RTO.
+pub fn has_seen_guests<'a>(
+    plan: &RecoveryPlanSpec,
+    tasks: impl IntoIterator<Item = &'a Task>,
+) -> bool {
+    let is_group = |name: &str| {
+        (plan.steps.iter()).any(|step| step.name == name && step.protection_group.is_some())
+    };
+    let mut tests = (tasks.into_iter())
+        .filter(|task| task.action == Action::Test && task.state == State::Completed);
+    tests.all(|task| task.guests_seen || !is_group(&task.step))
 }
 
 impl Task {

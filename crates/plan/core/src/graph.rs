@@ -131,6 +131,7 @@ pub(crate) fn task(action: Action, step: &str, stage: Stage, depends_on: Vec<Str
         kept_off: false,
         data_loss: None,
         test_namespaces: BTreeMap::new(),
+        guests_seen: false,
     }
 }
 

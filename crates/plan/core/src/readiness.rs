@@ -209,6 +209,9 @@ fn verification(run: &RecoveryRun) -> Option<Verification> {
         time: meta::time(ended_at(run)?),
         target_cluster: status.target_cluster.clone()?,
         not_tested: not_tested.map(|step| step.name.clone()).collect(),
+        guests_seen: (tasks().filter(|task| task.guests_seen))
+            .map(|task| task.step.clone())
+            .collect(),
         probes: probes.count().try_into().ok()?,
         fingerprints: status.fingerprints.clone()?,
     })
@@ -280,14 +283,20 @@ fn verified(
             words::count(n.unsigned_abs() as usize, "probe")
         ),
     };
-    match &last.not_tested[..] {
-        [] => (true, reason::PASSED, passed),
-        steps => (
-            true,
-            reason::PARTLY_TESTED,
-            format!("{passed} Not tested: {}.", words::list(steps)),
-        ),
+    let mut gaps = String::new();
+    if !last.not_tested.is_empty() {
+        gaps += &format!(" Not tested: {}.", words::list(&last.not_tested));
     }
+    let steps = resolved.steps.iter();
+    let unseen = Vec::from_iter(steps.filter(|step| last.is_only_powered_on(step)));
+    if !unseen.is_empty() {
+        let names = words::list_by(&unseen, |step| step.name.clone());
+        gaps += &format!(" Only powered on: {names}.");
+    }
+    if gaps.is_empty() {
+        return (true, reason::PASSED, passed);
+    }
+    (true, reason::PARTLY_TESTED, passed + &gaps)
 }
 
 fn test_on_schedule(

@@ -164,8 +164,15 @@ pub struct TestFailoverStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry_time: Option<Time>,
     /// Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended. Present only where they
-    /// apply: GuestsReady, StateRestored, and `Hook.verify-N` for each hook that has started.
+    /// apply: GuestsReady, GuestsSeen, StateRestored, and `Hook.verify-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+impl TestFailoverStatus {
+    /// Whether every guest is known to have booted. Without that a test verifies nothing, and has no RTO.
+    pub fn has_seen_guests(&self) -> bool {
+        farshore_common::conditions::is_true(&self.conditions, crate::conditions::test::GUESTS_SEEN)
+    }
 }

@@ -22,6 +22,8 @@ use super::rows::{Category, Engine, Exposure, LastTest, Subject};
 use super::{Board, Health, HubObjects, plans, unmet};
 
 const VOLUMES_ONLY: &str = "The test restored the volumes only, and started no workload.";
+const POWERED_ON: &str =
+    "The test powered the VMs on, and has no record of a readiness probe or guest agent for each.";
 
 /// The newest finished test of each workload, by the workload's id.
 struct Tests {
@@ -33,6 +35,8 @@ struct Tests {
     edits: BTreeMap<String, Vec<String>>,
     /// The ids of the tests that passed without starting a workload.
     volumes_only: BTreeSet<String>,
+    /// The ids of the TestFailovers that have no sign of some guest.
+    without_guests: BTreeSet<String>,
 }
 
 /// The value of [`TESTED_SPEC`] for a workload's spec.
@@ -49,6 +53,10 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
         volumes_only: dr_tests(objects, |it| {
             it.phase == Some(TestPhase::Succeeded) && it.volumes_only
         }),
+        without_guests: (objects.all::<TestFailover>())
+            .filter(|test| !test.status.as_ref().is_some_and(|it| it.has_seen_guests()))
+            .map(id_of)
+            .collect(),
     };
     let operations = board.operations.iter();
     let failovers = operations.filter(|one| one.sort == Sort::Failover && !one.ended);
@@ -91,6 +99,9 @@ impl Tests {
         let own = self.own.get(&subject.id).and_then(|test| {
             let volumes_only = self.volumes_only.contains(&test.id);
             let mut changes = Vec::from_iter(volumes_only.then(|| VOLUMES_ONLY.to_owned()));
+            let passed = test.verdict.health == Health::Ok;
+            let powered_on = passed && self.without_guests.contains(&test.id);
+            changes.extend(powered_on.then(|| POWERED_ON.to_owned()));
             if let Some(covered) = self.covered.get(&test.id).filter(|all| !all.is_empty()) {
                 let new = Vec::from_iter(contents.iter().filter(|one| !covered.contains(one)));
                 changes.extend(
@@ -107,9 +118,10 @@ impl Tests {
             Some(LastTest {
                 id: test.id.clone(),
                 time: test.start_time.clone().or(test.creation_time.clone())?,
-                passed: test.verdict.health == Health::Ok,
+                passed,
                 changes,
                 volumes_only,
+                powered_on,
             })
         });
         let all = own
@@ -249,16 +261,19 @@ fn passed_in(objects: &HubObjects, plan: &RecoveryPlan) -> Vec<(String, LastTest
             let changed = changed.map(|change| format!("Step {name}: {}", change.message));
             let volumes_only = captures_nothing(objects, &workload);
             let limit = volumes_only.then(|| VOLUMES_ONLY.to_owned());
+            let powered_on = last.is_only_powered_on(step);
             let test = LastTest {
                 id: id::<RecoveryRun>(namespace_of(plan), &last.run),
                 time: last.time.clone(),
                 passed: true,
                 changes: limit
                     .into_iter()
+                    .chain(powered_on.then(|| POWERED_ON.to_owned()))
                     .chain(changed)
                     .chain(moved.clone())
                     .collect(),
                 volumes_only,
+                powered_on,
             };
             all.push((workload, test));
         }
@@ -293,6 +308,7 @@ fn failed_in(objects: &HubObjects, run: &RecoveryRun) -> Vec<(String, LastTest)>
         passed: false,
         changes: Vec::new(),
         volumes_only: false,
+        powered_on: false,
     };
     let workloads = tried.flat_map(|step| plans::workloads(objects, step));
     workloads.map(|id| (id, test.clone())).collect()

@@ -50,6 +50,7 @@ pub(super) fn test_result(test: Option<&ReportTest>) -> &'static str {
         None => "None on record",
         Some(test) if !test.passed => "Failed",
         Some(test) if test.volumes_only => "Volumes only",
+        Some(test) if test.powered_on => "Powered on",
         Some(test) if !test.changes.is_empty() => "Passed, changed since",
         Some(_) => "Passed",
     }

@@ -129,6 +129,9 @@ response_types! {
         /// Whether it restored the volumes and started no workload. That verifies nothing, so `changes` is not empty.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub volumes_only: bool,
+        /// Whether it powered VMs on and saw no sign of some guest. That verifies nothing, so `changes` is not empty.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub powered_on: bool,
         /// Seconds until everything in that test was running.
         pub rto_seconds: Option<i64>,
     }

@@ -137,6 +137,7 @@ impl Parts<'_> {
                 passed: it.passed,
                 changes: it.changes.clone(),
                 volumes_only: it.volumes_only,
+                powered_on: it.powered_on,
                 rto_seconds: self.rto_of(&it.id),
             }),
         }
@@ -165,6 +166,7 @@ impl Parts<'_> {
                 passed: true,
                 changes: changes.collect(),
                 volumes_only: false,
+                powered_on: false,
                 rto_seconds: self.rto_of(&it.run),
             }),
         }
@@ -257,7 +259,9 @@ fn summary(
 ) -> ReportSummary {
     let count = |is: &dyn Fn(&ReportWorkload) -> bool| workloads.iter().filter(|it| is(it)).count();
     let of = |category| count(&|it| it.category == category);
-    let is_recent = |test: &ReportTest| test.passed && !test.volumes_only && test.time.0 >= since;
+    let is_recent = |test: &ReportTest| {
+        test.passed && !test.volumes_only && !test.powered_on && test.time.0 >= since
+    };
     ReportSummary {
         workloads: workloads.len(),
         verified: of(Category::Verified),

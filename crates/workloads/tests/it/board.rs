@@ -488,7 +488,7 @@ fn a_group_is_verified_only_while_its_last_test_has_passed_and_still_applies() {
             let test = json!({
                 "metadata": {"namespace": "dr-m", "name": format!("test-{n}"), "creationTimestamp": time},
                 "spec": {"protectionGroupRef": {"name": "shop"}},
-                "status": {"phase": phase, "targetCluster": target, "startTime": time, "vmStatuses": [started]},
+                "status": {"phase": phase, "targetCluster": target, "startTime": time, "vmStatuses": [started], "conditions": [condition("GuestsSeen", "True")]},
             });
             objects.add(Arc::new(
                 serde_json::from_value::<farshore_api::TestFailover>(test).unwrap(),
@@ -509,6 +509,52 @@ fn a_group_is_verified_only_while_its_last_test_has_passed_and_still_applies() {
         &[("db", "east", "Completed")],
     ] {
         assert_eq!(category(tests), Category::NotVerified, "{tests:?}");
+    }
+}
+
+#[test]
+fn a_test_without_a_sign_of_the_guest_is_powered_on_and_has_no_rto() {
+    let mut no_sign = condition("GuestsSeen", "False");
+    no_sign["reason"] = json!("PoweredOn");
+    let end = Some("2026-01-01T00:00:01Z");
+    // The last is as an earlier release has stored it.
+    for (conditions, end, is_seen) in [
+        (json!([condition("GuestsSeen", "True")]), end, true),
+        (json!([no_sign]), None, false),
+        (json!([condition("Started", "True")]), end, false),
+    ] {
+        let vm = json!({"vmNamespace": "shop", "vmName": "db", "phase": "Running", "startTime": THEN, "endTime": end});
+        let test = json!({
+            "metadata": {"namespace": "dr-m", "name": "friday", "creationTimestamp": THEN},
+            "spec": {"protectionGroupRef": {"name": "shop"}},
+            "status": {"phase": "Completed", "targetCluster": "west", "vmStatuses": [vm], "conditions": conditions},
+        });
+        let test: farshore_api::TestFailover = serde_json::from_value(test).unwrap();
+        let details = test.details().unwrap();
+        assert_eq!(details.workloads[0].rto_seconds, is_seen.then_some(1));
+        assert_eq!(details.operation.verdict.state != "Powered on", is_seen);
+        let mut objects = zone(|_| {});
+        objects.add(Arc::new(test));
+        let group = board(&objects).groups.remove(0).subject;
+        assert_eq!(group.category == Category::Verified, is_seen);
+        let last = group.last_test.unwrap();
+        assert_eq!((last.passed, last.powered_on), (true, !is_seen));
+    }
+}
+
+#[test]
+fn a_plans_test_verifies_a_group_only_with_a_sign_of_its_guests() {
+    for (seen, powered_on) in [(json!(["vms"]), false), (json!([]), true)] {
+        let step = json!({"name": "vms", "protectionGroup": {"namespace": "dr-m", "name": "shop"}});
+        let spec =
+            json!({"primary": {"name": "east"}, "recovery": {"name": "west"}, "steps": [step]});
+        let last = json!({"run": "r", "time": THEN, "targetCluster": "west", "probes": 0, "fingerprints": {"vms": {}}, "guestsSeen": seen});
+        let status = json!({"targetCluster": "west", "lastVerified": last});
+        let mut objects = zone(|_| {});
+        add::<farshore_plan_api::RecoveryPlan>(&mut objects, "p/shop", spec, status);
+        let group = board(&objects).groups.remove(0).subject;
+        assert_eq!(group.category == Category::NotVerified, powered_on);
+        assert_eq!(group.last_test.unwrap().powered_on, powered_on);
     }
 }
 

@@ -150,6 +150,7 @@ pub fn tested(object: &Object) -> String {
     match &object.last_test {
         Some(test) if !test.passed => format!("failed {} ago", age(&test.time)),
         Some(test) if test.volumes_only => format!("{} ago, volumes only", age(&test.time)),
+        Some(test) if test.powered_on => format!("{} ago, powered on", age(&test.time)),
         Some(test) if !test.changes.is_empty() => format!("{} ago, outdated", age(&test.time)),
         Some(test) => format!("{} ago", age(&test.time)),
         None if object.kind == Kind::DisasterGroup => "-".into(),

@@ -5,7 +5,7 @@ use farshore_common::progress::Progress;
 use farshore_common::{Note, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
-use farshore_plan_api::run::{Action, Phase, Stage, State, Task, condition};
+use farshore_plan_api::run::{Action, Phase, Stage, State, Task, condition, has_seen_guests};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
@@ -160,6 +160,9 @@ impl Round<'_> {
     }
 
     fn rto(&self) -> Option<i64> {
+        if !has_seen_guests(self.scope.plan, &self.tasks) {
+            return None;
+        }
         let tasks = || {
             self.tasks
                 .iter()

@@ -414,5 +414,11 @@ fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let vms = group.status.unwrap_or_default().vms.into_iter();
     task.test_namespaces = vms.map(|vm| (vm.namespace, copy.clone())).collect();
     task.data_loss = Some(no_loss());
+    task.guests_seen = status.has_seen_guests();
+    if !task.guests_seen {
+        return Ok(format!(
+            "Powered on in namespace {copy}, without a sign of every guest."
+        ));
+    }
     Ok(format!("The test VMs run in namespace {copy}."))
 }

@@ -2,7 +2,7 @@
 
 use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_plan_api::plan::{CheckResult, Mode, Step};
-use farshore_plan_api::run::{Action, Stage, State, StepPoint, Task};
+use farshore_plan_api::run::{Action, Stage, State, StepPoint, Task, has_seen_guests};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde_json::json;
@@ -76,6 +76,10 @@ pub(super) fn verify(cx: &mut Context, test: &Key) -> Outcome {
     let Some((key, point)) = tested.filter(|_| verdict != Verdict::Pending) else {
         return skip("the test is incomplete");
     };
+    let own = cx.run.tasks().iter().filter(|it| it.step == cx.step.name);
+    if verdict == Verdict::Passed && !has_seen_guests(cx.scope.plan, own) {
+        return skip("its VMs were only powered on");
+    }
     let listed: Listed = cx.scope.workload(&key)?;
     let Some(point) = listed.named(&point.name) else {
         return skip("it no longer exists");

@@ -45,8 +45,11 @@ fn start(world: &mut World, mode: &str) {
 }
 
 fn report(world: &mut World, kind: &str, type_: &str) {
-    let status =
-        json!({ "testNamespace": "copy", "conditions": [condition(type_, "True", "Fine")] });
+    let mut conditions = vec![condition(type_, "True", "Fine")];
+    if kind == "TestFailover" {
+        conditions.push(condition("GuestsSeen", "True", "Fine"));
+    }
+    let status = json!({ "testNamespace": "copy", "conditions": conditions });
     world.patch_all(kind, "", json!({ "status": status }));
     world.pass(1);
 }
@@ -140,6 +143,25 @@ fn a_test_is_removed_only_when_its_point_shows_the_verdict_of_the_probes() {
         assert!(metadata(&world)["deletionTimestamp"].is_string());
         assert!(!world.run.unwrap().verifies_plan());
     }
+}
+
+#[test]
+fn vms_that_are_only_powered_on_verify_no_point_and_give_no_rto() {
+    let mut world = with_points([step("db", &[], db())]);
+    start(&mut world, "Test");
+    let started = [condition("Started", "True", "Fine")];
+    let status = json!({ "testNamespace": "copy", "conditions": started });
+    world.patch_all("TestFailover", "", json!({ "status": status }));
+    world.pass(1);
+    assert!(
+        world.record().contains("only powered on"),
+        "{}",
+        world.record()
+    );
+    assert!(world.only("TestFailover")["metadata"]["deletionTimestamp"].is_string());
+    let run = world.run.unwrap();
+    let plan = run.status.as_ref().unwrap().plan.as_ref().unwrap();
+    assert!(!farshore_plan_api::run::has_seen_guests(plan, run.tasks()));
 }
 
 #[test]

@@ -6,6 +6,11 @@ pub const BOOTING: &str = super::failover::BOOTING;
 pub const READY: &str = super::failover::READY;
 pub const GUEST_NOT_READY: &str = super::failover::GUEST_NOT_READY;
 
+/// Whether every guest has passed a readiness probe or connected its agent. Earlier releases did not record that.
+pub const GUESTS_SEEN: &str = "GuestsSeen";
+/// Reason of `GuestsSeen=False`: the test VMs run, and a guest has given no such sign.
+pub const POWERED_ON: &str = "PoweredOn";
+
 /// True once every test VM was seen running and Ready.
 pub const STARTED: &str = "Started";
 /// True while the copies' network is shown to be cut off; False when it is not.

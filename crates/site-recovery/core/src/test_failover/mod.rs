@@ -8,7 +8,7 @@
 //! | `Pending` | nothing: it only looks ([`preflight`]) | the standby answers and holds whole disks that can be snapshotted |
 //! | `Snapshotting` | snapshots of the standby's disks, those of one VM at one moment ([`snapshots`]); skipped for a recovery point | every snapshot is cut |
 //! | `Provisioning` | a namespace, its isolation ([`isolation`]), disks from the snapshots, copies of the VMs ([`test_vms`]) | all is there |
-//! | `Starting` | nothing: it waits (`start`) | every guest is Ready, or has had its time |
+//! | `Starting` | nothing: it waits (`start`) | every guest is Ready and has given a sign, or has had its time |
 //! | `Verifying` | the Jobs in `hooks.verify` ([`verify`]); skipped without them | every Job has ended |
 //! | `Running` | nothing: the copies are there to be looked at | it is to end |
 //! | `CleaningUp` | removes all of it, the snapshots last ([`clean_up`]) | nothing is left |

@@ -119,6 +119,7 @@ pub(super) fn annotate(ctx: &TestContext, status: &TestFailoverStatus) -> Option
                 Verdict::Passed if !has_started_all || ctx.seen.target.refused_by_restore => {
                     Verdict::Pending
                 }
+                Verdict::Passed if !status.has_seen_guests() => Verdict::Pending,
                 verdict => verdict,
             };
             verdict.verified(before, started.last_transition_time.0)

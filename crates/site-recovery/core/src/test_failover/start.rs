@@ -18,11 +18,14 @@ use crate::{boot, message};
 
 /// Pods of a namespace with this label start only on a user-defined network.
 const PRIMARY_NETWORK: &str = "k8s.ovn.org/primary-user-defined-network";
+const NO_SIGN: &str = "no readiness probe has passed, and no guest agent has connected";
 
 /// How far a test VM has come. The first two have their cause.
 enum State {
     NotRunning(String),
     Booting(String),
+    /// It runs, and its guest has given no sign.
+    PoweredOn,
     Up,
 }
 
@@ -34,7 +37,8 @@ fn state(ctx: &TestContext, of: &VmRef) -> State {
     if let (Some(instance), "Running") = (instance, phase) {
         return match Instance::of(instance).why_not_up(machine.unwrap_or(&Value::Null)) {
             Some(cause) if !ignores_readiness(ctx, of) => State::Booting(cause),
-            _ => State::Up,
+            _ if boot::has_sign_of_guest(instance) => State::Up,
+            _ => State::PoweredOn,
         };
     }
     let cause = instance.or(machine).and_then(complaint);
@@ -72,43 +76,62 @@ fn vm_status(
     let mut all = status.vm_statuses.iter();
     let old = all.find(|it| it.vm_name == of.name && it.vm_namespace == of.namespace);
     let now = Time(whole_second(ctx.now));
+    // An earlier release has recorded when the VM was powered on.
+    let is_measured =
+        has_ended(status) || conditions::get(&status.conditions, condition::GUESTS_SEEN).is_some();
+    let end_time = match old.and_then(|it| it.end_time.clone()) {
+        Some(time) if is_measured => Some(time),
+        _ => matches!(state, State::Up).then(|| now.clone()),
+    };
     let (phase, message) = match state {
         _ if !ctx.seen.test.spec.start_vms => (VmFailoverPhase::Stopped, None),
         State::NotRunning(_) => (VmFailoverPhase::Starting, None),
         State::Booting(cause) => (VmFailoverPhase::Running, Some(cause.clone())),
-        State::Up => (VmFailoverPhase::Running, None),
+        State::PoweredOn if end_time.is_none() => (VmFailoverPhase::Running, Some(NO_SIGN.into())),
+        State::PoweredOn | State::Up => (VmFailoverPhase::Running, None),
     };
-    let came_up = matches!(state, State::Up).then(|| now.clone());
     FailoverVmStatus {
         vm_name: of.name.clone(),
         vm_namespace: of.namespace.clone(),
         phase,
         message,
         start_time: old.and_then(|it| it.start_time.clone()).or(Some(now)),
-        end_time: old.and_then(|it| it.end_time.clone()).or(came_up),
+        end_time,
     }
 }
 
 /// Waits until every guest is up, or until those that run have had their time.
 pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
     let (mut statuses, mut waits, mut booting) = (Vec::new(), Vec::new(), Vec::new());
+    let awaits_agents = !have_agents_had_their_time(ctx, &decision.status);
     for of in &ctx.vms {
         let state = state(ctx, of);
         statuses.push(vm_status(ctx, of, &state, &decision.status));
         match state {
             State::NotRunning(cause) => waits.push(cause),
             State::Booting(cause) => booting.push((of, cause)),
-            State::Up => {}
+            State::PoweredOn if awaits_agents && !ignores_readiness(ctx, of) => {
+                booting.push((of, NO_SIGN.into()));
+            }
+            State::PoweredOn | State::Up => {}
         }
     }
     decision.status.vm_statuses = statuses;
     if has_ended(&decision.status) {
+        // A slow guest still counts.
+        let seen = conditions::get(&decision.status.conditions, condition::GUESTS_SEEN);
+        if seen.is_some_and(|it| it.reason == condition::POWERED_ON) {
+            report_signs(ctx, decision);
+        }
         return Next::Done;
     }
     if !ctx.seen.test.spec.start_vms || (waits.is_empty() && booting.is_empty()) {
         succeed(ctx, decision);
         return Next::Done;
     }
+    let message = "Waiting for each guest's readiness probe or agent.";
+    let found = NewCondition::unknown(condition::BOOTING, message);
+    set(ctx, decision, condition::GUESTS_SEEN, found);
     if waits.is_empty() {
         let message = "Every test VM runs, and some guests are not Ready yet.";
         let found = NewCondition::unknown(condition::BOOTING, message);
@@ -135,6 +158,33 @@ pub(super) fn follow(ctx: &TestContext, decision: &mut Decision) -> Next {
         return Next::Done;
     }
     Next::Wait(why, vec![])
+}
+
+/// The wait takes at most half of the test's remaining time, so that a guest without an agent does not fail the test.
+fn have_agents_had_their_time(ctx: &TestContext, status: &TestFailoverStatus) -> bool {
+    let all_run = conditions::get(&status.conditions, condition::GUESTS_READY).is_some();
+    let last = boot::last_progress(&status.conditions, &status.vm_statuses);
+    let (true, Some(last), Some(expiry)) = (all_run, last, &status.expiry_time) else {
+        return false;
+    };
+    ctx.now >= last + boot::AGENT_LIMIT.min(expiry.0.duration_since(last) / 2)
+}
+
+/// Sets `GuestsSeen` for test VMs that have started.
+fn report_signs(ctx: &TestContext, decision: &mut Decision) {
+    let all = decision.status.vm_statuses.iter();
+    let unseen = Vec::from_iter(all.filter(|it| it.end_time.is_none()));
+    let found = if unseen.is_empty() {
+        let message = "Every guest has passed its readiness probe or connected its agent.";
+        NewCondition::met(condition::GUESTS_SEEN, message)
+    } else {
+        let vms = words::list_by(&unseen, |it| format!("{}/{}", it.vm_namespace, it.vm_name));
+        let problem = Problem::new(format!("VM {vms} is only powered on"), NO_SIGN.to_owned())
+            .advise("The test does not show that it boots, and has no RTO")
+            .advise("Give it a readinessProbe, or install the guest agent");
+        NewCondition::unmet(condition::POWERED_ON, problem)
+    };
+    set(ctx, decision, condition::GUESTS_SEEN, found);
 }
 
 fn needs_primary_network(ctx: &TestContext) -> bool {
@@ -164,7 +214,10 @@ fn succeed(ctx: &TestContext, decision: &mut Decision) {
             words::list_by(&ignored, ToString::to_string)
         ),
     };
-    if conditions::get(&decision.status.conditions, condition::GUESTS_READY).is_some() {
+    report_signs(ctx, decision);
+    if !decision.status.has_seen_guests() {
+        conditions::remove(&mut decision.status.conditions, condition::GUESTS_READY);
+    } else if conditions::get(&decision.status.conditions, condition::GUESTS_READY).is_some() {
         let message = format!("The guests on {target} are Ready.{exception}");
         let ready = NewCondition::met(condition::READY, message);
         set(ctx, decision, condition::GUESTS_READY, ready);
@@ -192,6 +245,7 @@ fn fail(ctx: &TestContext, decision: &mut Decision, why: String) {
     decision.notes.push(note);
     for type_ in [
         condition::GUESTS_READY,
+        condition::GUESTS_SEEN,
         condition::STARTED,
         condition::VERIFIED,
     ] {

@@ -42,6 +42,10 @@ struct World {
     clones: bool,
     /// Whether the readiness probes pass.
     ready: bool,
+    /// Whether the VMs have such probes.
+    has_probes: bool,
+    /// Whether their guest agents are connected.
+    has_agents: bool,
     /// Moments at which a snapshot of a disk was cut although replication to it went on.
     torn: usize,
 }
@@ -117,6 +121,8 @@ impl World {
             cuts: true,
             clones: true,
             ready: true,
+            has_probes: true,
+            has_agents: false,
             torn: 0,
         }
     }
@@ -185,7 +191,11 @@ impl World {
                 }
                 "VirtualMachineInstance" => {
                     let ready = json!({ "type": "Ready", "status": if self.ready { "True" } else { "False" } });
-                    object["status"] = json!({ "phase": "Running", "conditions": [ready] });
+                    let agent = json!({ "type": "AgentConnected", "status": if self.has_agents { "True" } else { "False" } });
+                    object["status"] = json!({ "phase": "Running", "conditions": [ready, agent] });
+                    if self.has_probes {
+                        object["spec"]["readinessProbe"] = json!({ "tcpSocket": { "port": 22 } });
+                    }
                 }
                 "Job" => {
                     let end = if text(object, "/metadata/annotations/exit") == "1" {
@@ -789,11 +799,46 @@ fn a_test_is_verified_and_measured_only_when_its_guests_are_ready() {
     assert_eq!(world.said("Started").0, "False");
     world.ready = true;
     world.until(TestPhase::Running);
-    for type_ in ["GuestsReady", "Started", "Verified"] {
+    for type_ in ["GuestsReady", "GuestsSeen", "Started", "Verified"] {
         assert_eq!(world.said(type_).0, "True", "{type_}");
     }
     let vm = world.status().vm_statuses.remove(0);
     assert!(vm.end_time.unwrap().0.as_second() - vm.start_time.unwrap().0.as_second() >= 120);
+}
+
+#[test]
+fn a_test_waits_for_the_agent_of_a_guest_without_a_probe() {
+    let mut world = World::new(json!({}));
+    world.has_probes = false;
+    world.until(TestPhase::Starting);
+    world.now += SignedDuration::from_secs(120);
+    world.round(usize::MAX);
+    assert_eq!(world.phase(), TestPhase::Starting);
+    world.has_agents = true;
+    world.round(usize::MAX);
+    assert_eq!(world.phase(), TestPhase::Running);
+    assert!(world.status().has_seen_guests());
+    let vm = world.status().vm_statuses.remove(0);
+    assert!(vm.end_time.unwrap().0.as_second() - vm.start_time.unwrap().0.as_second() >= 120);
+}
+
+#[test]
+fn a_guest_that_gives_no_sign_is_only_powered_on_and_fails_no_test() {
+    for ttl in [60, 3600] {
+        let mut world = World::new(json!({ "ttlSeconds": ttl }));
+        world.has_probes = false;
+        world.until(TestPhase::Running);
+        assert_eq!(world.said("GuestsSeen").1, "PoweredOn");
+        let vms = world.status().vm_statuses;
+        assert!(vms.iter().all(|vm| vm.end_time.is_none()));
+
+        let mut slow = world.clone();
+        slow.has_agents = true;
+        slow.round(usize::MAX);
+        assert!(slow.status().has_seen_guests());
+        world.end();
+        assert_eq!(world.phase(), TestPhase::Completed);
+    }
 }
 
 #[test]
@@ -1243,6 +1288,11 @@ fn a_test_clones_the_recorded_snapshots_and_verifies_only_a_point_that_a_restore
             ..world.clone()
         };
         never_ready.until(TestPhase::Running);
+        let mut powered_on = World {
+            has_probes: false,
+            ..world.clone()
+        };
+        powered_on.until(TestPhase::Running);
         world.until(TestPhase::Running);
         let handles = world
             .objects(CONTENT)
@@ -1252,6 +1302,7 @@ fn a_test_clones_the_recorded_snapshots_and_verifies_only_a_point_that_a_restore
         let marks = |step: &Step| matches!(step, Step::AnnotatePoint { patch, .. } if patch["metadata"]["annotations"][VERIFIED].is_string());
         assert_eq!(world.steps.iter().any(marks), is_verified);
         assert!(!never_ready.steps.iter().any(marks));
+        assert!(!powered_on.steps.iter().any(marks));
     }
 }
 

@@ -39,7 +39,9 @@ fn application<'a>(group: &'a ProtectionGroup, seen: &Seen) -> Application<'a> {
     let replication = replication.find(|r| r.spec.protection_group_ref.name == name);
     let rpo_status = replication.and_then(|r| r.status.as_ref()?.rpo_status);
     let tests = seen.tests.iter();
-    let tests = tests.filter(|test| test.spec.protection_group_ref.name == name);
+    let tests = tests
+        .filter(|test| test.spec.protection_group_ref.name == name)
+        .filter(|test| test.status.as_ref().is_some_and(|it| it.has_seen_guests()));
     Application {
         metadata: &group.metadata,
         is_protected: conditions::is_true(all, group::MEMBERS_PROTECTED)

@@ -18,6 +18,9 @@ use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
 use crate::board::{Health, met, unmet};
 
+/// The state of a test, and of its VM, without a sign of the guest.
+const POWERED_ON: &str = "Powered on";
+
 impl OperationRecord for FailoverRequest {
     fn details(&self) -> Option<Details> {
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
@@ -202,11 +205,19 @@ impl OperationRecord for TestFailover {
         let (all, phase) = (&status.conditions, status.phase.unwrap_or(Pending));
         let ended = matches!(phase, Completed | Failed);
         let unverified = conditions::get(all, test::VERIFIED).filter(|c| c.status == "False");
-        let started = !status.vm_statuses.is_empty()
-            && status.vm_statuses.iter().all(|vm| vm.end_time.is_some());
+        let signs = conditions::get(all, test::GUESTS_SEEN);
+        let started = signs.is_some_and(|it| it.reason == test::POWERED_ON)
+            || !status.vm_statuses.is_empty()
+                && status.vm_statuses.iter().all(|vm| vm.end_time.is_some());
         let verdict = match (met(all, &[test::FAILED]).or(unverified), phase) {
             (Some(fault), _) => Health::Warning.is(Failed).by(fault),
-            (None, Running | Completed) if started => Health::Ok.is(phase),
+            (None, Running | Completed) if status.has_seen_guests() => Health::Ok.is(phase),
+            (None, Running | Completed) if started => match signs {
+                Some(signs) => Health::Ok.is(POWERED_ON).by(signs),
+                None => Health::Ok.is(POWERED_ON).because(
+                    "An earlier release ran this test, and did not record whether the guests booted.".to_owned(),
+                ),
+            },
             (None, Running | Completed | Failed) => Health::Warning
                 .is(phase)
                 .because("Some test VMs were not confirmed running.".to_owned()),
@@ -240,9 +251,18 @@ impl OperationRecord for TestFailover {
             // Where it broke off is not recorded.
             _ => Vec::new(),
         };
-        let copy = |vm| Workload {
-            rpo_note: Some("Each test VM starts from a snapshot of the standby's disks.".into()),
-            ..workload(vm)
+        let copy = |vm: &FailoverVmStatus| {
+            let mut copy = workload(vm);
+            copy.rpo_note =
+                Some("Each test VM starts from a snapshot of the standby's disks.".into());
+            // Without that condition, `endTime` is when the VM was powered on.
+            if signs.is_none() || vm.end_time.is_none() {
+                copy.rto_seconds = None;
+                if vm.phase == VmFailoverPhase::Running {
+                    copy.verdict.state = POWERED_ON.into();
+                }
+            }
+            copy
         };
         let group = id::<ProtectionGroup>(namespace_of(self), &self.spec.protection_group_ref.name);
         Some(Details {

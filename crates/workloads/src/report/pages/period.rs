@@ -16,7 +16,7 @@ const VIOLATION: &str = "A violation is any time in which the RPO was above its 
 
 const TERMS: [&str; 6] = [
     "A workload is a group of virtual machines (pg), a VM in no group (pr), a set of namespaces (di) or an application (drpc).",
-    "Verified means that the workload's last test has passed, and that it has not changed since. For Ramen, a completed failover or relocation counts as a test, and a test of volumes only does not verify.",
+    "Verified means that the workload's last test has passed, and that it has not changed since. A test of VMs that saw no sign of a guest is Powered on, and does not verify. For Ramen, a completed failover or relocation counts as a test, and a test of volumes only does not verify.",
     "RPO (recovery point objective) is how many seconds of data are lost if the active cluster fails.",
     VIOLATION,
     "RTO (recovery time objective) is the time from the stop of a workload until it runs on the other cluster. In a test of VMs, it counts from the creation of each test VM. It excludes any earlier outage.",

@@ -179,6 +179,8 @@ async fn test() -> anyhow::Result<()> {
     let held = linux::last_disconnection(West).await?;
     let rows = Ledger::read()?.committed_before(held.max(began));
     let address = linux::address(West, &namespace).await?;
+    command("kubectl -n dr-metro wait testfailover --all --for=condition=GuestsSeen --timeout=5m")
+        .await?;
     let copy = Database::answering_at(West, &namespace, &address).await?;
     copy.holds(&rows, "every row from before its snapshot")
         .await?;

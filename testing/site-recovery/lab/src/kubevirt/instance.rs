@@ -293,10 +293,14 @@ impl Instance<'_> {
         } else {
             self.met("Ready")
         };
+        let mut conditions = vec![ready];
+        if sim.timings.vm_boot <= POWER_ON {
+            conditions.push(self.met(AGENT_CONNECTED));
+        }
         let running = json!({
             "phase": "Running", "nodeName": node, "interfaces": self.interfaces(),
             "volumeStatus": Vec::from_iter(claims.iter().map(volume_status)),
-            "conditions": [ready],
+            "conditions": conditions,
         });
         self.report(running).await.map(|()| None)
     }
