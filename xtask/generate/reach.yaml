@@ -20,6 +20,8 @@ permissions:
   drpcThere: {verb: create, resource: drplacementcontrols.ramendr.openshift.io, namespace: Value}
   drpcAnywhere: {verb: create, resource: drplacementcontrols.ramendr.openshift.io, namespace: RamenOps}
   ramenHub: {verb: update, resource: drplacementcontrols.ramendr.openshift.io, subresource: status, namespace: All}
+  movePlacements: {verb: update, resource: placements.cluster.open-cluster-management.io}
+  movePlacementRules: {verb: update, resource: placementrules.apps.open-cluster-management.io}
   vrgHere: {verb: create, resource: volumereplicationgroups.ramendr.openshift.io}
   vrgThere: {verb: create, resource: volumereplicationgroups.ramendr.openshift.io, namespace: Value}
   vrgAnywhere: {verb: create, resource: volumereplicationgroups.ramendr.openshift.io, namespace: RamenOps}
@@ -237,13 +239,30 @@ charts:
     drplacementcontrols.ramendr.openshift.io:
       requester: AtEachAction
       checked:
-        - {field: "metadata.annotations[drplacementcontrol.ramendr.openshift.io/app-namespace]", needs: [drpcThere, drpcAnywhere, ramenHub]}
+        - field: "metadata.annotations[drplacementcontrol.ramendr.openshift.io/app-namespace]"
+          # A Recipe and its parameters run commands in that namespace.
+          anew: &recipe-changes >-
+            has(object.spec) && has(object.spec.kubeObjectProtection) && has(object.spec.kubeObjectProtection.recipeRef)
+            && (!has(oldObject.spec.kubeObjectProtection) || object.spec.kubeObjectProtection != oldObject.spec.kubeObjectProtection)
+          renewal: &recipe {spec: {kubeObjectProtection: {recipeRef: {}}}}
+          needs: [drpcThere, drpcAnywhere, ramenHub]
+        - {field: "metadata.annotations[ramendr.openshift.io/allow-tests]", needs: [drpcThere, drpcAnywhere]}
+        # Without app-namespace, the DRPC acts where the placement's ApplicationSet deploys. Whoever may update the placement can
+        # already move and remove that application.
+        - field: spec.placementRef.name
+          where: >-
+            v != '' && !(has(o.metadata.annotations) && 'drplacementcontrol.ramendr.openshift.io/app-namespace' in o.metadata.annotations
+            && o.metadata.annotations['drplacementcontrol.ramendr.openshift.io/app-namespace'] != '')
+          needs: [movePlacements, movePlacementRules, drpcAnywhere]
         - {field: "spec.protectedNamespaces[]", needs: [drpcAnywhere]}
         - {field: spec.kubeObjectProtection.recipeRef.namespace, needs: [drpcThere, drpcAnywhere]}
         # These choose the hooks and their arguments, which whoever may only fail over must not.
         - {field: spec.kubeObjectProtection.recipeRef.name, needs: [drpcHere]}
         - {field: spec.kubeObjectProtection.recipeParameters, needs: [drpcHere]}
-        - {field: status.resourceConditions.resourceMeta.namespace, needs: [drpcThere, ramenHub]}
+        - field: status.resourceConditions.resourceMeta.namespace
+          anew: *recipe-changes
+          renewal: *recipe
+          needs: [drpcThere, drpcAnywhere, ramenHub]
         - {field: "metadata.annotations[farshore.io/run]", needs: [planOperator]}
       exempt:
         spec.placementRef: The operator refuses another namespace.
@@ -259,7 +278,7 @@ charts:
         - {field: status.vrgNamespace, needs: [drpcThere, ramenHub]}
         - *run
       exempt:
-        spec.drpcName: It is in the same namespace. The copy starts in new namespaces.
+        spec.drpcName: It is in the same namespace, and needs allow-tests if its application is not. The copy starts in new namespaces.
     # A DRPC without the annotation takes its namespace from the ApplicationSet that follows its Placement.
     applicationsets.argoproj.io:
       checked:
@@ -269,6 +288,7 @@ charts:
             || ['matrix', 'merge'].exists(k, k in g && has(g[k].generators)
             && g[k].generators.exists(n, has(n.clusterDecisionResource) || has(n.matrix) || has(n.merge))))
           anew: object.spec.generators != oldObject.spec.generators
+          renewal: {spec: {generators: [{clusterDecisionResource: {}}]}}
           beside: {spec: {generators: [{list: {}}, {matrix: {generators: [{clusterDecisionResource: {}}]}}]}}
           needs: [drpcThere, drpcAnywhere]
     drpolicies.ramendr.openshift.io: &cluster-wide

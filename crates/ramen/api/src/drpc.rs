@@ -202,6 +202,9 @@ pub struct DRPlacementControlStatus {
     /// A global group that this application could not join, because the group runs on the other cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub refused_by_group: String,
+    /// Whether the hub has chosen the namespace of the VRGs, and an ApplicationSet may still name another.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_application_set: bool,
     /// The maintenance modes that the target's storage must be in during a failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub required_maintenance_modes: Vec<RequiredMode>,

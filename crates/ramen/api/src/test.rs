@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::meta;
 use farshore_common::words::list;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
@@ -13,6 +14,8 @@ use crate::drpc::Stage;
 use crate::extension::Extended;
 use crate::volsync::FOR_ALL_PVCS;
 
+/// On a DRPC whose VRGs are in another namespace, naming that: whoever may create a DRTest beside it may test it.
+pub const ALLOW_TESTS: &str = "ramendr.openshift.io/allow-tests";
 /// On both kinds, while a copy may exist.
 pub const FINALIZER: &str = "ramendr.openshift.io/test-copy";
 /// Label of a test's namespaces and other objects: the test's ID.
@@ -230,6 +233,14 @@ impl TestStatus {
 
 /// Why an application can never be tested as it is protected. The operator, recovery plans and the tools all ask this.
 pub fn unsupported(drpc: &Extended<DRPlacementControl>) -> Option<String> {
+    // Admission sees only the DRTest, whose author may have no permission for the application's namespace.
+    let (own, name) = meta::namespace_and_name(&drpc.metadata);
+    let used = drpc.vrg_meta().map_or("", |vrg| &vrg.namespace);
+    if !["", own, meta::annotation(&drpc.metadata, ALLOW_TESTS)].contains(&used) {
+        return Some(format!(
+            "Its application is in namespace {used}. Whoever may create DRPCs there must allow its tests. Run: kubectl -n {own} annotate drpc {name} --overwrite {ALLOW_TESTS}={used}"
+        ));
+    }
     let all = drpc.vrg_meta().map_or(&[][..], |vrg| &vrg.protectedpvcs);
     if all.is_empty() {
         return Some(

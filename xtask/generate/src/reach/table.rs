@@ -87,6 +87,9 @@ pub struct Check {
     pub condition: Option<String>,
     /// CEL over `object` and `oldObject`: when a stored value counts as new.
     pub anew: Option<String>,
+    /// For the test: a patch that meets `anew`.
+    #[cfg_attr(not(test), expect(dead_code))]
+    pub renewal: Option<Value>,
     /// For the test: a value that meets the condition.
     #[cfg_attr(not(test), expect(dead_code))]
     pub example: Option<Value>,

@@ -138,6 +138,7 @@ fn mark(pass: &mut Pass) {
     }
     if annotation(meta, annotations::APP_NAMESPACE).is_empty() {
         let by_argo = placement::deployed_to(o);
+        pass.status.awaits_application_set = by_argo.is_none();
         marks["annotations"][annotations::APP_NAMESPACE] =
             json!(o.namespace().or(by_argo).unwrap_or(namespace));
     }

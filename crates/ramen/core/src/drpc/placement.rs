@@ -146,8 +146,12 @@ fn decision_of(placement: &Value) -> Value {
     }})
 }
 
-/// The namespace that an ApplicationSet deploys the application to.
+/// The namespace that an ApplicationSet deploys the application to. A Recipe runs commands there, so the author of a DRPC with
+/// one has to name the namespace, for which admission asks a permission.
 pub(super) fn deployed_to(o: &Observed) -> Option<&str> {
+    if !json!(o.drpc.spec.kube_object_protection)["recipeRef"].is_null() {
+        return None;
+    }
     let (_, placement) = o.placement.object()?;
     let set = o.application_sets.iter().find(|set| {
         namespace(set) == namespace(placement) && follows(&set["spec"], name(placement))

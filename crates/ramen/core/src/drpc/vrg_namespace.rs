@@ -17,7 +17,9 @@ impl Observed {
     /// Whether [`Self::application_sets`] must be read.
     pub fn reads_application_sets(&self) -> bool {
         let protected = self.drpc.condition(PROTECTED);
-        let is_default = self.namespace() == Some(meta::namespace(&self.drpc.metadata));
+        // Admission has checked less of an author who has named the namespace, so that choice stays.
+        let is_default = self.namespace() == Some(meta::namespace(&self.drpc.metadata))
+            && self.status().is_some_and(|it| it.awaits_application_set);
         self.drpc.spec.protected_namespaces.is_empty()
             && (self.namespace().is_none()
                 || (is_default && protected.is_some_and(|said| said.reason == NO_PVCS)))
@@ -55,7 +57,7 @@ pub(super) fn report(pass: &mut Pass) {
         || spec.protected_namespaces.iter().any(|it| it == of_recipe);
     let mut found = Vec::new();
     if used != own {
-        let fact = format!("Whoever may edit or test this DRPC acts in namespace {used}.");
+        let fact = format!("Whoever may edit this DRPC acts in namespace {used}.");
         found.push(("AppNamespace", fact));
     }
     if !is_in_scope {
@@ -72,11 +74,15 @@ pub(super) fn report(pass: &mut Pass) {
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
+    if pass.status.knows_pvcs() || !o.drpc.spec.protected_namespaces.is_empty() {
+        pass.status.awaits_application_set = false;
+    }
     if !may_change(pass) || is_ignored(pass) {
         return Ok(());
     }
     let Some(asked) = asked(o) else {
-        let late = placement::deployed_to(o).filter(|name| o.namespace() != Some(name));
+        let late = placement::deployed_to(o)
+            .filter(|name| pass.status.awaits_application_set && o.namespace() != Some(name));
         let patch = |name| Step::PatchMetadata(json!({"annotations": {APP_NAMESPACE: name}}));
         pass.steps.extend(late.map(patch));
         return Ok(());

@@ -538,3 +538,23 @@ fn a_removed_dr_cluster_interrupts_its_test_and_is_not_waited_for() {
     );
     assert_eq!(step, Some(Step::Release));
 }
+
+#[test]
+fn an_application_in_another_namespace_is_tested_only_if_its_drpc_allows_that() {
+    use farshore_ramen_api::test::{ALLOW_TESTS, unsupported};
+    for (used, allowed, is_refused) in [
+        ("team", "", false),
+        ("payroll", "", true),
+        ("payroll", "team", true),
+        ("payroll", "payroll", false),
+    ] {
+        let drpc = typed(json!({
+            "apiVersion": API_VERSION, "kind": "DRPlacementControl",
+            "metadata": {"namespace": "team", "name": "shop", "annotations": {ALLOW_TESTS: allowed}},
+            "spec": {"drPolicyRef": {}, "placementRef": {}, "pvcSelector": {}},
+            "status": {"volSyncPVCs": ["data"], "resourceConditions": {"resourceMeta": {"namespace": used, "protectedpvcs": ["data"]}}},
+        }));
+        let why = unsupported(&drpc);
+        assert_eq!(why.is_some(), is_refused, "{used}: {why:?}");
+    }
+}

@@ -266,8 +266,8 @@ async fn try_check(table: &Table, cluster: &Cluster, resource: &str, check: &Che
     let failover = json!({"spec": {"action": "Failover"}});
     editor.patch(id, &failover).await.expect(&what);
     if check.anew.is_some() {
-        let repointed = json!({"spec": {"generators": [{"clusterDecisionResource": {}}]}});
-        assert_refused(editor.patch(id, &repointed).await, &refusal);
+        let renewal = check.renewal.as_ref().expect(&what);
+        assert_refused(editor.patch(id, renewal).await, &refusal);
     }
 
     for (index, permission) in needs.iter().enumerate() {

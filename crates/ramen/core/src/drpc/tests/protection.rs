@@ -292,10 +292,19 @@ fn a_namespace_that_cannot_be_protected_is_named_and_blocks_no_failover() {
     assert_eq!(env.status().phase, Some(Phase::FailedOver));
 }
 
+/// Lets the hub choose the namespace, which it does before it reads the clusters.
+fn leave_namespace_to_hub(env: &mut DrpcEnv) {
+    env.o.drpc.metadata.annotations = None;
+    let sites = std::mem::take(&mut env.o.sites);
+    env.step();
+    env.o.sites = sites;
+}
+
 #[test]
 fn vrgs_that_protect_nothing_follow_a_late_application_set() {
     let mut env = DrpcEnv::declared();
     env.claims = &[];
+    leave_namespace_to_hub(&mut env);
     env.run();
     assert!(env.o.reads_application_sets());
     env.assert_says(PROTECTED, "False NoPVCs", "ApplicationSet");
@@ -314,6 +323,26 @@ fn vrgs_that_protect_nothing_follow_a_late_application_set() {
     env.o.drpc.spec.kube_object_protection = Some(of(recipe));
     env.run();
     env.assert_says(reaches, "True AppNamespace", "namespace recipes");
+}
+
+#[test]
+fn an_application_set_does_not_choose_the_namespace_of_a_drpc_that_names_one_or_has_a_recipe() {
+    for has_recipe in [false, true] {
+        let mut env = DrpcEnv::declared();
+        env.claims = &[];
+        let selector = json!({"labelSelector": {"matchLabels": {labels::PLACEMENT: "p"}}});
+        env.o.application_sets = vec![json!({"metadata": {"namespace": "ns"}, "spec": {
+            "generators": [{"clusterDecisionResource": selector}],
+            "template": {"spec": {"destination": {"namespace": "payroll"}}},
+        }})];
+        if has_recipe {
+            let recipe = json!({"recipeRef": {"name": "r"}});
+            env.o.drpc.spec.kube_object_protection = Some(of(recipe));
+            leave_namespace_to_hub(&mut env);
+        }
+        env.run();
+        assert_eq!(env.o.namespace(), Some("ns"), "{has_recipe}");
+    }
 }
 
 /// The application as RamenDR leaves it after a failover to west whose action was removed.

@@ -29,6 +29,8 @@ pub struct KubeObjects {
     pub excluded: Option<String>,
     /// The Recipe of [`Observed::recipe_to_read`].
     pub recipe: Seen<Value>,
+    /// The Recipe at [`Observed::captured_recipe_key`], from the first store that has it.
+    pub captured_recipe: Option<Value>,
     /// The VRG's BackupStorageLocations in all namespaces. Absent without Velero's CRDs.
     pub locations: Seen<Vec<Value>>,
     /// Its Backups, likewise.
@@ -60,6 +62,7 @@ impl Default for KubeObjects {
             config: Config::default(),
             excluded: None,
             recipe: Seen::Absent,
+            captured_recipe: None,
             locations: Seen::Absent,
             backups: Vec::new(),
             restores: Vec::new(),
@@ -117,8 +120,34 @@ impl Observed {
         self.scope().allows(namespace) || !awaits_first_capture
     }
 
+    /// Whether a DRPC of another namespace has put its VRG into the operator's. Earlier releases gave its Recipe no limits.
+    fn is_beside_operator(&self) -> bool {
+        let own = meta::namespace(&self.vrg.metadata);
+        let of_drpc = annotation(&self.vrg.metadata, annotations::DRPC_NAMESPACE);
+        own == self.operator_namespace && !["", own].contains(&of_drpc)
+    }
+
+    /// The S3 profiles and the key of the Recipe that was stored with the last capture, if that must be read.
+    pub fn captured_recipe_key(&self) -> Option<(Vec<String>, String)> {
+        if !self.is_beside_operator() || self.recipe_ref().is_none() || !self.may_run_workflow() {
+            return None;
+        }
+        let key = velero::recipe_key(self, last_capture(&self.added)?.number);
+        Some((self.store_profiles(), key))
+    }
+
+    fn may_run_workflow(&self) -> bool {
+        self.is_primary() || self.run().is_some()
+    }
+
     /// Makes the workflows, once the Recipe is read and before the PVCs are.
     pub fn plan_kube_objects(&mut self) {
+        // An edit of the Recipe on this cluster must neither widen a restore nor block it.
+        if let Some(captured) = &self.kube_objects.captured_recipe
+            && (self.needs_recovery() || self.kube_objects.recipe.is_absent())
+        {
+            self.kube_objects.recipe = Seen::Present(captured.clone());
+        }
         let Some(spec) = self.effective_spec() else {
             return;
         };
@@ -279,11 +308,15 @@ impl Observed {
 
     fn scope(&self) -> Scope {
         let own = meta::namespace(&self.vrg.metadata);
-        // A DRPC's annotation can put its VRG into any namespace, which must not lift the limits.
-        let of_drpc = annotation(&self.vrg.metadata, annotations::DRPC_NAMESPACE);
+        // A DRPC's annotation can put its VRG into any namespace, which must not lift the limits. Only the Recipe with which
+        // an earlier release has captured keeps its reach: no user can write the stores, and admission guards the parameters.
+        let k = &self.kube_objects;
+        let is_captured = (k.recipe.present().zip(k.captured_recipe.as_ref()))
+            .is_some_and(|(recipe, captured)| recipe["spec"] == captured["spec"]);
+        let is_limited = self.is_beside_operator() && self.may_run_workflow() && !is_captured;
         Scope {
             namespaces: self.namespaces().into_iter().map(Into::into).collect(),
-            unrestricted: own == self.operator_namespace && ["", own].contains(&of_drpc),
+            unrestricted: own == self.operator_namespace && !is_limited,
             own: own.into(),
         }
     }

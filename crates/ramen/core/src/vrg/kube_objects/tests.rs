@@ -509,3 +509,32 @@ fn a_recipe_outside_the_scope_begins_no_protection_and_ends_none() {
     o.plan_kube_objects();
     assert!(o.kube_objects.plan.unwrap().is_ok());
 }
+
+#[test]
+fn a_drpc_beside_the_operator_keeps_the_reach_of_the_recipe_that_it_has_captured_with_and_gains_none()
+ {
+    let mut world = World::new(recipe("any-error"));
+    world.o.vrg.metadata.namespace = Some("ramen-system".into());
+    // Without its DRPC's namespace it has no limits, as under an earlier release.
+    world.after(0);
+    let key = farshore_ramen_api::meta::annotations::DRPC_NAMESPACE;
+    world.o.vrg.metadata.annotations = Some([(key.into(), "team".into())].into());
+    let (_, stored) = world.o.captured_recipe_key().unwrap();
+    assert!(stored.ends_with("/1/recipe.json"), "{stored}");
+    world.o.kube_objects.captured_recipe = Some(recipe("any-error"));
+    assert!(world.after(300).contains("db/lock"));
+
+    let mut widened = recipe("any-error");
+    widened["spec"]["hooks"][0]["namespace"] = json!("payroll");
+    world.o.kube_objects.recipe = Seen::Present(widened.clone());
+    assert_eq!(world.after(300), "");
+
+    for on_target in [Seen::Absent, Seen::Present(widened)] {
+        let mut o = world.o.clone();
+        o.vrg.spec.action = serde_json::from_value(json!("Failover")).unwrap();
+        (o.vrg.status, o.kube_objects.recipe) = (None, on_target);
+        o.plan_kube_objects();
+        let plan = format!("{:?}", o.kube_objects.plan.unwrap().unwrap());
+        assert!(plan.contains("shop") && !plan.contains("payroll"), "{plan}");
+    }
+}

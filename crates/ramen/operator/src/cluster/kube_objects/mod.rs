@@ -106,6 +106,14 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> crate::Result<()>
     if let Some(recipe) = kept {
         o.kube_objects.recipe = Seen::Present(recipe);
     }
+    if let Some((profiles, key)) = o.captured_recipe_key() {
+        for profile in &profiles {
+            if let Ok(found) = json_file(cx, o, profile, &key).await {
+                o.kube_objects.captured_recipe = Some(found);
+                break;
+            }
+        }
+    }
     o.plan_kube_objects();
     let Some(owned) = o.owned() else {
         return Ok(());
