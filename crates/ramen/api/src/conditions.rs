@@ -39,6 +39,8 @@ pub const CANCELLED: &str = "Cancelled";
 pub const DATA_LOSS_ACCEPTED: &str = "DataLossAccepted";
 /// DRPC: True if the last failover went without PVCs that had no replica, else absent.
 pub const PVCS_LEFT_OUT: &str = "PVCsLeftOut";
+/// DRPC, primary VRG: True while the data of PVCs that were deleted or deselected is kept, else absent.
+pub const REMOVED_PVCS_KEPT: &str = "RemovedPVCsKept";
 /// DRPC, VRG: False while the resync of a former primary waits for a snapshot, True while such a snapshot exists, else absent.
 pub const UNREPLICATED_DATA_SAVED: &str = "UnreplicatedDataSaved";
 /// Reason of [`UNREPLICATED_DATA_SAVED`] when there is no snapshot, and the user can consent to a resync without one.

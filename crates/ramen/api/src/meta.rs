@@ -73,6 +73,8 @@ pub mod annotations {
     pub const ACCEPT_DATA_LOSS: &str = "ramendr.openshift.io/accept-data-loss";
     /// On a DRPC that is being deleted, naming a cluster: discard its copy although the other cluster cannot be read.
     pub const DISCARD_LAST_COPY: &str = "ramendr.openshift.io/discard-last-copy";
+    /// On a DRPC and its VRGs: the PVs, with commas between them, whose data may be discarded once their PVC has left.
+    pub const DISCARD_VOLUMES: &str = "ramendr.openshift.io/discard-volumes";
     /// "true" on a VolumeSnapshot of a former primary's volume: a pod has used the volume since.
     pub const OUTDATED: &str = "ramendr.openshift.io/outdated";
     /// On a secondary VRG: the PVs in `status.leftOutPVCs` of the primary, with commas between them.

@@ -82,6 +82,9 @@ pub struct Endpoint {
     /// In `rdInfo`: when it published its newest snapshot, ready or not. The replica was complete then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_transfer_time: Option<Time>,
+    /// In `rdSpec`: the epoch in which the primary reported the PVC. Within one, its PV does not change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<i64>,
 }
 
 /// The address of a destination.
@@ -119,6 +122,9 @@ pub struct VolSyncPvc {
     /// Its PV on the primary.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub volume_name: String,
+    /// Whether it has left the application. Its replica is kept, and receives nothing more until a relocation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub removed: bool,
     /// Its labels, without Ramen's.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,

@@ -1,10 +1,12 @@
 //! VolumeReplicationGroup: the volumes of one application on one cluster.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
+use farshore_common::meta::annotation;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, ObjectMeta, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::meta::annotations::DISCARD_VOLUMES;
 use super::policy::{PeerClass, PeerClasses};
 use super::{Action, Opaque, upstream_fields};
 
@@ -190,6 +192,44 @@ pub struct VolumeReplicationGroupStatus {
     /// Bytes transferred by the last syncs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_bytes: Option<i64>,
+    /// On a primary: the PVCs that were deleted or are no longer selected. Of those that were released, only the last.
+    #[serde(default, rename = "removedPVCs", skip_serializing_if = "Vec::is_empty")]
+    pub removed_pvcs: Vec<RemovedPvc>,
+}
+
+/// A PVC that has left the application.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct RemovedPvc {
+    /// The PVC, as `namespace/name`.
+    pub pvc: String,
+    /// What the annotation discard-volumes calls it: the name of its PV, or its own name if it has none.
+    pub volume: String,
+    /// Whether its data may be discarded. Otherwise it is kept on both clusters.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub released: bool,
+}
+
+impl RemovedPvc {
+    /// The entry of a PVC whose data is kept.
+    pub fn new(namespace: &str, name: &str, volume_name: &str) -> Self {
+        let volume = if volume_name.is_empty() {
+            name
+        } else {
+            volume_name
+        };
+        Self {
+            pvc: format!("{namespace}/{name}"),
+            volume: volume.into(),
+            released: false,
+        }
+    }
+
+    /// Whether a DRPC or VRG with this metadata consents to the loss of its data.
+    pub fn has_consent(&self, metadata: &ObjectMeta) -> bool {
+        let mut named = annotation(metadata, DISCARD_VOLUMES).split(',');
+        named.any(|it| it.trim() == self.volume)
+    }
 }
 
 /// PVCs that are replicated together.

@@ -144,7 +144,11 @@ fn repeated(o: &Observed, site: &Site, want: &DesiredState) -> Vec<(&'static str
             [annotations::NEEDS, annotations::INVENTORY].map(|key| (key, sent(key).to_owned())),
         ),
     };
-    let own = [annotations::IGNORE_NEEDS, ACCEPT];
+    let own = [
+        annotations::IGNORE_NEEDS,
+        annotations::DISCARD_VOLUMES,
+        ACCEPT,
+    ];
     all.extend(own.map(|key| (key, annotation(&o.drpc.metadata, key).to_owned())));
     all.extend(left_out::annotations(o, site, want));
     all.extend(volsync::annotations(o));

@@ -8,7 +8,7 @@ use farshore_ramen_api::policy::{PeerClass, PeerClasses};
 use jiff::Timestamp;
 
 use super::desired_vrg::is_metro;
-use super::{Observed, Site, namespaces, recoverable, syncing};
+use super::{Observed, Site, namespaces, recoverable, removed, syncing};
 use crate::{fence, lateness};
 
 pub(super) struct Gap {
@@ -31,7 +31,8 @@ pub(super) fn first(o: &Observed, home: &Site, standby: &Site, now: Timestamp) -
         let fact = format!("The application could not start on {}", standby.name);
         Problem::new(fact, cause)
     };
-    let problem = late(home, now)
+    let problem = removed::deleted_namespace(home)
+        .or_else(|| late(home, now))
         .or_else(|| Some(o.invalid("A namespace is not protected", namespaces::left_out(o)?)))
         .or_else(|| standby.retirement().map(unusable))
         .or_else(|| fenced(o, standby))

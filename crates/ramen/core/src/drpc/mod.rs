@@ -33,6 +33,7 @@ mod protected;
 mod recover;
 mod recoverable;
 mod relocate;
+mod removed;
 mod rollback;
 mod site;
 mod syncing;

@@ -21,8 +21,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::vrg_namespace::NO_PVCS;
 use super::{
-    Observed, Pass, Site, checks, converge, gaps, ignored, left_out, objects, recoverable, syncing,
-    unreplicated,
+    Observed, Pass, Site, checks, converge, gaps, ignored, left_out, objects, recoverable, removed,
+    syncing, unreplicated,
 };
 
 /// The conditions of a primary that must hold, and what each is about.
@@ -77,6 +77,11 @@ pub(super) fn report(pass: &mut Pass) {
         remember(pass, vrg);
         remember_new_pvcs(pass, home);
     }
+    if has_run_on(pass, &primary)
+        && let Some(known) = &mut pass.status.resource_conditions
+    {
+        removed::add_restorable(o, peer, &mut known.resource_meta.protectedpvcs);
+    }
     let broken = fault(o, home, peer).map(|problem| (Truth::False, "Error", problem.into()));
     let (truth, reason, message) =
         match broken.unwrap_or_else(|| verdict(pass, &primary, home, peer)) {
@@ -88,6 +93,7 @@ pub(super) fn report(pass: &mut Pass) {
     pass.report.set(PROTECTED, truth, reason, message);
     recoverable::report(pass, home, peer);
     left_out::report(pass, home, peer);
+    removed::report(pass, home, peer);
     unreplicated::report(pass, home, peer);
 }
 
@@ -126,6 +132,9 @@ pub(super) fn added(pass: &Pass) -> DrpcStatusExtension {
     if let Some(home) = home.filter(|it| it.view.present().is_some()) {
         let sources = home.volsync.iter().flat_map(|it| &it.sources);
         added.vol_sync_pvcs = sources.map(|it| it.pvc.name.clone()).collect();
+        if let Some((_, standby)) = o.pair(&home.name) {
+            removed::add_restorable(o, standby, &mut added.vol_sync_pvcs);
+        }
         added.newest_group_sync_time = match home.rbd_syncs[..] {
             [] => None,
             // An older CRD would drop the field, and it would be written at each look.
@@ -241,6 +250,13 @@ fn verdict(pass: &Pass, primary: &Primary, home: &Site, peer: &Site) -> Verdict 
         return progressing(format!("{own} is not primary"));
     }
     let has_pvcs = !status.protected_pvcs.is_empty();
+    if !has_pvcs && let Some(kept) = removed::notice(pass.o, home, peer) {
+        return (
+            Truth::False,
+            "Error",
+            format!("The application has no PVC left. {kept}"),
+        );
+    }
     if !has_pvcs && !pass.o.protects_kube_objects() {
         if let Some(said) = home
             .condition(RECOVERABLE)

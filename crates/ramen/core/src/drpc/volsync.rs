@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use serde_json::json;
 
 use super::site::DesiredState;
-use super::{Observed, Pass, Site, Step};
+use super::{Observed, Pass, Site, Step, removed};
 use crate::{epoch, stored};
 
 /// VolSync's source sleeps for this long between a transfer of files and the end of its sync.
@@ -100,7 +100,11 @@ pub(super) fn spec(o: &Observed, site: &Site, want: &DesiredState) -> Opaque {
             let reported = other.and_then(|standby| addresses(standby, want));
             spec.rs_spec = reported.unwrap_or(sent.rs_spec);
         } else {
-            let reported = other.and_then(|home| to_receive(home, want));
+            let present = sent.rd_spec.as_deref().unwrap_or_default();
+            let reported = other.and_then(|home| {
+                let all = to_receive(home, want)?;
+                Some(removed::with_kept_replicas(o, home, all, present))
+            });
             // An application without VolSync has no list, so that its VRG does not change.
             let is_involved = site.volsync.is_some() || sent.rd_spec.is_some();
             let reported = reported.filter(|all| is_involved || !all.is_empty());
@@ -127,6 +131,7 @@ fn addresses(standby: &Site, want: &DesiredState) -> Option<Vec<Endpoint>> {
         let mut pvc = VolSyncPvc::default();
         pvc.namespace.clone_from(&destination.pvc.namespace);
         pvc.name.clone_from(&destination.pvc.name);
+        pvc.volume_name.clone_from(&destination.pvc.volume_name);
         pvc.protected_by_vol_sync = true;
         let mut entry = Endpoint::default();
         (entry.pvc, entry.rsync_tls) = (pvc, Some(destination.rsync_tls.clone()?));
@@ -144,7 +149,7 @@ fn to_receive(home: &Site, want: &DesiredState) -> Option<Vec<Endpoint>> {
         && annotation(&vrg.metadata, AWAITS_APPLICATION) != "true";
     let endpoint = |source: &Source| {
         let mut entry = Endpoint::default();
-        entry.pvc = source.pvc.clone();
+        (entry.pvc, entry.epoch) = (source.pvc.clone(), Some(want.epoch));
         entry
     };
     is_running.then(|| sources(home).iter().map(endpoint).collect())

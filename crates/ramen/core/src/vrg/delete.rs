@@ -15,7 +15,7 @@ use super::pvc::{self, Volume};
 use super::replication::{self, ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
-use super::{POLL, Pass, Step, global, left_out, snapshot_source, upload, volsync};
+use super::{POLL, Pass, Step, global, left_out, removed, snapshot_source, upload, volsync};
 use crate::kinds::VGR_CONTENT;
 use crate::stored::Pvc;
 use crate::{Write, epoch, stored};
@@ -29,7 +29,8 @@ pub(super) fn run(pass: &mut Pass) {
     let within_timeout =
         since.is_some_and(|since| pass.report.now.duration_since(since.0) < DELETION_TIMEOUT);
     let released = release(pass, within_timeout);
-    let left = released && forget(pass, within_timeout) && leave_group(pass);
+    let left = released
+        && (o.is_own_namespace_deleted() || (forget(pass, within_timeout) && leave_group(pass)));
     if left {
         tidy(pass);
         pass.steps.push(Step::RemoveFinalizer);
@@ -73,6 +74,7 @@ fn release(pass: &mut Pass, within_timeout: bool) -> bool {
                 left_out::release(pass, claim);
                 "PVC is being released".into()
             }
+            _ if o.is_in_deleted_namespace(claim) => removed::release_with_namespace(pass, claim),
             _ => {
                 // GitOps deletes the PVC of a cluster that the application leaves, and this may be the only copy of some writes.
                 let volume = if o.is_home() && upload::superseded(o).is_none() {

@@ -22,10 +22,12 @@ pub mod kube_objects;
 mod left_out;
 mod localize;
 pub mod needs;
+mod outsiders;
 mod primary;
 mod pvc;
 mod rbd_syncs;
 pub mod relocation;
+mod removed;
 mod replication;
 mod restore;
 mod secondary;
@@ -63,6 +65,7 @@ use farshore_ramen_api::{Action, VolumeReplicationGroup};
 pub use global::{Sibling, users};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
+pub use outsiders::Outsider;
 use serde_json::Value;
 
 use super::peer_classes::Classes;
@@ -111,6 +114,8 @@ pub struct Observed {
     pub group_users: Vec<String>,
     /// What [`relocation::bystanders`] finds, before a relocation stops the application and before it demotes the shared VGR.
     pub bystanders: Vec<String>,
+    /// The other volumes on its group's storage, if [`Self::reads_outsiders`]. Their pods are among [`Self::pods`].
+    pub outsiders: Option<Vec<Outsider>>,
     /// The StatefulSets in [`Self::stateful_set_namespaces`], unless the operator may not list them.
     pub stateful_sets: Option<Vec<relocation::StatefulSet>>,
     /// Whether the hub says that its DRPC leaves the group.
@@ -127,6 +132,8 @@ pub struct Observed {
     pub volsync: volsync::Objects,
     /// The snapshots of its unreplicated data in [`Self::unreplicated_namespaces`].
     pub unreplicated: Vec<Snapshot>,
+    /// Those of [`Self::namespaces_to_check`] that are being deleted.
+    pub deleted_namespaces: BTreeSet<String>,
 }
 
 /// How much of the stores a decision needs.
@@ -199,6 +206,7 @@ impl Observed {
             siblings: Arc::default(),
             group_users: Vec::new(),
             bystanders: Vec::new(),
+            outsiders: None,
             stateful_sets: None,
             leaving: false,
             last_error: None,
@@ -206,6 +214,7 @@ impl Observed {
             needs: Default::default(),
             inventory: Default::default(),
             unreplicated: Vec::new(),
+            deleted_namespaces: BTreeSet::new(),
         }
     }
 

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::Problem;
-use farshore_common::object::{
-    creation_time, has_finalizer, is_deleted, is_owned_by, label, name, namespace, path, phase,
-};
-use farshore_common::words::list_by;
+use farshore_common::object::{creation_time, has_finalizer, is_deleted, label, name, phase};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
 use farshore_ramen_api::meta::labels;
@@ -21,7 +18,7 @@ use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{
     Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, other_engine,
-    rbd_syncs, relocation, restore, upload, volsync,
+    rbd_syncs, relocation, removed, restore, upload, volsync,
 };
 use crate::Write;
 use crate::kinds::{VGR, VR};
@@ -82,9 +79,8 @@ fn replicate<'a>(
     rbd_syncs::update(pass);
     let (claims, leaving) = select(pass, foreign);
     // A failover would not restore a PVC outside the VRG's namespaces, so it is not listed.
-    let (claims, outside): (Vec<_>, Vec<_>) = claims
-        .into_iter()
-        .partition(|claim| o.namespaces().contains(&namespace(claim)));
+    let (claims, outside): (Vec<_>, Vec<_>) =
+        claims.into_iter().partition(|claim| !o.is_outside(claim));
     let (copied, claims): (Vec<_>, Vec<_>) = claims
         .into_iter()
         .partition(|claim| o.uses_volsync_for(claim));
@@ -225,35 +221,30 @@ fn promotion_hangs(pass: &mut Pass, unit: &ReplicationRef, claim: &Pvc) -> bool 
 /// The PVCs to protect, and those that leave protection. Sets NoClusterDataConflict.
 fn select<'a>(
     pass: &mut Pass<'a>,
-    (foreign, mut conflict): (Vec<&'a Pvc>, Option<Problem>),
+    (foreign, conflict): (Vec<&'a Pvc>, Option<Problem>),
 ) -> (Vec<&'a Pvc>, Vec<&'a Pvc>) {
     let o = pass.o;
+    // VolSync cannot work in a deleted namespace, which would wait for these PVCs forever. The hub keeps their replicas.
+    let (stranded, members): (Vec<&Pvc>, Vec<&Pvc>) = o.members().partition(|claim| {
+        o.holds(claim) && o.is_in_deleted_namespace(claim) && o.uses_volsync_for(claim)
+    });
+    for claim in stranded {
+        removed::retain(pass, claim);
+    }
     // After a failover, GitOps can remove the application from a cluster that returns before the hub demotes it.
     let is_moving = o.is_vacated() || upload::superseded(o).is_some();
-    let (mut stay, leave): (Vec<_>, Vec<_>) = o
-        .members()
+    let (mut stay, leave): (Vec<_>, Vec<_>) = members
+        .into_iter()
         .filter(|claim| !left_out::is_removed(o, claim))
         .filter(|claim| o.holds(claim) || !(is_deleted(claim) || foreign.contains(claim)))
         .partition(|claim| {
             (is_moving && !has_left(o, claim)) || (o.selects(claim) && !is_deleted(claim))
         });
-    // Kubernetes deletes a PVC with its pod only on request: an ephemeral volume, or `whenScaled: Delete` of a StatefulSet.
-    let (leave, mut kept): (Vec<&Pvc>, Vec<&Pvc>) = leave
+    let (leave, kept): (Vec<&Pvc>, Vec<&Pvc>) = leave
         .into_iter()
-        .partition(|claim| o.config.volume_unprotection_enabled || is_owned_by(*claim, "Pod"));
-    if !kept.is_empty() {
-        let names = list_by(&kept, path);
-        let fact = format!("PVC {names} is deleted or no longer selected, but stays protected");
-        let edit = format!(
-            "-n {} edit configmap ramen-dr-cluster-operator-config",
-            o.operator_namespace
-        );
-        let problem = Problem::new(fact, "volumeUnprotectionEnabled is off")
-            .advise("To release the PVC, enable that setting or delete the VRG")
-            .run(o.kubectl(&edit));
-        conflict = Some(problem);
-        stay.append(&mut kept);
-    }
+        .partition(|claim| removed::may_release(o, claim));
+    removed::report(pass, &kept, &leave);
+    stay.extend(kept);
     foreign::conflict(pass, "ClusterDataConflictPrimary", conflict);
     (stay, leave)
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::classify::ClassifiedPvc;
-use super::{Observed, Pass, pvc};
+use super::{Observed, Pass, pvc, removed};
 use crate::kinds::{Kind, VGR, VR};
 use crate::stored::Pvc;
 use crate::{Write, write};
@@ -202,6 +202,7 @@ pub(super) fn has_left(o: &Observed, claim: &Pvc) -> bool {
         && ReplicationRef::of_held(o, claim)
             .find(o)
             .is_none_or(is_deleted)
+        && removed::may_release(o, claim)
 }
 
 /// The replication group whose PVCs a VGR selects.

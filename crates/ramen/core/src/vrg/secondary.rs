@@ -10,7 +10,7 @@ use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     DESTINATION_INFO_AVAILABLE, FINAL_SYNC_PREPARED, FINAL_SYNC_RUNNING, GLOBAL_SECONDARY,
-    REPLICAS_MISSING, STANDBY_READY,
+    REMOVED_PVCS_KEPT, REPLICAS_MISSING, STANDBY_READY,
 };
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
@@ -20,8 +20,8 @@ use super::replication::{ReplicationRef, wants};
 use super::summary::{self, PvcState};
 use super::verdict::Verdict;
 use super::{
-    Observed, POLL, Pass, Step, ceph, cleanup, foreign, global, left_out, relocation, unreplicated,
-    volsync,
+    Observed, POLL, Pass, Step, ceph, cleanup, foreign, global, left_out, outsiders, relocation,
+    removed, unreplicated, volsync,
 };
 use crate::stored::Pvc;
 use crate::{Write, stored};
@@ -45,6 +45,8 @@ pub(super) fn run(pass: &mut Pass) {
     pass.status.final_sync_complete = false;
     pass.status.last_group_sync_bytes = None;
     pass.status.pvcgroups.clear();
+    pass.status.removed_pvcs.clear();
+    pass.report.remove(REMOVED_PVCS_KEPT);
 
     check_stores(pass);
     relocation::delete_stateful_set_claims(pass);
@@ -73,6 +75,15 @@ pub(super) fn run(pass: &mut Pass) {
             let verdict =
                 busy(o, claim).map_or_else(|| left_out::keep(pass, claim), Verdict::Waiting);
             lines.push(PvcState::held(pass, claim, verdict));
+            continue;
+        }
+        if stays_behind(o, unit, claims) {
+            let verdict = leave_behind(pass, unit, claims);
+            lines.extend(
+                claims
+                    .iter()
+                    .map(|it| PvcState::held(pass, it, verdict.clone())),
+            );
             continue;
         }
         let shared = shared.clone().filter(|_| unit.is_shared(o));
@@ -132,6 +143,27 @@ pub(super) fn run(pass: &mut Pass) {
     }
 }
 
+/// Whether a replication's PVCs are in a namespace that is no longer protected. The other cluster does not promote them.
+fn stays_behind(o: &Observed, unit: &ReplicationRef, claims: &[&Pvc]) -> bool {
+    !unit.is_shared(o)
+        && claims.iter().any(|claim| o.is_outside(claim))
+        && unit.find(o).is_none_or(|it| wants(it, Role::Primary))
+}
+
+/// Ends such a replication while its volumes are still primary, and then releases its PVCs.
+fn leave_behind(pass: &mut Pass, unit: &ReplicationRef, claims: &[&Pvc]) -> Verdict {
+    let Some(found) = unit.find(pass.o) else {
+        for claim in claims {
+            removed::retain(pass, claim);
+        }
+        return Verdict::Waiting("PVC is being released".into());
+    };
+    if !is_deleted(found) {
+        pass.write([Write::delete(unit.kind, found)]);
+    }
+    Verdict::Waiting(format!("{unit} is being deleted"))
+}
+
 /// Without GitOps, this is how the hub learns that the application is down.
 fn report_final_sync(pass: &mut Pass, held: &[&Pvc], is_sending: bool) {
     let o = pass.o;
@@ -171,7 +203,8 @@ fn check_stores(pass: &mut Pass) {
 fn busy(o: &Observed, claim: &Pvc) -> Option<String> {
     global::user(claim, &o.pods, &o.attachments).or_else(|| {
         // While it is there, a new pod could use it. After a failover what that writes is lost anyway.
-        let must_go = o.holds(claim) && o.vrg.spec.action != Some(Action::Failover);
+        let must_go =
+            o.holds(claim) && !o.is_outside(claim) && o.vrg.spec.action != Some(Action::Failover);
         (must_go && !is_deleted(claim))
             .then(|| "unable to transition to Secondary as PVC is not deleted".into())
     })
@@ -263,10 +296,7 @@ fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Pvc]) -> Ve
         return Verdict::Synced;
     };
     match agreed.and(own).and_then(|()| global::unused(o)) {
-        Ok(()) => pass.steps.extend(
-            unit.request_role(found, Role::Secondary, global::resyncs(o))
-                .map(Step::WriteShared),
-        ),
+        Ok(()) => request_demotion(pass, unit, found),
         Err(why) if !wants(found, Role::Secondary) => {
             let why = format!("{unit} stays primary because {why}");
             // Nothing stops those pods, so the relocation must roll back.
@@ -278,4 +308,15 @@ fn demote_shared(pass: &mut Pass, unit: &ReplicationRef, foreign: &[&Pvc]) -> Ve
         Err(_) => {}
     }
     unit.verdict(o, found, Role::Secondary)
+}
+
+fn request_demotion(pass: &mut Pass, unit: &ReplicationRef, found: &Value) {
+    let resyncs = global::resyncs(pass.o);
+    if let Some(write) = unit.request_role(found, Role::Secondary, resyncs)
+        && (!resyncs
+            || unreplicated::has_nothing_to_save(pass.o, unit, found)
+            || outsiders::save(pass, found))
+    {
+        pass.steps.push(Step::WriteShared(write));
+    }
 }

@@ -35,6 +35,8 @@ pub(super) const WAITING: &str =
 /// A PVC whose resync waits.
 pub(super) struct Unsaved {
     pub claim: Pvc,
+    /// False if `claim` only stands in for a PV of that name.
+    pub has_pvc: bool,
     /// A clause that says why it has no snapshot.
     pub cause: String,
     /// Whether every healthy resync waits for this.
@@ -50,7 +52,7 @@ impl Observed {
             && !self.is_deleted()
             && self.vrg.spec.async_.is_some()
             && self.vrg.spec.action != Some(Action::Relocate)
-            && has_volumes
+            && (has_volumes || self.outsiders.is_some())
     }
 
     /// Whether its snapshots could let a resync begin. A cache of them is not enough then.
@@ -60,13 +62,19 @@ impl Observed {
             && !self.replications.iter().all(has_begun_resync)
     }
 
-    /// The namespaces in which the snapshots of [`Self::unreplicated_selector`] must be read.
+    /// The namespaces in which the snapshots of [`Self::unreplicated_selector`] must be read. An empty one is all.
     pub fn unreplicated_namespaces(&self) -> BTreeSet<String> {
         let is_due = self.may_resync()
             || self.vrg.condition(UNREPLICATED_DATA_SAVED).is_some()
             || self.snapshot_sources().next().is_some();
         if !is_due {
             return BTreeSet::new();
+        }
+        // A global group's other volumes may be anywhere.
+        let has_outsiders = self.outsiders.as_ref().is_some_and(|all| !all.is_empty());
+        let has_saved = self.vrg.condition(UNREPLICATED_DATA_SAVED).is_some();
+        if self.global().is_some() && (has_outsiders || has_saved) {
+            return BTreeSet::from([String::new()]);
         }
         let of_claims = self.claims.iter().map(namespace);
         (of_claims.chain(self.namespaces()).map(Into::into)).collect()
@@ -79,7 +87,7 @@ impl Observed {
     }
 }
 
-fn has_begun_resync(replication: &Value) -> bool {
+pub(super) fn has_begun_resync(replication: &Value) -> bool {
     wants(replication, Role::Secondary) && replication["spec"]["autoResync"] == true
 }
 
@@ -94,10 +102,15 @@ pub(super) fn may_overwrite(o: &Observed, claim: &Pvc, snapshot: Option<&Snapsho
     may_discard(&discard).is_ok()
 }
 
+/// Whether a replication's volumes have no writes that a resync would still overwrite.
+pub(super) fn has_nothing_to_save(o: &Observed, unit: &ReplicationRef, found: &Value) -> bool {
+    has_begun_resync(found) || unit.verdict(o, found, Role::Secondary).is_protected()
+}
+
 /// Saves the volumes of a replication that is about to be resynced. Returns whether it may be.
 pub(super) fn save(pass: &mut Pass, unit: &ReplicationRef, found: &Value, claims: &[&Pvc]) -> bool {
     let o = pass.o;
-    if has_begun_resync(found) || unit.verdict(o, found, Role::Secondary).is_protected() {
+    if has_nothing_to_save(o, unit, found) {
         return true;
     }
     let mut claims = claims.to_vec();
@@ -112,7 +125,7 @@ pub(super) fn save(pass: &mut Pass, unit: &ReplicationRef, found: &Value, claims
     is_saved
 }
 
-fn save_claim(pass: &mut Pass, replication: &Value, claim: &Pvc) -> bool {
+pub(super) fn save_claim(pass: &mut Pass, replication: &Value, claim: &Pvc) -> bool {
     let o = pass.o;
     let prefix = name_prefix(o, replication, claim);
     let is_of_claim =
@@ -143,6 +156,7 @@ fn save_claim(pass: &mut Pass, replication: &Value, claim: &Pvc) -> bool {
     };
     pass.unsaved.push(Unsaved {
         claim: claim.clone(),
+        has_pvc: true,
         cause,
         is_passing,
     });
@@ -244,13 +258,27 @@ fn report_wait(pass: &mut Pass, unsaved: &Unsaved) {
     let waiting = waiting.filter(|it| it.status == "False");
     let since = waiting.map(|it| it.last_transition_time.0);
     if unsaved.is_passing && !pass.has_lasted(since, SNAPSHOT_TIMEOUT) {
-        let fact = format!("Saving PVC {} before its resync", path(&unsaved.claim));
+        let fact = match unsaved.has_pvc {
+            true => format!("Saving PVC {} before its resync", path(&unsaved.claim)),
+            false => format!("Saving PV {} before its resync", name(&unsaved.claim)),
+        };
         let message = Problem::new(fact, &*unsaved.cause);
         return (pass.report).set(UNREPLICATED_DATA_SAVED, false, "Progressing", message);
     }
     let fact = format!("The resync waits for a snapshot, because {}", unsaved.cause);
     let cluster = meta::annotation(&o.vrg.metadata, annotations::DESTINATION);
-    let message = Refusal::WasPrimary.problem(fact, cluster, &unsaved.claim);
+    let message = if unsaved.has_pvc {
+        Refusal::WasPrimary.problem(fact, cluster, &unsaved.claim)
+    } else {
+        let (volume, id) = (name(&unsaved.claim), uid(&unsaved.claim));
+        let consent = format!("annotate --overwrite pv {volume} {}={id}", mark::OVERWRITE);
+        Problem::new(
+            fact,
+            format!("the retained PV {volume} is on the group's storage"),
+        )
+        .advise("The following command lets Farshore erase all data in that PV")
+        .run(o.kubectl(&consent))
+    };
     pass.report
         .set(UNREPLICATED_DATA_SAVED, false, CONSENT_NEEDED, message);
 }

@@ -199,7 +199,7 @@ impl ReplicationRef {
             .find(o)
             .filter(|found| self.kind == VGR && found["spec"]["external"] != true)?;
         let mut listed = items(&group["status"]["persistentVolumeClaimsRefList"]);
-        // NoClusterDataConflict names one that is no longer selected.
+        // One that is no longer selected leaves the group.
         if !o.selects(claim) || listed.any(|entry| entry["name"] == name(claim)) {
             return None;
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use farshore_common::CauseKind;
 use farshore_common::meta::path;
 use farshore_common::object::{self, namespace};
 use farshore_common::projection::Pod;
@@ -53,6 +54,7 @@ pub(super) async fn vrg(
             o.claims.extend(claims.list(&owned).await?);
         }
     }
+    o.deleted_namespaces = deleted(frame, o.namespaces_to_check()).await?;
     if o.is_primary() && !o.is_deleted() {
         o.classes = config::replication_classes(&frame.cached()).await?;
         if o.lacks_peer_class() {
@@ -109,9 +111,44 @@ pub(super) async fn vrg(
     } else if !o.is_primary() && o.members().next().is_some() {
         users(frame, &mut o).await?;
     }
+    if o.reads_outsiders() {
+        Box::pin(outsiders(frame, &mut o)).await?;
+    }
     Box::pin(unreplicated(frame, &mut o)).await?;
     Box::pin(super::relocation::observe(frame, &mut o)).await?;
     Ok(o)
+}
+
+/// Those of these namespaces that are being deleted.
+async fn deleted(frame: &Frame, names: BTreeSet<String>) -> Result<BTreeSet<String>> {
+    let (frame, mut deleted) = (frame.unwatched(), BTreeSet::new());
+    for name in names {
+        match frame.local::<Value>(kinds::NAMESPACE, "").get(&name).await {
+            Ok(found) if found.as_ref().is_some_and(object::is_deleted) => {
+                deleted.insert(name);
+            }
+            Ok(_) => {}
+            // The roles of early releases lack this permission.
+            Err(error) if error.0.kind == CauseKind::Forbidden => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(deleted)
+}
+
+/// Reads the volumes on a global group's storage that no member protects, and their pods.
+async fn outsiders(frame: &Frame, o: &mut Observed) -> Result<()> {
+    let frame = frame.unwatched();
+    let classes = frame.local::<Value>(kinds::STORAGE_CLASS, "");
+    let claims = frame.local::<Pvc>(kinds::PERSISTENT_VOLUME_CLAIM, "");
+    let volumes = frame.local::<Pv>(kinds::PERSISTENT_VOLUME, "");
+    let (classes, claims) = (classes.list("").await?, claims.list("").await?);
+    o.find_outsiders(&classes, &claims, &volumes.list("").await?);
+    let with_pvc = o.outsiders.iter().flatten().filter(|it| it.has_pvc);
+    for within in BTreeSet::from_iter(with_pvc.map(|it| namespace(&it.claim).to_owned())) {
+        o.pods.extend(mounting_pods(&frame, &within).await?);
+    }
+    Ok(())
 }
 
 /// Reads the snapshots of a former primary's volumes, and the classes for new ones.

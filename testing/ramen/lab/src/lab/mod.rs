@@ -56,7 +56,7 @@ impl Default for Options {
             transport: Transport::default(),
             operators: true,
             metro: false,
-            volume_unprotection: true,
+            volume_unprotection: false,
             velero: false,
         }
     }

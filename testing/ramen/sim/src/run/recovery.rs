@@ -126,11 +126,14 @@ impl RamenRun {
     }
 
     pub(super) fn waits_for_bystanders(&self) -> bool {
-        let names_one = |drpc: &Value| message(drpc, "Available").contains(BYSTANDER);
+        let names_one = |drpc: &Value| {
+            let mut waits = ["Available", "UnreplicatedDataSaved"].into_iter();
+            waits.any(|it| message(drpc, it).contains(BYSTANDER))
+        };
         (0..self.apps.len()).any(|n| self.look("hub", DRPC, n, names_one))
     }
 
-    /// Stops the unprotected applications if a relocation waits for one, and returns whether it does.
+    /// Stops the unprotected applications if a relocation or a resync waits for one, and returns whether it does.
     pub(super) async fn stop_bystanders(&self) -> Result<bool, Broken> {
         if !self.waits_for_bystanders() {
             return Ok(false);

@@ -151,3 +151,41 @@ fn a_pvc_that_has_synced_and_lacks_a_snapshot_is_not_said_to_wait_for_its_first_
         env.assert_says(SYNCING, "True", syncing);
     }
 }
+
+#[test]
+fn a_replica_outlasts_its_pvc_until_the_primary_releases_it_or_a_consent_names_it() {
+    let kept = farshore_ramen_api::conditions::REMOVED_PVCS_KEPT;
+    for (successor, is_consent) in [
+        (None, true),
+        (None, false),
+        (Some("pv-2"), true),
+        (Some("pv-2"), false),
+    ] {
+        let mut env = replicating(Some(6));
+        let send = |env: &mut DrpcEnv, volume: Option<&str>| {
+            let source = |it| of(json!({"protectedPVC": {"name": "data", "volumeName": it}}));
+            env.site("east").volsync.as_mut().unwrap().sources = Vec::from_iter(volume.map(source));
+        };
+        let received = |env: &mut DrpcEnv| {
+            sent(env, "west")["spec"]["volSync"]["rdSpec"][0]["protectedPVC"]["volumeName"].clone()
+        };
+        send(&mut env, Some("pv-1"));
+        env.run();
+        send(&mut env, successor);
+        env.annotate(annotations::DISCARD_VOLUMES, "pv-0");
+        env.run();
+        assert_eq!(received(&mut env), "pv-1");
+        env.assert_says(kept, "True", "discard-volumes=pv-1");
+
+        if is_consent {
+            env.annotate(annotations::DISCARD_VOLUMES, "pv-1");
+            env.run();
+            assert_eq!(env.says(kept), "");
+        } else {
+            let released = json!({"pvc": "/data", "volume": "pv-1", "released": true});
+            env.shown("east").removed_pvcs = vec![of(released)];
+            env.step();
+        }
+        assert_eq!(received(&mut env), json!(successor));
+    }
+}

@@ -74,7 +74,10 @@ pub(in crate::vrg) fn release(pass: &mut Pass) -> bool {
         return false;
     }
     // In the middle of a move, the captures are the only way back to the resources.
-    let owns_captures = o.is_home() && !o.is_recovering() && upload::superseded(o).is_none();
+    let owns_captures = o.is_home()
+        && !o.is_recovering()
+        && upload::superseded(o).is_none()
+        && !o.is_own_namespace_deleted();
     let stores = o
         .stores
         .iter()

@@ -47,6 +47,7 @@ fn member(role: Role, action: Option<Action>) -> Observed {
         "ramen-system",
         RamenConfig::default(),
     );
+    o.outsiders = Some(Vec::new());
     let ids =
         json!({labels::STORAGE_ID: "a", labels::GROUP_REPLICATION_ID: "g", labels::OFFLOADED: ""});
     o.classes.storage =

@@ -309,15 +309,39 @@ fn what_ramendr_has_marked_is_adopted_unchanged_and_released_completely() {
 }
 
 #[test]
-fn a_pvc_in_a_removed_namespace_leaves_only_where_that_is_switched_on() {
+fn a_pvc_in_a_removed_namespace_leaves_only_by_consent_and_holds_up_no_relocation() {
     let mut o = running(false);
     o.config.ramen_ops_namespace = "ns".into();
     o.vrg.spec.protected_namespaces = vec!["other".into()];
     let decision = decide(&o, now());
-    assert_says(&decision, NO_CLUSTER_DATA_CONFLICT, "False", &["ns/data"]);
+    let kept = farshore_ramen_api::conditions::REMOVED_PVCS_KEPT;
+    assert_says(&decision, kept, "True", &["ns/data", "discard-volumes=pv"]);
+    assert_says(&decision, NO_CLUSTER_DATA_CONFLICT, "True", &[]);
     assert!(decision.status.protected_pvcs.is_empty() && !touches(&decision, "data"));
+
+    for (named, is_released) in [("pv-2", false), ("pv-2, pv", true)] {
+        let mut o = o.clone();
+        let marks = o.vrg.metadata.annotations.get_or_insert_default();
+        marks.insert(annotations::DISCARD_VOLUMES.into(), named.into());
+        let decision = decide(&o, now());
+        assert_eq!(touches(&decision, "Delete"), is_released);
+        assert_eq!(decision.status.removed_pvcs[0].released, is_released);
+    }
+
+    let mut source = o.clone();
+    (source.vrg.spec.replication_state, source.vrg.spec.action) =
+        ("secondary".into(), Some(Action::Relocate));
+    assert!(touches(&decide(&source, now()), "Delete"));
+    source.replications.clear();
+    let decision = decide(&source, now());
+    let volume = written(&decision, kinds::PERSISTENT_VOLUME).unwrap();
+    assert_eq!(volume["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+    assert!(written(&decision, CLAIM).is_some());
+
     o.config.volume_unprotection_enabled = true;
     assert!(touches(&decide(&o, now()), "Delete"));
+    o.deleted_namespaces.insert("ns".into());
+    assert!(!touches(&decide(&o, now()), "Delete"));
 }
 
 #[test]

@@ -150,3 +150,77 @@ fn a_former_primary_that_is_deleted_retains_its_volumes() {
         );
     }
 }
+
+/// A former primary of a global group whose own PVC may be overwritten, on a cluster with these other PVCs and PVs.
+fn beside(claims: &[Value], volumes: &[Value]) -> Observed {
+    let [_, _, mut o] = returned();
+    consent(&mut o);
+    assert!(o.reads_outsiders());
+    let classes = o.classes.storage.clone();
+    let claims = [o.claims.clone(), typed_all(claims)].concat();
+    let volumes = [o.volumes.clone(), typed_all(volumes)].concat();
+    o.find_outsiders(&classes, &claims, &volumes);
+    o
+}
+
+fn typed_all<T: serde::de::DeserializeOwned>(all: &[Value]) -> Vec<T> {
+    all.iter().cloned().map(typed).collect()
+}
+
+fn stranger() -> (Value, Value) {
+    let claim = json!({
+        "metadata": {"namespace": "other", "name": "cache", "uid": "7"},
+        "spec": {"storageClassName": "sc", "volumeName": "pv-7"},
+    });
+    let volume = json!({"metadata": {"name": "pv-7", "uid": "8"}, "spec": {
+        "storageClassName": "sc", "persistentVolumeReclaimPolicy": "Retain",
+        "csi": {"driver": "csi", "volumeHandle": "here"}, "claimRef": {"namespace": "other", "name": "cache", "uid": "7"},
+    }});
+    (claim, volume)
+}
+
+#[test]
+fn the_resync_of_a_global_group_waits_for_each_volume_on_its_storage() {
+    let (claim, volume) = stranger();
+    for (claims, within, command) in [
+        (vec![claim], "other", format!("pvc cache {OVERWRITE}=7")),
+        (vec![], "ramen-system", format!("pv pv-7 {OVERWRITE}=8")),
+    ] {
+        let mut o = beside(&claims, std::slice::from_ref(&volume));
+        let mut without_class = o.clone();
+        without_class.classes.snapshot.clear();
+        let decision = decide(&without_class, now());
+        assert_says(&decision, SAVED, "False ConsentNeeded", &[&command]);
+
+        let snapshot = take_snapshot(&mut o);
+        assert_eq!(object::namespace(&snapshot), within);
+        make_ready(&mut o, snapshot);
+        assert!(resyncs(&o));
+
+        // Only the first member has read them.
+        let path = "a/first".into();
+        o.siblings = Arc::new(vec![Sibling {
+            path,
+            ..sibling(Role::Secondary)
+        }]);
+        assert!(!o.reads_outsiders() && !resyncs(&o));
+    }
+}
+
+#[test]
+fn an_unprotected_pvc_that_is_in_use_is_overwritten_only_by_consent() {
+    let (mut claim, volume) = stranger();
+    let volumes = json!([{"persistentVolumeClaim": {"claimName": "cache"}}]);
+    let pod =
+        json!({"metadata": {"namespace": "other", "name": "p"}, "spec": {"volumes": volumes}});
+    let used = |claim: &Value| {
+        let mut o = beside(std::slice::from_ref(claim), std::slice::from_ref(&volume));
+        o.pods.push(typed(pod.clone()));
+        o
+    };
+    let decision = decide(&used(&claim), now());
+    assert_says(&decision, SAVED, "False ConsentNeeded", &["pod other/p"]);
+    assert!(!resyncs(&used(&claim)));
+    claim["metadata"]["annotations"] = json!({OVERWRITE: "7"});
+    assert!(resyncs(&used(&claim)));
+}

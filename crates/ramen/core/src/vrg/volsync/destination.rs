@@ -19,7 +19,7 @@ use crate::stored::Pvc;
 use crate::vrg::pvc::{self, Volume};
 use crate::vrg::summary::PvcState;
 use crate::vrg::verdict::Verdict;
-use crate::vrg::{Observed, Pass, left_out};
+use crate::vrg::{Observed, Pass, left_out, removed};
 
 /// On a replica: the name that VolSync gives its next snapshot.
 const PENDING_SNAPSHOT: &str = "volsync.backube/snapname";
@@ -39,6 +39,15 @@ pub(in crate::vrg) fn receive(
     let o = pass.o;
     let (mut lines, mut sources, mut endpoints) = (Vec::new(), Vec::new(), Vec::new());
     for parts in o.volsync_pvcs() {
+        // No replica can take over the volume there.
+        let is_stranded = |it: &&Pvc| o.is_outside(it) || o.is_in_deleted_namespace(it);
+        if let Some(claim) = parts.claim.filter(is_stranded) {
+            movers::delete(pass, REPLICATION_SOURCE, parts.source);
+            removed::retain(pass, claim);
+            let verdict = Verdict::Waiting("PVC is being released".into());
+            lines.push(PvcState::copied(pass, &parts.pvc, verdict, None));
+            continue;
+        }
         let is_sending = sends_last_writes(o) && (parts.claim.is_some() || parts.sent().is_some());
         if !is_sending {
             movers::delete(pass, REPLICATION_SOURCE, parts.source);
@@ -70,6 +79,7 @@ pub(in crate::vrg) fn receive(
 fn former_source(parts: &Parts) -> Source {
     let mut entry = Source::default();
     entry.pvc = parts.pvc.clone();
+    entry.pvc.removed = parts.was_deleted();
     if let (None, Some(sent)) = (parts.claim, parts.sent()) {
         entry.pvc = sent.pvc.clone();
         if (parts.replica).is_some_and(|it| annotation(it, ORIGINAL_VOLUME).is_empty()) {
@@ -99,11 +109,7 @@ fn hand_over(pass: &mut Pass, parts: &Parts, claim: &Pvc, is_sending: bool) -> V
         return Verdict::Waiting("PVC is being released".into());
     }
     // A running sync needs the PVC until its end.
-    if is_sending
-        && !parts
-            .source
-            .is_some_and(|it| it.is_idle_after(STOP_SCHEDULE))
-    {
+    if is_sending && !movers::is_stopped(parts) {
         return Verdict::Failed(format!(
             "ReplicationSource {own} is missing or was changed; cancel the relocation"
         ));
@@ -146,13 +152,23 @@ fn hand_over(pass: &mut Pass, parts: &Parts, claim: &Pvc, is_sending: bool) -> V
 }
 
 fn final_sync(pass: &mut Pass, parts: &Parts) -> Verdict {
-    let own = parts.pvc.path();
+    let (own, replica) = (parts.pvc.path(), replica_name(&parts.pvc));
+    let sending = Verdict::Waiting(format!("ReplicationSource {own} sends the last writes"));
+    if parts.was_deleted() && parts.original().is_some() {
+        let trigger = json!({"manual": FINAL_SYNC});
+        match parts.snapshot_class() {
+            Ok(class) => movers::ensure_source(pass, parts, class, &replica, &trigger),
+            Err(why) => return Verdict::Failed(why),
+        }
+        if parts.source.is_none() {
+            return sending;
+        }
+    }
     let (Some(source), Some(_)) = (parts.source, parts.original()) else {
         return Verdict::Failed(format!(
             "ReplicationSource {own} or PVC {own}-vs-replica is missing; cancel the relocation"
         ));
     };
-    let replica = replica_name(&parts.pvc);
     let reads_replica = source.spec["sourcePVC"] == replica;
     if reads_replica && source.is_idle_after(FINAL_SYNC) {
         return Verdict::Synced;
@@ -165,7 +181,7 @@ fn final_sync(pass: &mut Pass, parts: &Parts) -> Verdict {
     }
     match source.failure() {
         Some(why) => Verdict::Failed(format!("ReplicationSource {own} reports \"{why}\"")),
-        None => Verdict::Waiting(format!("ReplicationSource {own} sends the last writes")),
+        None => sending,
     }
 }
 

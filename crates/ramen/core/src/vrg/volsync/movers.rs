@@ -49,12 +49,16 @@ fn service_name(parts: &Parts) -> String {
     format!("volsync-rsync-tls-dst-{}", mover_name(&parts.pvc))
 }
 
-/// Keeps the source as it should be, if the standby has told its address. `trigger` is its `spec.trigger`.
-pub(super) fn ensure_source(pass: &mut Pass, parts: &Parts, class: &str, trigger: &Value) {
+/// Keeps the source as it should be, if the standby has told its address. It reads the PVC `claim`.
+pub(super) fn ensure_source(
+    pass: &mut Pass,
+    parts: &Parts,
+    class: &str,
+    claim: &str,
+    trigger: &Value,
+) {
     let (o, pvc) = (pass.o, &parts.pvc);
-    let mut sent = o.volsync.spec.iter().flat_map(|it| &it.rs_spec);
-    let told = sent.find(|it| it.pvc.is(&pvc.namespace, &pvc.name));
-    let told = told.and_then(|it| Some(it.rsync_tls.as_ref()?.address.as_str()));
+    let told = (parts.peer()).and_then(|it| Some(it.rsync_tls.as_ref()?.address.as_str()));
     let known = (parts.source).map(|it| text(&it.spec["rsyncTLS"]["address"]));
     let Some(address) = told.or(known) else {
         return;
@@ -68,13 +72,21 @@ pub(super) fn ensure_source(pass: &mut Pass, parts: &Parts, class: &str, trigger
         ));
     }
     let mut spec =
-        json!({"sourcePVC": pvc.name, "trigger": trigger, "rsyncTLS": {"address": address}});
+        json!({"sourcePVC": claim, "trigger": trigger, "rsyncTLS": {"address": address}});
     // CephFS mounts a snapshot read-only at once, and copies all of it for any other access mode.
     let driver = (parts.storage_class()).map_or("", |it| text(&it["provisioner"]));
     if driver.ends_with("cephfs.csi.ceph.com") {
         spec["rsyncTLS"]["accessModes"] = json!(["ReadOnlyMany"]);
     }
     ensure(pass, parts, Side::Source, class, spec);
+}
+
+/// Whether a relocation's final sync would begin after every other.
+pub(super) fn is_stopped(parts: &Parts) -> bool {
+    match parts.source {
+        Some(source) => source.is_idle_after(STOP_SCHEDULE),
+        None => parts.was_deleted(),
+    }
 }
 
 /// Whether a destination is a [`Side::LockedDestination`].

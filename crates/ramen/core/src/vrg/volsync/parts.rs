@@ -113,7 +113,7 @@ impl Observed {
         )
     }
 
-    /// Whether the hub has taken a PVC off that list. It does so only once the primary has reported that it no longer sends it.
+    /// Whether the hub has taken a PVC off that list. It does so only once the primary has released it, or by consent.
     pub(super) fn is_replica_released(&self, pvc: &VolSyncPvc) -> bool {
         let listed = self
             .volsync
@@ -201,6 +201,18 @@ impl<'a> Parts<'a> {
     /// Its entry in `status.volSync.sources`.
     pub fn sent(&self) -> Option<&'a Source> {
         let mut all = sources(&self.o.added).iter();
+        all.find(|it| it.pvc.is(&self.pvc.namespace, &self.pvc.name))
+    }
+
+    /// Whether it was deleted before any relocation began. Kubernetes takes no snapshot of it, so it has no source until
+    /// the final sync, which reads its volume through the replica.
+    pub fn was_deleted(&self) -> bool {
+        self.sent().is_some_and(|it| it.pvc.removed)
+    }
+
+    /// Its entry in `spec.volSync.rsSpec`.
+    pub fn peer(&self) -> Option<&'a Endpoint> {
+        let mut all = self.o.volsync.spec.iter().flat_map(|it| &it.rs_spec);
         all.find(|it| it.pvc.is(&self.pvc.namespace, &self.pvc.name))
     }
 

@@ -29,7 +29,9 @@ impl Observed {
             }
         };
         let wanted = self.wanted_replicas().unwrap_or_default();
-        wanted.into_iter().map(of).collect()
+        let all = wanted.into_iter().map(of);
+        all.filter(|it| !(it.pvc.removed && it.ready.is_empty()))
+            .collect()
     }
 }
 

@@ -56,8 +56,8 @@ pub(in crate::vrg) fn restore(
             Outcome::Restored => restored += 1,
             Outcome::Coming(why) => coming.push(why),
             Outcome::Conflict(why) => conflicts.push(why),
-            // The application runs, and has deleted it.
-            Outcome::NoReplica if !o.awaits_application() => {}
+            // The application has deleted it, here or on the other cluster.
+            Outcome::NoReplica if !o.awaits_application() || parts.pvc.removed => {}
             Outcome::NoReplica => {
                 coming.push(format!("PVC {} has no snapshot", parts.pvc.path()));
                 let mut claim = manifest(&parts);
@@ -126,6 +126,7 @@ fn one(pass: &mut Pass, parts: &Parts) -> Outcome {
         (None, Some(_)) => Outcome::Conflict(format!(
             "PVC {own} exists, and was not created from its replica"
         )),
+        (None, None) if parts.pvc.removed => from_snapshot(pass, parts),
         (None, None) if o.vrg.spec.action == Some(Action::Relocate) && o.awaits_application() => {
             Outcome::Conflict(format!(
                 "PVC {own}-vs-replica is missing or has received nothing, so it lacks the last writes"
@@ -139,11 +140,13 @@ fn one(pass: &mut Pass, parts: &Parts) -> Outcome {
 fn complete_volume<'a>(parts: &Parts<'a>) -> Option<&'a Pv> {
     let o = parts.o;
     // The final sync of a relocation is the last transfer. A replica that was recreated since has no snapshot of its own.
+    // A removed PVC may have had no final sync, and its last transfer may have been interrupted.
     let has_final_sync = |replica: &&Pvc| {
         let is_received = |it: &&Snapshot| {
             snapshots::received(it).is_some() && creation_time(*it) >= creation_time(*replica)
         };
         o.vrg.spec.action == Some(Action::Relocate)
+            && !parts.pvc.removed
             && !is_deleted(*replica)
             && parts.snapshots.iter().any(is_received)
     };
@@ -179,9 +182,10 @@ fn take_volume(pass: &mut Pass, parts: &Parts, volume: &Pv, live: Option<&Pvc>) 
 }
 
 fn from_snapshot(pass: &mut Pass, parts: &Parts) -> Outcome {
+    let is_final = parts.pvc.removed && pass.o.vrg.spec.action == Some(Action::Relocate);
     let newest = parts.snapshots.last().filter(|it| !it.is_ready());
     if let Some(pending) = newest.filter(|it| it.error().is_none())
-        && !pass.has_lasted(creation_time(*pending), SNAPSHOT_TIMEOUT)
+        && (is_final || !pass.has_lasted(creation_time(*pending), SNAPSHOT_TIMEOUT))
     {
         return Outcome::Coming(format!("VolumeSnapshot {} is not ready", name(*pending)));
     }

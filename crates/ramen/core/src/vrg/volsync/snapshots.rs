@@ -129,6 +129,7 @@ pub(super) fn keep_original(pass: &mut Pass, parts: &Parts, replica: &Pvc, class
     if is_unreplicated {
         pass.unsaved.push(Unsaved {
             claim: replica.clone(),
+            has_pvc: true,
             cause: unreplicated::progress(&parts.pvc.namespace, &own, found),
             is_passing: true,
         });

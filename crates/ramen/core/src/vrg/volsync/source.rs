@@ -4,7 +4,7 @@ use farshore_common::Problem;
 use farshore_common::object::{annotation, creation_time, is_deleted, name, phase, text};
 use farshore_common::snapshot::SELECTED_NODE;
 use farshore_common::words::list;
-use farshore_ramen_api::conditions::FINAL_SYNC_PREPARED;
+use farshore_ramen_api::conditions::{FINAL_SYNC_PREPARED, REMOVED_PVCS_KEPT};
 use farshore_ramen_api::volsync::{CompletedSync, Source};
 use jiff::SignedDuration;
 use serde_json::json;
@@ -32,8 +32,17 @@ pub(in crate::vrg) fn send(
     let (mut lines, mut sources) = (Vec::new(), Vec::new());
     for claim in claims {
         let parts = Parts::new(o, parts::describe(claim));
-        let verdict = replicate(pass, &parts, claim, &hold);
         let mut entry = Source::default();
+        // While a pod still writes to it, it counts for the recovery point.
+        if is_deleted(*claim) && !pvc::is_in_use(claim) && (!o.is_vacated() || parts.was_deleted())
+        {
+            movers::delete(pass, REPLICATION_SOURCE, parts.source);
+            entry.pvc = parts.pvc;
+            entry.pvc.removed = true;
+            sources.push(entry);
+            continue;
+        }
+        let verdict = replicate(pass, &parts, claim, &hold);
         (entry.pvc, entry.syncs) = (parts.pvc.clone(), syncs(&parts));
         let duration = parts.source.map_or("", |it| &it.status.last_sync_duration);
         let last = entry.syncs.last().map(|sync| (sync, duration));
@@ -94,6 +103,14 @@ fn replicate(
     if let Err(verdict) = hold(pass, claim) {
         return verdict;
     }
+    let received = parts.peer().map_or("", |it| &it.pvc.volume_name);
+    if !["", pvc::volume_name(claim)].contains(&received) {
+        movers::delete(pass, REPLICATION_SOURCE, parts.source);
+        return Verdict::Degraded(format!(
+            "PVC {} was recreated, and a sync would overwrite the replica of its earlier PV {received} (see the DRPC's condition {REMOVED_PVCS_KEPT})",
+            parts.pvc.path()
+        ));
+    }
     if parts.source.is_some() && !is_sending_claim(parts) {
         // It has served a relocation that was cancelled.
         movers::delete(pass, REPLICATION_SOURCE, parts.source);
@@ -103,7 +120,7 @@ fn replicate(
         true => json!({"manual": STOP_SCHEDULE, "schedule": null}),
         false => json!({"manual": null, "schedule": schedule}),
     };
-    movers::ensure_source(pass, parts, class, &trigger);
+    movers::ensure_source(pass, parts, class, &parts.pvc.name, &trigger);
     match parts.source.and_then(|it| it.failure()) {
         Some(why) => Verdict::Degraded(format!(
             "ReplicationSource {} reports \"{why}\"",
@@ -175,10 +192,7 @@ pub(in crate::vrg) fn is_prepared(pass: &mut Pass) -> bool {
         return true;
     }
     let is_busy = |parts: &Parts| {
-        parts.claim.is_some()
-            && !parts
-                .source
-                .is_some_and(|it| it.is_idle_after(STOP_SCHEDULE))
+        parts.claim.is_some_and(|it| !o.is_outside(it)) && !movers::is_stopped(parts)
     };
     let busy = o.volsync_pvcs().into_iter().filter(is_busy);
     let busy = Vec::from_iter(busy.map(|it| it.pvc.path()));

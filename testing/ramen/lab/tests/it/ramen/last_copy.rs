@@ -3,18 +3,21 @@
 use std::slice::from_ref;
 
 use anyhow::{Context, Result};
+use farshore_lab::lab::namespace;
 use farshore_lab::objects::{name_of, text, uid_of};
 use farshore_lab::wait::eventually;
 use farshore_ramen_lab::classes::{self, GLOBAL, GROUP, SNAPSHOTS, SNAPSHOTS_LOCAL, VOLUME};
 use farshore_ramen_lab::{App, PV, PVC, SNAPSHOT, Transport, VRG};
 use serde_json::{Value, json};
 
+use super::owning::claim;
 use super::steps::*;
 use super::volsync::with_volsync;
 use super::{CheckedUser, pass};
 
 on_both_transports!(
-    a_deletion_that_meets_a_lost_site_keeps_the_copy_for_a_failover_in_virtual_time
+    a_deletion_that_meets_a_lost_site_keeps_the_copy_for_a_failover_in_virtual_time,
+    a_failover_after_the_deletion_of_the_namespace_brings_the_data_back_in_virtual_time
 );
 
 const SAVED: &str = "UnreplicatedDataSaved";
@@ -57,6 +60,109 @@ async fn a_deletion_that_meets_a_lost_site_keeps_the_copy_for_a_failover_in_virt
     pass(30).await;
     user.are_released(from_ref(&app), "west").await?;
     assert!(user.ramen.array.keeps(&start.origin, &start.acknowledged));
+    Ok(())
+}
+
+async fn a_failover_after_the_deletion_of_the_namespace_brings_the_data_back_in_virtual_time(
+    transport: Transport,
+) -> Result<()> {
+    let user = with_volsync(transport).await?;
+    let apps = [SNAPSHOTS, VOLUME, GROUP, GLOBAL].map(|class| App::of(class, class));
+    user.protect(&apps).await?;
+    let before = user.ramen.array.starts(0);
+    for app in &apps {
+        let old = user.claim("east", app).await?;
+        let namespaces = user.objects("east", "Namespace", "");
+        namespaces.delete(&app.namespace).await?;
+        let is_recreated = |new: &Value| uid(new) != uid(&old) && new["status"]["phase"] == "Bound";
+        let claims = user.objects("east", PVC, &app.namespace);
+        let new = user.until(claims, name_of(&old), is_recreated).await?;
+        // A mirrored volume is bound again. With VolSync, GitOps starts the application on an empty one.
+        let volume = text(&old["spec"]["volumeName"]);
+        assert_eq!(new["spec"]["volumeName"] == volume, app.name != SNAPSHOTS);
+        let volume = user.objects("east", PV, "").get(volume).await?;
+        assert_eq!(volume["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+    }
+    user.hears(&apps[0], "Protected", "False", &["was recreated"])
+        .await?;
+    user.hears(&apps[0], "RemovedPVCsKept", "True", &[]).await?;
+    // Long enough for a sync of the empty volume.
+    pass(360).await;
+    user.settled(&apps[1..], "Deployed").await?;
+
+    user.fail_over(&apps, "west").await?;
+    let after = user.ramen.array.starts(0);
+    for app in &apps {
+        let first = before.iter().find(|it| it.app == app.name).unwrap();
+        let last = after.iter().rfind(|it| it.app == app.name).unwrap();
+        assert!(last.site == "west" && last.found.count() > 0, "{last:?}");
+        assert_eq!(last.origin, first.origin);
+    }
+    user.settled(&apps, "FailedOver").await?;
+    // The oracle takes the empty volume for the application's, and a namespace that is being deleted admits no new object.
+    let broken = user.ramen.oracle.take_violations();
+    let is_expected = |how: &String| {
+        (how.contains(SNAPSHOTS) && how.contains("in place of its own"))
+            || (how.contains("-> east was forbidden") && how.ends_with("-ns/events"))
+            || how.starts_with("ramen-hub@hub -> east was forbidden to PATCH")
+    };
+    assert!(broken.iter().all(is_expected), "{broken:?}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_protected_namespace_that_is_deleted_goes_and_a_failover_restores_its_pvcs_in_virtual_time()
+-> Result<()> {
+    let user = with_volsync(Transport::Direct).await?;
+    let app = App {
+        namespace: "ramen-ops".into(),
+        ..App::of("shop", SNAPSHOTS)
+    };
+    let namespaces = user.objects("east", "Namespace", "");
+    namespaces
+        .create(json!({"metadata": {"name": "shop"}}))
+        .await?;
+    let claims = user.objects("east", PVC, "shop");
+    claims.create(claim("data", "shop", SNAPSHOTS)).await?;
+    let mut drpc = app.drpc();
+    drpc["spec"]["protectedNamespaces"] = json!(["shop"]);
+    drpc["spec"]["placementRef"] = json!({});
+    user.apply("hub", &namespace("ramen-ops")).await?;
+    user.apply("hub", &drpc).await?;
+    user.settled(from_ref(&app), "Deployed").await?;
+
+    let old = namespaces.get("shop").await?;
+    namespaces.delete("shop").await?;
+    user.until(namespaces, "shop", |new| uid(new) != uid(&old))
+        .await?;
+    user.hears(&app, "Protected", "False", &["no PVC left", "shop/data"])
+        .await?;
+    user.ask(&app, "Failover", "west").await?;
+    user.settled(from_ref(&app), "FailedOver").await?;
+    let restored = user.objects("west", PVC, "shop").get("data").await?;
+    assert_eq!(restored["spec"]["dataSource"]["kind"], SNAPSHOT);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_resync_of_a_global_group_saves_an_unprotected_pvc_on_its_storage_in_virtual_time()
+-> Result<()> {
+    let user = registered(Transport::Direct).await?;
+    let apps = ["one", "two", "stranger"].map(App::global);
+    let (members, stranger) = (&apps[..2], &apps[2]);
+    user.protect_group(members).await?;
+    user.deploy(stranger).await?;
+    user.lose_writes(members).await?;
+    user.hears(&apps[0], "Protected", "False", &["pod stranger-ns/"])
+        .await?;
+    user.scale(stranger, "east", 0).await?;
+    user.settled(members, "FailedOver").await?;
+    let saved = user.saved_snapshots(stranger).await?;
+    assert_eq!(saved.len(), 1);
+    let records = user.ramen.array.snapshot_records("east", uid_of(&saved[0]));
+    assert!(records.is_some_and(|it| it.count() > 0));
+    user.hears(&apps[0], SAVED, "True", &[name_of(&saved[0])])
+        .await?;
     Ok(())
 }
 

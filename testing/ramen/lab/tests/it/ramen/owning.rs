@@ -3,7 +3,7 @@
 use anyhow::Result;
 use farshore_lab::objects::{has_finalizer, name_of, text};
 use farshore_ramen_lab::classes::{GROUP, VOLUME};
-use farshore_ramen_lab::{App, NAMESPACE, PV, PVC, SITES, Transport, VGR, VR, VRG};
+use farshore_ramen_lab::{App, NAMESPACE, Options, PV, PVC, SITES, Transport, VGR, VR, VRG};
 use serde_json::{Value, json};
 
 use super::steps::*;
@@ -102,7 +102,12 @@ async fn two_groups_whose_names_are_cut_to_the_same_both_move_and_leave_nothing(
 
 #[tokio::test(start_paused = true)]
 async fn a_vrg_releases_what_its_spec_no_longer_names_and_quotes_a_failed_read() -> Result<()> {
-    let user = registered(Transport::Direct).await?;
+    let user = registered_with(Options {
+        transport: Transport::Direct,
+        volume_unprotection: true,
+        ..Options::default()
+    })
+    .await?;
     let app = App {
         namespace: "ramen-ops".into(),
         ..App::of("shop", VOLUME)

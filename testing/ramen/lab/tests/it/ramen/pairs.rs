@@ -327,6 +327,7 @@ async fn each_operation_during_each_other_ends_with_a_true_result_in_virtual_tim
     let options = Options {
         transport: Transport::Direct,
         velero: true,
+        volume_unprotection: true,
         ..Options::default()
     };
     let user = &production_lab(options).await?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::lab::namespace;
-use farshore_lab::objects::{annotation, has_finalizer, label, name_of};
+use farshore_lab::objects::{annotation, has_finalizer, label, name_of, text};
 use farshore_lab::scenario::engine;
 use farshore_ramen_lab::classes::VOLUME;
 use farshore_ramen_lab::{App, PVC, SITES, Transport, VRG};
@@ -71,6 +71,12 @@ async fn namespaces_are_copied_when_added_and_released_when_removed(
         .patch("stock", relabel)
         .await?;
     user.until(copies.clone(), "stock", |copy| label(copy, "team") == "b")
+        .await?;
+    user.hears(&app, "RemovedPVCsKept", "True", &["spare/data"])
+        .await?;
+    let kept = user.objects("east", PVC, "spare").get("data").await?;
+    let volume = text(&kept["spec"]["volumeName"]);
+    user.annotate(&app, "ramendr.openshift.io/discard-volumes", volume)
         .await?;
     let released = |claim: &Value| claim.is_object() && !has_finalizer(claim, PVC_FINALIZER);
     user.until(user.objects("east", PVC, "spare"), "data", released)
