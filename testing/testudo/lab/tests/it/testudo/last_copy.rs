@@ -80,6 +80,10 @@ async fn the_last_backup_is_a_point_of_the_next_instance_even_if_none_were_kept(
         json!([point["dataBackup"], point["resourceBackup"]]),
         json!(before)
     );
+    // Nothing has watched the standby meanwhile.
+    user.until(INSTANCE, "shop", |it| it["reason"] == "TargetInUse")
+        .await?;
+    user.operate("shop", "reprotect", json!({})).await?;
     user.in_state(INSTANCE, "shop", "Protected").await.map(drop)
 }
 

@@ -417,6 +417,16 @@ async fn a_database_that_its_operator_starts_on_the_standby_is_named_and_syncs_o
     )
     .await?;
     user.sync("ResourceSync", "dr-rs-shop").await?;
+    // What the database wrote there may be in no backup.
+    says(
+        &user.sync("DataSync", DATA).await?,
+        "TargetInUse",
+        "was last a primary",
+    );
+    let claims = user.objects("west", "PersistentVolumeClaim", "shop");
+    let uid = claims.get("pg").await?["metadata"]["uid"].take();
+    let consent = json!({"metadata": {"annotations": {"farshore.io/overwrite": uid}}});
+    claims.patch("pg", consent).await?;
     arrives(&user).await;
     user.in_state("DisasterInstance", "shop", "Protected")
         .await?;
