@@ -493,6 +493,13 @@ spec:
                       For each step, the value or hash of each of its fields, and of its workload's,
                       at that time.
                     type: object
+                  guestsSeen:
+                    description: >-
+                      The steps of ProtectionGroups whose guests all passed a readiness probe or
+                      connected their agent.
+                    items:
+                      type: string
+                    type: array
                   notTested:
                     description: The steps that it could not test.
                     items:

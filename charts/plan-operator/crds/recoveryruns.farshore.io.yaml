@@ -760,6 +760,9 @@ spec:
                       format: date-time
                       nullable: true
                       type: string
+                    guestsSeen:
+                      description: "In the test of a ProtectionGroup: whether every guest has passed a readiness probe or connected its agent."
+                      type: boolean
                     keptOff:
                       description: >-
                         Whether a workload of it is on the target and does not run, because its owner

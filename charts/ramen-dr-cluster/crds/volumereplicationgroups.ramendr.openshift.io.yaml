@@ -1523,6 +1523,24 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 nullable: true
                 type: array
+              removedPVCs:
+                description: "On a primary: the PVCs that were deleted or are no longer selected. Of those that were released, only the last."
+                items:
+                  description: A PVC that has left the application.
+                  properties:
+                    pvc:
+                      default: ""
+                      description: The PVC, as `namespace/name`.
+                      type: string
+                    released:
+                      description: Whether its data may be discarded. Otherwise it is kept on both clusters.
+                      type: boolean
+                    volume:
+                      default: ""
+                      description: "What the annotation discard-volumes calls it: the name of its PV, or its own name if it has none."
+                      type: string
+                  type: object
+                type: array
               restoredObjects:
                 description: "On a primary: the objects of the capture that it has restored."
                 items:
@@ -1640,6 +1658,11 @@ spec:
                             protectedByVolSync:
                               default: false
                               description: Always true.
+                              type: boolean
+                            removed:
+                              description: >-
+                                Whether it has left the application. Its replica is kept, and receives nothing
+                                more until a relocation.
                               type: boolean
                             resources:
                               description: Copied from the PVC's spec.

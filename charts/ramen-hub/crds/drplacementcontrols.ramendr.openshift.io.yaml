@@ -322,6 +322,11 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              awaitsApplicationSet:
+                description: >-
+                  Whether the hub has chosen the namespace of the VRGs, and an ApplicationSet may
+                  still name another.
+                type: boolean
               conditions:
                 description: "`Available`, `PeerReady` and `Protected`, in this order; `GlobalAction`, `ReadyToMove`, `Stalled` and `Unsupported` where they apply."
                 items:

@@ -24,6 +24,12 @@ spec:
     - name: drpcHere
       expression: >-
         authorizer.group('ramendr.openshift.io').resource('drplacementcontrols').namespace(has(request.namespace) ? request.namespace : '').check('create').allowed()
+    - name: movePlacementRules
+      expression: >-
+        authorizer.group('apps.open-cluster-management.io').resource('placementrules').namespace(has(request.namespace) ? request.namespace : '').check('update').allowed()
+    - name: movePlacements
+      expression: >-
+        authorizer.group('cluster.open-cluster-management.io').resource('placements').namespace(has(request.namespace) ? request.namespace : '').check('update').allowed()
     - name: planOperator
       expression: >-
         authorizer.group('farshore.io').resource('recoveryruns').subresource('status').check('update').allowed()
@@ -55,7 +61,7 @@ spec:
     - expression: >-
         request.resource.resource != 'drplacementcontrols'
         || (has(object.metadata) && has(object.metadata.annotations) && 'drplacementcontrol.ramendr.openshift.io/app-namespace' in object.metadata.annotations ? [object.metadata.annotations['drplacementcontrol.ramendr.openshift.io/app-namespace']] : []).all(v,
-        (oldObject != null && v in (has(oldObject.metadata) && has(oldObject.metadata.annotations) && 'drplacementcontrol.ramendr.openshift.io/app-namespace' in oldObject.metadata.annotations ? [oldObject.metadata.annotations['drplacementcontrol.ramendr.openshift.io/app-namespace']] : []))
+        (oldObject != null && v in (has(oldObject.metadata) && has(oldObject.metadata.annotations) && 'drplacementcontrol.ramendr.openshift.io/app-namespace' in oldObject.metadata.annotations ? [oldObject.metadata.annotations['drplacementcontrol.ramendr.openshift.io/app-namespace']] : []) && !(has(object.spec) && has(object.spec.kubeObjectProtection) && has(object.spec.kubeObjectProtection.recipeRef) && (!has(oldObject.spec.kubeObjectProtection) || object.spec.kubeObjectProtection != oldObject.spec.kubeObjectProtection)))
         || v == request.namespace || !v.matches('^[a-z0-9-]+$')
         || authorizer.group('ramendr.openshift.io').resource('drplacementcontrols').namespace(v).check('create').allowed()
         || variables.drpcAnywhere
@@ -63,6 +69,26 @@ spec:
       reason: Forbidden
       message: >-
         to set metadata.annotations[drplacementcontrol.ramendr.openshift.io/app-namespace], you need the verb create on drplacementcontrols in the namespace that it names, or the verb create on drplacementcontrols in namespace "{{ .Values.config.ramenOpsNamespace }}"
+    - expression: >-
+        request.resource.resource != 'drplacementcontrols'
+        || (has(object.metadata) && has(object.metadata.annotations) && 'ramendr.openshift.io/allow-tests' in object.metadata.annotations ? [object.metadata.annotations['ramendr.openshift.io/allow-tests']] : []).all(v,
+        (oldObject != null && v in (has(oldObject.metadata) && has(oldObject.metadata.annotations) && 'ramendr.openshift.io/allow-tests' in oldObject.metadata.annotations ? [oldObject.metadata.annotations['ramendr.openshift.io/allow-tests']] : []))
+        || v == request.namespace || !v.matches('^[a-z0-9-]+$')
+        || authorizer.group('ramendr.openshift.io').resource('drplacementcontrols').namespace(v).check('create').allowed()
+        || variables.drpcAnywhere)
+      reason: Forbidden
+      message: >-
+        to set metadata.annotations[ramendr.openshift.io/allow-tests], you need the verb create on drplacementcontrols in the namespace that it names, or the verb create on drplacementcontrols in namespace "{{ .Values.config.ramenOpsNamespace }}"
+    - expression: >-
+        request.resource.resource != 'drplacementcontrols'
+        || (has(object.spec) && has(object.spec.placementRef) && has(object.spec.placementRef.name) ? [object.spec.placementRef.name] : []).filter(v, [object].all(o, v != '' && !(has(o.metadata.annotations) && 'drplacementcontrol.ramendr.openshift.io/app-namespace' in o.metadata.annotations && o.metadata.annotations['drplacementcontrol.ramendr.openshift.io/app-namespace'] != ''))).all(v,
+        (oldObject != null && v in (has(oldObject.spec) && has(oldObject.spec.placementRef) && has(oldObject.spec.placementRef.name) ? [oldObject.spec.placementRef.name] : []).filter(v, [oldObject].all(o, v != '' && !(has(o.metadata.annotations) && 'drplacementcontrol.ramendr.openshift.io/app-namespace' in o.metadata.annotations && o.metadata.annotations['drplacementcontrol.ramendr.openshift.io/app-namespace'] != ''))))
+        || variables.movePlacements
+        || variables.movePlacementRules
+        || variables.drpcAnywhere)
+      reason: Forbidden
+      message: >-
+        to set spec.placementRef.name, you need the verb update on placements, or the verb update on placementrules, or the verb create on drplacementcontrols in namespace "{{ .Values.config.ramenOpsNamespace }}"
     - expression: >-
         request.resource.resource != 'drplacementcontrols'
         || (has(object.spec) && has(object.spec.protectedNamespaces) ? object.spec.protectedNamespaces : []).all(v,
@@ -100,13 +126,14 @@ spec:
     - expression: >-
         request.resource.resource != 'drplacementcontrols'
         || (has(object.status) && has(object.status.resourceConditions) && has(object.status.resourceConditions.resourceMeta) && has(object.status.resourceConditions.resourceMeta.namespace) ? [object.status.resourceConditions.resourceMeta.namespace] : []).all(v,
-        (oldObject != null && v in (has(oldObject.status) && has(oldObject.status.resourceConditions) && has(oldObject.status.resourceConditions.resourceMeta) && has(oldObject.status.resourceConditions.resourceMeta.namespace) ? [oldObject.status.resourceConditions.resourceMeta.namespace] : []))
+        (oldObject != null && v in (has(oldObject.status) && has(oldObject.status.resourceConditions) && has(oldObject.status.resourceConditions.resourceMeta) && has(oldObject.status.resourceConditions.resourceMeta.namespace) ? [oldObject.status.resourceConditions.resourceMeta.namespace] : []) && !(has(object.spec) && has(object.spec.kubeObjectProtection) && has(object.spec.kubeObjectProtection.recipeRef) && (!has(oldObject.spec.kubeObjectProtection) || object.spec.kubeObjectProtection != oldObject.spec.kubeObjectProtection)))
         || v == request.namespace || !v.matches('^[a-z0-9-]+$')
         || authorizer.group('ramendr.openshift.io').resource('drplacementcontrols').namespace(v).check('create').allowed()
+        || variables.drpcAnywhere
         || variables.ramenHub)
       reason: Forbidden
       message: >-
-        to set status.resourceConditions.resourceMeta.namespace, you need the verb create on drplacementcontrols in the namespace that it names
+        to set status.resourceConditions.resourceMeta.namespace, you need the verb create on drplacementcontrols in the namespace that it names, or the verb create on drplacementcontrols in namespace "{{ .Values.config.ramenOpsNamespace }}"
     - expression: >-
         request.resource.resource != 'drplacementcontrols'
         || (has(object.metadata) && has(object.metadata.annotations) && 'farshore.io/run' in object.metadata.annotations ? [object.metadata.annotations['farshore.io/run']] : []).all(v,

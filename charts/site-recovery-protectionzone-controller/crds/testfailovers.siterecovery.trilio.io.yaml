@@ -143,7 +143,7 @@ spec:
             nullable: true
             properties:
               conditions:
-                description: "Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended. Present only where they apply: GuestsReady, StateRestored, and `Hook.verify-N` for each hook that has started."
+                description: "Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended. Present only where they apply: GuestsReady, GuestsSeen, StateRestored, and `Hook.verify-N` for each hook that has started."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
