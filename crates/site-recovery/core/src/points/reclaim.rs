@@ -13,14 +13,14 @@ pub const FOR_POINTS: &str = "retain.siterecovery.trilio.io/points";
 /// The volume is between two claims.
 pub(super) const FOR_REBIND: &str = "retain.siterecovery.trilio.io/rebind";
 /// Annotation of a retained volume or VolumeSnapshotContent: the policy that it gets back.
-pub(super) const OWN_POLICY: &str = "siterecovery.trilio.io/own-policy";
+pub(crate) const OWN_POLICY: &str = "siterecovery.trilio.io/own-policy";
 
 /// The policy that an object would have if it were not retained.
 pub fn own_policy<'a>(of: &'a ObjectMeta, present: &'a str) -> &'a str {
     meta::entry(&of.annotations, OWN_POLICY).unwrap_or(present)
 }
 
-pub(super) fn policy_of(volume: &Volume) -> &str {
+pub(crate) fn policy_of(volume: &Volume) -> &str {
     own_policy(
         &volume.metadata,
         &volume.spec.persistent_volume_reclaim_policy,

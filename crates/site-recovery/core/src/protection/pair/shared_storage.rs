@@ -10,6 +10,7 @@ use farshore_common::{Problem, object, words};
 use farshore_site_recovery_api::conditions::request::SHARED_STORAGE;
 
 use super::health::{Degradation, Health};
+use crate::points::reclaim;
 use crate::protection::context::RequestContext;
 use crate::protection::{Decision, Step};
 
@@ -86,7 +87,8 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, health: &mut
 pub(crate) fn retain(ctx: &RequestContext, cluster: &str, pvc: &str) -> Option<Step> {
     peer_volume(ctx, cluster, pvc)?;
     let volume = ctx.side(cluster).volumes.get(pvc)?;
-    (volume.spec.persistent_volume_reclaim_policy != "Retain").then(|| Step::SetReclaimPolicy {
+    // A point retains a volume only until that point is deleted.
+    (reclaim::policy_of(volume) != "Retain").then(|| Step::SetReclaimPolicy {
         cluster: cluster.into(),
         volume: object::name(volume).into(),
         policy: "Retain",

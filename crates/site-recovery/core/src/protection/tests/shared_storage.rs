@@ -8,6 +8,7 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::{from_value, json};
 
 use super::world::{EAST, WEST, World, observed};
+use crate::points::reclaim;
 use crate::protection::{Step, decide};
 
 const ROOT: &str = "db01-root";
@@ -97,4 +98,17 @@ fn unprotecting_retains_the_volume_before_it_deletes_the_standbys_claim() {
     assert!(west.pvcs[ROOT].is_absent());
     let policy = &west.volumes[ROOT].spec.persistent_volume_reclaim_policy;
     assert_eq!(policy, "Retain");
+}
+
+#[test]
+fn a_volume_that_a_point_retains_stays_retained_after_that_point() {
+    let mut world = shared();
+    let volume = world.side(WEST).volumes.get_mut(ROOT).unwrap();
+    volume.spec.persistent_volume_reclaim_policy = "Retain".into();
+    volume.metadata.annotations = Some([(reclaim::OWN_POLICY.into(), "Delete".into())].into());
+    world.delete();
+    world.settle();
+    assert!(world.gone);
+    let volume = &world.seen.sides[WEST].volumes[ROOT];
+    assert_eq!(reclaim::policy_of(volume), "Retain");
 }

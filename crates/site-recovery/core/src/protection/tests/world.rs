@@ -20,6 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use crate::drbd::options::Options;
+use crate::points::reclaim::OWN_POLICY;
 use crate::protection::{Decision, Found, Namespace, Observed, Side, Step, decide};
 use crate::run_state::{self, Guest};
 use crate::surroundings::{Checks, Comparison};
@@ -306,7 +307,10 @@ impl World {
             } => {
                 let mut all = self.side(cluster).volumes.values_mut();
                 if let Some(found) = all.find(|it| it.metadata.name.as_ref() == Some(volume)) {
-                    found.spec.persistent_volume_reclaim_policy = (*policy).into();
+                    let notes = found.metadata.annotations.as_mut();
+                    let own = notes.and_then(|it| it.get_mut(OWN_POLICY));
+                    *own.unwrap_or(&mut found.spec.persistent_volume_reclaim_policy) =
+                        (*policy).into();
                 }
             }
             Step::Abandon { cluster } => {
