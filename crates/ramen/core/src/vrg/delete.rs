@@ -75,6 +75,11 @@ fn release(pass: &mut Pass, within_timeout: bool) -> bool {
                 "PVC is being released".into()
             }
             _ if o.is_in_deleted_namespace(claim) => removed::release_with_namespace(pass, claim),
+            // Its replica goes with the protection.
+            _ if o.is_home() && is_deleted(claim) && !removed::may_release(o, claim) => {
+                removed::retain_deleted(pass, claim);
+                "PVC is being released".into()
+            }
             _ => {
                 // GitOps deletes the PVC of a cluster that the application leaves, and this may be the only copy of some writes.
                 let volume = if o.is_home() && upload::superseded(o).is_none() {

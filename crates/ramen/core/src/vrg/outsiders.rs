@@ -14,6 +14,8 @@ use super::relocation::{is_member_of, is_on_storage_of};
 use super::replication::ReplicationRef;
 use super::unreplicated::{self, Unsaved};
 use super::{Observed, Pass, global, pvc};
+use crate::Write;
+use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use crate::stored::{Pv, Pvc};
 
 /// A volume on the storage of a global group that no member protects.
@@ -91,7 +93,7 @@ fn acts_for_group(o: &Observed) -> bool {
     global::others(o).all(|other| other.deleted || other.path > own)
 }
 
-/// Saves them. Returns whether this VRG may ask for the resync.
+/// Saves them. Returns whether this VRG may ask for the resync, which uses up their consents.
 pub(super) fn save(pass: &mut Pass, shared: &Value) -> bool {
     let o = pass.o;
     let (true, Some(all)) = (acts_for_group(o), &o.outsiders) else {
@@ -118,5 +120,18 @@ pub(super) fn save(pass: &mut Pass, shared: &Value) -> bool {
             unsaved.has_pvc = *has_pvc;
         }
     }
+    if is_saved {
+        // Before the request: they are not read after it, so a restart in between would leave a consent for every later resync.
+        let consenting = all.iter().filter(|it| mark::has_consent(&it.claim));
+        pass.write(consenting.filter_map(|it| remove_consent(o, it)));
+    }
     is_saved
+}
+
+fn remove_consent(o: &Observed, Outsider { claim, has_pvc }: &Outsider) -> Option<Write> {
+    let patch = json!({"metadata": {"annotations": {mark::OVERWRITE: null}}});
+    if *has_pvc {
+        return Some(Write::patch(PERSISTENT_VOLUME_CLAIM, claim, patch));
+    }
+    Some(Write::patch(PERSISTENT_VOLUME, o.volume(claim)?, patch))
 }

@@ -243,7 +243,11 @@ fn select<'a>(
     let (leave, kept): (Vec<&Pvc>, Vec<&Pvc>) = leave
         .into_iter()
         .partition(|claim| removed::may_release(o, claim));
-    removed::report(pass, &kept, &leave);
+    let mut listed = kept.clone();
+    if o.is_vacated() {
+        listed.extend(stay.iter().filter(|claim| removed::is_listed(pass, claim)));
+    }
+    removed::report(pass, &listed, &leave);
     stay.extend(kept);
     foreign::conflict(pass, "ClusterDataConflictPrimary", conflict);
     (stay, leave)

@@ -5,6 +5,7 @@ use farshore_common::meta;
 use farshore_common::object::{
     self, annotation, has_finalizer, is_deleted, items, label, matches, name, text,
 };
+use farshore_common::storage::mark;
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use serde_json::{Value, json};
 
@@ -151,7 +152,7 @@ pub(super) enum Volume {
     Kept,
 }
 
-/// Takes all marks from a PVC, also those that RamenDR has left.
+/// Takes all marks from a PVC, also those that RamenDR has left, and a consent that would serve the next resync too.
 pub(super) fn release(o: &Observed, claim: &Pvc, volume: Volume) -> Vec<Write> {
     let ours = [finalizers::PVC, finalizers::VOLSYNC_PVC];
     let others = object::finalizers(claim)
@@ -159,7 +160,7 @@ pub(super) fn release(o: &Observed, claim: &Pvc, volume: Volume) -> Vec<Write> {
         .filter(|f| !ours.contains(f));
     let unmarked = json!({"metadata": {
         "labels": {labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null, labels::CONSISTENCY_GROUP: null, labels::VGR_OWNER: null},
-        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null, annotations::STATEFUL_SET: null},
+        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null, annotations::STATEFUL_SET: null, mark::OVERWRITE: null},
         "finalizers": Vec::from_iter(others),
     }});
     let as_before = o.volume(claim).filter(|_| volume == Volume::AsBefore);

@@ -78,6 +78,12 @@ fn has_left_group(o: &Observed, claim: &Pvc) -> bool {
     !is_deleted(claim) && selector.is_ok_and(|selector| !object::matches(&selector, claim))
 }
 
+/// Whether `status.removedPVCs` has a PVC. During a relocation, only that tells it from those that go with the application.
+pub(super) fn is_listed(pass: &Pass, claim: &Pvc) -> bool {
+    let (own, mut all) = (entry(claim), pass.status.removed_pvcs.iter());
+    all.any(|it| it.pvc == own.pvc && it.volume == own.volume)
+}
+
 /// Sets `status.removedPVCs` and RemovedPVCsKept.
 pub(super) fn report(pass: &mut Pass, kept: &[&Pvc], released: &[&Pvc]) {
     let all = &mut pass.status.removed_pvcs;
@@ -107,11 +113,22 @@ pub(super) fn report(pass: &mut Pass, kept: &[&Pvc], released: &[&Pvc]) {
 
 /// Lets a PVC go whose namespace is deleted or no longer protected, and keeps its volume.
 pub(super) fn retain(pass: &mut Pass, claim: &Pvc) {
+    let own = path(claim);
+    let cause = format!("the namespace of PVC {own} was deleted or is no longer protected");
+    retain_because(pass, claim, &cause);
+}
+
+/// Lets a deleted PVC go that has no consent, for a VRG that is being deleted, and keeps its volume.
+pub(super) fn retain_deleted(pass: &mut Pass, claim: &Pvc) {
+    let cause = format!("PVC {} was deleted while it was protected", path(claim));
+    retain_because(pass, claim, &cause);
+}
+
+fn retain_because(pass: &mut Pass, claim: &Pvc, cause: &str) {
     let o = pass.o;
     let message = format!(
-        "PV {} is retained because the namespace of PVC {} was deleted or is no longer protected. Delete it when you no longer need its data.",
-        pvc::volume_name(claim),
-        path(claim)
+        "PV {} is retained because {cause}. Delete it when you no longer need its data.",
+        pvc::volume_name(claim)
     );
     pass.notes.push(Note::warning("VolumeRetained", message));
     pass.write(o.volume(claim).and_then(pvc::retain_for_good));

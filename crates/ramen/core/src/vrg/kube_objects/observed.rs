@@ -30,7 +30,7 @@ pub struct KubeObjects {
     /// The Recipe of [`Observed::recipe_to_read`].
     pub recipe: Seen<Value>,
     /// The Recipe at [`Observed::captured_recipe_key`], from the first store that has it.
-    pub captured_recipe: Option<Value>,
+    pub captured_recipe: Seen<Value>,
     /// The VRG's BackupStorageLocations in all namespaces. Absent without Velero's CRDs.
     pub locations: Seen<Vec<Value>>,
     /// Its Backups, likewise.
@@ -62,7 +62,7 @@ impl Default for KubeObjects {
             config: Config::default(),
             excluded: None,
             recipe: Seen::Absent,
-            captured_recipe: None,
+            captured_recipe: Seen::Absent,
             locations: Seen::Absent,
             backups: Vec::new(),
             restores: Vec::new(),
@@ -143,7 +143,7 @@ impl Observed {
     /// Makes the workflows, once the Recipe is read and before the PVCs are.
     pub fn plan_kube_objects(&mut self) {
         // An edit of the Recipe on this cluster must neither widen a restore nor block it.
-        if let Some(captured) = &self.kube_objects.captured_recipe
+        if let Seen::Present(captured) = &self.kube_objects.captured_recipe
             && (self.needs_recovery() || self.kube_objects.recipe.is_absent())
         {
             self.kube_objects.recipe = Seen::Present(captured.clone());
@@ -311,7 +311,7 @@ impl Observed {
         // A DRPC's annotation can put its VRG into any namespace, which must not lift the limits. Only the Recipe with which
         // an earlier release has captured keeps its reach: no user can write the stores, and admission guards the parameters.
         let k = &self.kube_objects;
-        let is_captured = (k.recipe.present().zip(k.captured_recipe.as_ref()))
+        let is_captured = (k.recipe.present().zip(k.captured_recipe.present()))
             .is_some_and(|(recipe, captured)| recipe["spec"] == captured["spec"]);
         let is_limited = self.is_beside_operator() && self.may_run_workflow() && !is_captured;
         Scope {

@@ -11,7 +11,7 @@ use farshore_ramen_api::kube_objects::KubeObjectProtection;
 use farshore_ramen_api::vrg::State;
 use jiff::SignedDuration;
 
-use super::super::{POLL, Pass, pvc, upload};
+use super::super::{POLL, Pass, pvc, removed, upload};
 use super::record::record;
 use super::runs::{proceed, start};
 use super::{CAPTURE_ERROR, RESTORED, Step, Unprotected, age, last_capture, unprotected, velero};
@@ -29,7 +29,9 @@ pub(super) fn run(
     copy_recipe(pass);
     let mut recovering = o.needs_recovery();
     // Resources that are half removed, or half restored, must not replace the last capture.
-    let removed = o.is_vacated() && (o.is_recovering() || o.members().any(is_deleted));
+    let has_lost_claim =
+        (o.members()).any(|claim| is_deleted(claim) && !removed::is_listed(pass, claim));
+    let removed = o.is_vacated() && (o.is_recovering() || has_lost_claim);
     let mut waiting = String::new();
     if let Some(run) = o.run() {
         let obsolete = match () {

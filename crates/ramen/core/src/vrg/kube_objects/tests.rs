@@ -322,6 +322,27 @@ fn a_relocation_waits_for_a_last_capture() {
 }
 
 #[test]
+fn a_pvc_that_was_deleted_before_a_relocation_does_not_cancel_its_last_capture() {
+    for (was_kept, expected) in [(true, "0/ db/lock db/unlock"), (false, "")] {
+        let mut world = World::new(recipe("any-error"));
+        world.after(0);
+        let metadata = json!({
+            "namespace": "shop", "name": "old", "deletionTimestamp": world.now,
+            "labels": vrg::pvc::owner_labels(&world.o), "finalizers": [farshore_ramen_api::meta::finalizers::PVC],
+        });
+        let claim = json!({"metadata": metadata, "spec": {"volumeName": "pv"}, "status": {"phase": "Bound"}});
+        world.o.claims = vec![typed(claim)];
+        world.o.volumes = vec![typed(json!({"metadata": {"name": "pv"}}))];
+        if was_kept {
+            world.reconcile();
+        }
+        world.o.vrg.spec.prepare_for_final_sync = true;
+        world.o.vrg.metadata.generation = Some(2);
+        assert_eq!(world.after(1), expected);
+    }
+}
+
+#[test]
 fn an_upgrade_turns_nothing_on_but_an_edit_or_the_annotation_does() {
     let changes: [fn(&mut VolumeReplicationGroup); 2] = [
         |vrg| vrg.metadata.annotations = Some([(ENABLE.into(), "true".into())].into()),
@@ -521,7 +542,7 @@ fn a_drpc_beside_the_operator_keeps_the_reach_of_the_recipe_that_it_has_captured
     world.o.vrg.metadata.annotations = Some([(key.into(), "team".into())].into());
     let (_, stored) = world.o.captured_recipe_key().unwrap();
     assert!(stored.ends_with("/1/recipe.json"), "{stored}");
-    world.o.kube_objects.captured_recipe = Some(recipe("any-error"));
+    world.o.kube_objects.captured_recipe = Seen::Present(recipe("any-error"));
     assert!(world.after(300).contains("db/lock"));
 
     let mut widened = recipe("any-error");
@@ -537,4 +558,22 @@ fn a_drpc_beside_the_operator_keeps_the_reach_of_the_recipe_that_it_has_captured
         let plan = format!("{:?}", o.kube_objects.plan.unwrap().unwrap());
         assert!(plan.contains("shop") && !plan.contains("payroll"), "{plan}");
     }
+}
+
+#[test]
+fn a_capture_whose_stored_recipe_cannot_be_read_does_not_end_without_its_inverse() {
+    let mut world = World::new(recipe("any-error"));
+    world.o.vrg.metadata.namespace = Some("ramen-system".into());
+    world.after(0);
+    let key = farshore_ramen_api::meta::annotations::DRPC_NAMESPACE;
+    world.o.vrg.metadata.annotations = Some([(key.into(), "team".into())].into());
+    world.o.kube_objects.captured_recipe = Seen::Present(recipe("any-error"));
+    world.now += SignedDuration::from_mins(5);
+    world.until_locked();
+
+    world.o.kube_objects.captured_recipe = Seen::Unknown("timed out".into());
+    assert_eq!(world.after(0), "");
+    assert!(world.o.is_capturing());
+    world.o.kube_objects.captured_recipe = Seen::Present(recipe("any-error"));
+    assert_eq!(world.after(0), "db/unlock");
 }

@@ -60,15 +60,14 @@ pub(super) fn advance(
 ) -> Result<(), String> {
     let o = pass.o;
     let k = &o.kube_objects;
+    let plan = k.plan.as_ref().and_then(|plan| plan.as_ref().ok());
     // An unreadable Recipe is not a changed one. But it must not hold up a deletion forever.
-    if let Some(cause) = k
-        .recipe
-        .unknown()
-        .filter(|_| age(pass, &run.start_time) < BACKUP_TIMEOUT)
+    if plan.is_none()
+        && let Some(cause) = k.recipe.unknown().or(k.captured_recipe.unknown())
+        && age(pass, &run.start_time) < BACKUP_TIMEOUT
     {
         return Err(format!("its Recipe cannot be read: {cause}"));
     }
-    let plan = k.plan.as_ref().and_then(|plan| plan.as_ref().ok());
     let unchanged = plan.filter(|plan| o.plan_digest(plan) == run.plan);
     loop {
         if let Some(inverse) = run.reverting.first().cloned() {

@@ -425,6 +425,25 @@ fn a_vrg_that_is_deleted_in_the_middle_of_a_move_leaves_its_volumes_retained() {
     }
 }
 
+#[test]
+fn a_vrg_that_is_deleted_retains_the_volume_of_a_deleted_pvc_unless_a_consent_names_it() {
+    for (discarded, policy) in [("", "Retain"), ("pv", "Delete")] {
+        let mut o = member(Role::Primary, None);
+        o.vrg.metadata.deletion_timestamp = Some(Time(now()));
+        let marks = o.vrg.metadata.annotations.get_or_insert_default();
+        marks.insert(annotations::DISCARD_VOLUMES.into(), discarded.into());
+        edit(&mut o.claims[0], |claim| {
+            claim["metadata"]["deletionTimestamp"] = json!(now())
+        });
+        let decision = decide(&o, now());
+        assert!(written(&decision, kinds::PERSISTENT_VOLUME_CLAIM).is_some());
+        let volume = written(&decision, kinds::PERSISTENT_VOLUME).unwrap();
+        assert_eq!(volume["spec"]["persistentVolumeReclaimPolicy"], policy);
+        let is_named = (decision.notes.iter()).any(|it| it.reason == "VolumeRetained");
+        assert_eq!(is_named, policy == "Retain");
+    }
+}
+
 fn awaiting() -> Observed {
     let mut o = member(Role::Primary, Some(Action::Failover));
     o.vrg

@@ -224,3 +224,37 @@ fn an_unprotected_pvc_that_is_in_use_is_overwritten_only_by_consent() {
     claim["metadata"]["annotations"] = json!({OVERWRITE: "7"});
     assert!(resyncs(&used(&claim)));
 }
+
+fn removes_consent(o: &Observed, kind: Kind) -> bool {
+    let decision = decide(o, now());
+    written(&decision, kind)
+        .is_some_and(|it| it["metadata"]["annotations"].get(OVERWRITE) == Some(&Value::Null))
+}
+
+#[test]
+fn the_resync_of_a_global_group_uses_up_the_consents_of_the_other_volumes() {
+    let (mut claim, mut volume) = stranger();
+    claim["metadata"]["annotations"] = json!({OVERWRITE: "7"});
+    volume["metadata"]["annotations"] = json!({OVERWRITE: "8"});
+    for (claims, kind) in [
+        (vec![claim], PERSISTENT_VOLUME_CLAIM),
+        (vec![], PERSISTENT_VOLUME),
+    ] {
+        let o = beside(&claims, std::slice::from_ref(&volume));
+        assert!(resyncs(&o) && removes_consent(&o, kind));
+
+        let mut unsaved = volume.clone();
+        unsaved["metadata"] = json!({"name": "pv-9", "uid": "9"});
+        let o = beside(&claims, &[volume.clone(), unsaved]);
+        assert!(!resyncs(&o) && !removes_consent(&o, kind));
+    }
+}
+
+#[test]
+fn a_pvc_that_is_released_after_its_resync_loses_its_consent() {
+    let [mut o, ..] = returned();
+    consent(&mut o);
+    assert!(!removes_consent(&o, PERSISTENT_VOLUME_CLAIM));
+    o.replications.clear();
+    assert!(removes_consent(&o, PERSISTENT_VOLUME_CLAIM));
+}

@@ -592,3 +592,42 @@ fn a_class_that_never_had_a_peer_names_the_cluster_without_a_snapshot_class() {
         );
     }
 }
+
+#[test]
+fn a_failover_retains_the_replica_of_a_removed_pvc_that_it_cannot_restore() {
+    let mut o = without_snapshot();
+    o.added.rd_info[0].pvc.removed = true;
+    let decision = decide(&o, now());
+    let patch = written(&decision, kinds::PERSISTENT_VOLUME).unwrap();
+    assert_eq!(patch["spec"]["persistentVolumeReclaimPolicy"], "Retain");
+    assert!(patch["metadata"]["annotations"][annotations::RETAINED].is_null());
+    assert_ne!(decision.status.state, Some(State::Primary));
+
+    edit(&mut o.volumes[0], |it| {
+        it["spec"]["persistentVolumeReclaimPolicy"] = json!("Retain")
+    });
+    assert_eq!(decide(&o, now()).status.state, Some(State::Primary));
+}
+
+#[test]
+fn a_former_primary_awaits_no_sync_of_a_removed_pvc_once_its_own_data_is_saved() {
+    for (is_removed, is_saved, expected) in [
+        (false, true, "False"),
+        (true, false, "False"),
+        (true, true, "True"),
+    ] {
+        let mut wanted = data();
+        wanted["removed"] = json!(is_removed);
+        let settings = json!({"rdSpec": [{"protectedPVC": wanted}]});
+        let mut o = site(Role::Secondary, Some(Action::Failover), "west", settings);
+        let replica = o.claims[0].clone();
+        make_original(&mut o);
+        if is_saved {
+            o.claims[0] = replica;
+        }
+        let decision = decide(&o, now());
+        let said = says(&decision, DATA_PROTECTED);
+        assert!(said.starts_with(expected), "{is_removed} {is_saved} {said}");
+        assert_eq!(written(&decision, SNAPSHOT).is_none(), is_saved);
+    }
+}

@@ -95,8 +95,9 @@ fn former_source(parts: &Parts) -> Source {
 fn resync(parts: &Parts, endpoint: &Endpoint) -> Option<Verdict> {
     parts.sent()?;
     if parts.o.vrg.spec.action == Some(Action::Failover) {
-        let has_arrived = parts.original().is_none() && endpoint.last_snapshot_time.is_some();
-        return (!has_arrived).then_some(Verdict::Replicating);
+        // The primary sends nothing of a PVC that it has removed. What this cluster had of it must still be saved first.
+        let is_awaited = endpoint.last_snapshot_time.is_none() && !parts.pvc.removed;
+        return (parts.original().is_some() || is_awaited).then_some(Verdict::Replicating);
     }
     parts.original().map(|_| Verdict::Synced)
 }

@@ -44,11 +44,7 @@ pub(in crate::vrg) fn restore(
             continue;
         }
         if left_out::has_volume(o, &parts.pvc.volume_name) {
-            // Before the application starts: from then on, several steps would delete the replica.
-            if replica::retain_left_out(pass, &parts) {
-                let own = parts.pvc.path();
-                coming.push(format!("the replica of PVC {own} is being retained"));
-            }
+            coming.extend(retain_replica(pass, &parts));
             retained.extend(replica::volume(&parts).map(|it| (name(it), parts.pvc.path())));
             continue;
         }
@@ -56,8 +52,10 @@ pub(in crate::vrg) fn restore(
             Outcome::Restored => restored += 1,
             Outcome::Coming(why) => coming.push(why),
             Outcome::Conflict(why) => conflicts.push(why),
-            // The application has deleted it, here or on the other cluster.
-            Outcome::NoReplica if !o.awaits_application() || parts.pvc.removed => {}
+            // The application needs it no more, but its replica may be the last copy.
+            Outcome::NoReplica if parts.pvc.removed => coming.extend(retain_replica(pass, &parts)),
+            // The application has deleted it here.
+            Outcome::NoReplica if !o.awaits_application() => {}
             Outcome::NoReplica => {
                 coming.push(format!("PVC {} has no snapshot", parts.pvc.path()));
                 let mut claim = manifest(&parts);
@@ -83,6 +81,13 @@ pub(in crate::vrg) fn restore(
         pass.report.set(REPLICAS_RETAINED, true, "LeftOut", message);
     }
     restored
+}
+
+/// Retains the replica of a PVC that is not restored, and returns a clause while that takes a write. This must precede the
+/// application's start: from then on, several steps would delete the replica.
+fn retain_replica(pass: &mut Pass, parts: &Parts) -> Option<String> {
+    replica::retain_left_out(pass, parts)
+        .then(|| format!("the replica of PVC {} is being retained", parts.pvc.path()))
 }
 
 /// How to start from replicas that have no snapshot. Only the user can choose that: a destination reports the same while it

@@ -44,6 +44,8 @@ struct Memory {
     error: Option<String>,
     /// The Recipe under which the running capture began.
     recipe: Option<Value>,
+    /// The stored Recipe, likewise. A store that fails must not keep the application quiesced.
+    captured_recipe: Option<Value>,
     /// Dropping it stops the hook, so none outlives the process's Lease.
     hook: JoinSet<()>,
 }
@@ -106,14 +108,15 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> crate::Result<()>
     if let Some(recipe) = kept {
         o.kube_objects.recipe = Seen::Present(recipe);
     }
-    if let Some((profiles, key)) = o.captured_recipe_key() {
-        for profile in &profiles {
-            if let Ok(found) = json_file(cx, o, profile, &key).await {
-                o.kube_objects.captured_recipe = Some(found);
-                break;
-            }
-        }
-    }
+    let remembered = (cx.state.tasks).of(o, |memory| memory.captured_recipe.clone());
+    let captured = match remembered {
+        Some(recipe) if capturing => Seen::Present(recipe),
+        _ => captured_recipe(cx, o).await,
+    };
+    cx.state.tasks.of(o, |memory| {
+        memory.captured_recipe = captured.present().cloned();
+    });
+    o.kube_objects.captured_recipe = captured;
     o.plan_kube_objects();
     let Some(owned) = o.owned() else {
         return Ok(());
@@ -144,6 +147,25 @@ pub(super) async fn observe(cx: &Context, o: &mut Observed) -> crate::Result<()>
         }
     }
     Ok(())
+}
+
+/// The Recipe that was stored with the last capture. It is absent only if every store has answered.
+async fn captured_recipe(cx: &Context, o: &Observed) -> Seen<Value> {
+    let Some((profiles, key)) = o.captured_recipe_key() else {
+        return Seen::Absent;
+    };
+    let mut seen = Seen::Absent;
+    for profile in &profiles {
+        match optional_file(cx, o, profile, &key).await {
+            Ok(None) => {}
+            Ok(Some(bytes)) => match parse(&bytes, profile, &key) {
+                Ok(recipe) => return Seen::Present(recipe),
+                Err(why) => seen = Seen::Unknown(why.into()),
+            },
+            Err(why) => seen = Seen::Unknown(why.into()),
+        }
+    }
+    seen
 }
 
 /// Carries out the steps. One that fails does not keep the others from being tried.
@@ -289,18 +311,30 @@ async fn exclude_jobs(frame: &Frame, backups: &mut [Value]) -> crate::Result<()>
     Ok(())
 }
 
-async fn file(cx: &Context, o: &Observed, profile: &str, key: &str) -> Result<Vec<u8>, String> {
+async fn optional_file(
+    cx: &Context,
+    o: &Observed,
+    profile: &str,
+    key: &str,
+) -> Result<Option<Vec<u8>>, String> {
     let read = async { cx.store(&o.config).bucket(profile).await?.get(key).await };
     match read.await {
-        Ok(Some(bytes)) => Ok(bytes.into()),
-        Ok(None) => Err(format!("S3 profile {profile} has no {key}")),
+        Ok(found) => Ok(found.map(Into::into)),
         Err(why) => Err(format!("S3 profile {profile} cannot be read: {why}")),
     }
 }
 
+async fn file(cx: &Context, o: &Observed, profile: &str, key: &str) -> Result<Vec<u8>, String> {
+    let found = optional_file(cx, o, profile, key).await?;
+    found.ok_or_else(|| format!("S3 profile {profile} has no {key}"))
+}
+
 async fn json_file(cx: &Context, o: &Observed, profile: &str, key: &str) -> Result<Value, String> {
-    let object = serde_json::from_slice::<serde_json::Map<_, _>>(&file(cx, o, profile, key).await?);
-    object
+    parse(&file(cx, o, profile, key).await?, profile, key)
+}
+
+fn parse(bytes: &[u8], profile: &str, key: &str) -> Result<Value, String> {
+    serde_json::from_slice::<serde_json::Map<_, _>>(bytes)
         .map(Into::into)
         .map_err(|_| format!("{key} in S3 profile {profile} is corrupt"))
 }
