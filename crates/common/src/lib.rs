@@ -7,6 +7,7 @@ pub mod converge;
 pub mod crds;
 pub mod credential;
 pub mod digest;
+pub mod doubt;
 pub mod extension;
 pub mod facts;
 pub mod helm;

@@ -12,7 +12,8 @@ use crate::text::{fits, shell};
 use crate::{Problem, meta};
 
 /// On a ProtectionRequest, DisasterInstance or DRPlacementControl: the objects that may differ between the sites. It has
-/// patterns `Kind/name` or `Kind/namespace/name`, with commas between them. `*` stands for any text.
+/// patterns `Kind/name` or `Kind/namespace/name`, with commas between them. `*` stands for any text. It also
+/// accepts [doubts](crate::doubt).
 pub const ACCEPT: &str = "farshore.io/accept";
 /// The reason of the condition Recoverable if this comparison has its only findings. It blocks no failover.
 pub const OBJECTS_NOT_CARRIED: &str = "ObjectsNotCarried";
@@ -182,14 +183,32 @@ impl Inventory {
     }
 }
 
-fn patterns(workload: &ObjectMeta) -> impl Iterator<Item = &str> {
+pub(crate) fn accept_patterns(workload: &ObjectMeta) -> impl Iterator<Item = &str> {
     let all = meta::annotation(workload, ACCEPT).split(',').map(str::trim);
     all.filter(|pattern| !pattern.is_empty())
 }
 
+/// The command that adds patterns to the annotation [`ACCEPT`].
+pub(crate) fn accept_command(
+    resource: &str,
+    workload: &ObjectMeta,
+    new: impl Iterator<Item = String>,
+) -> String {
+    let accepted = Vec::from_iter(accept_patterns(workload).map(String::from).chain(new)).join(",");
+    let scope = match meta::namespace(workload) {
+        "" => String::new(),
+        namespace => format!("-n {} ", shell(namespace)),
+    };
+    format!(
+        "kubectl {scope}annotate {resource} {} --overwrite {}",
+        shell(meta::name(workload)),
+        shell(&format!("{ACCEPT}={accepted}")),
+    )
+}
+
 /// Whether the annotation [`ACCEPT`] of a workload's object on the hub names this object.
 pub fn is_accepted(workload: &ObjectMeta, object: &Id) -> bool {
-    patterns(workload).any(|pattern| {
+    accept_patterns(workload).any(|pattern| {
         let (kind, rest) = pattern.split_once('/').unwrap_or((pattern, "*"));
         let (namespace, name) = rest.split_once('/').unwrap_or(("*", rest));
         fits(
@@ -230,16 +249,7 @@ pub fn problem(
     let new = shown
         .iter()
         .map(|(_, id)| format!("{}/{}", id.kind, id.name));
-    let accepted = Vec::from_iter(patterns(workload).map(String::from).chain(new)).join(",");
-    let scope = match meta::namespace(workload) {
-        "" => String::new(),
-        namespace => format!("-n {} ", shell(namespace)),
-    };
-    let command = format!(
-        "kubectl {scope}annotate {resource} {} --overwrite {}",
-        shell(meta::name(workload)),
-        shell(&format!("{ACCEPT}={accepted}")),
-    );
+    let command = accept_command(resource, workload, new);
     let mut problem = Problem::new("A failover would not carry every object", cause);
     let lacks_webhook = (shown.iter())
         .any(|(state, id)| *state == State::Missing && id.kind.ends_with("WebhookConfiguration"));

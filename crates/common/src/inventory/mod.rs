@@ -25,6 +25,7 @@ mod rules;
 mod tests;
 
 pub use compare::{ACCEPT, Difference, Entry, OBJECTS_NOT_CARRIED, State, is_accepted, problem};
+pub(crate) use compare::{accept_command, accept_patterns};
 pub use deletion::{Leftover, deletion_order};
 pub use discovery::{Discovery, Resource};
 pub use id::Id;
