@@ -8,4 +8,3 @@ metadata:
 spec:
   instanceName: shop
   operationType: failover
-  lossless: true

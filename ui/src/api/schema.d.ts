@@ -4628,11 +4628,8 @@ export interface components {
              * @default false
              */
             force: boolean;
-            /**
-             * @description Makes a failover sync once more after the source has stopped, so that no write is lost. The downtime is longer.
-             * @default false
-             */
-            lossless: boolean;
+            /** @description Whether a failover syncs once more after the source has stopped, so that no write is lost. It does unless it is forced. */
+            lossless?: boolean | null;
             operationType: components["schemas"]["OperationType"];
             /** @description The cluster that you expect to be the primary. An operation has no direction, so it is refused if the roles have changed. */
             primaryCluster: string;

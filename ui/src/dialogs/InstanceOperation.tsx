@@ -39,7 +39,12 @@ export function InstanceOperation({
   const lossless = type === "failover" && wantsLossless && !force;
   const request = {
     params: { path: instance },
-    body: { operationType: type, primaryCluster: instance.activeCluster ?? "", force, lossless },
+    body: {
+      operationType: type,
+      primaryCluster: instance.activeCluster ?? "",
+      force,
+      lossless: wantsLossless ? undefined : false,
+    },
   };
   const verb = VERBS[type] ?? type;
   return (

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_api::testudo::drill::DrillState;
-use farshore_api::testudo::operation::{OperationType, failover_switch};
+use farshore_api::testudo::operation::OperationType;
 use farshore_api::testudo::points::name_point;
 use farshore_api::testudo::policy::PolicyType;
 use farshore_api::testudo::{
@@ -82,7 +82,10 @@ pub fn failover(
         _ => {}
     }
     let mut proposal = Proposal::new(name, format!("Fail over {name} from {source} to {target}"));
-    let spec = json!({ failover_switch(planned): true });
+    let mut spec = json!({});
+    if !planned {
+        spec["force"] = true.into();
+    }
     proposal.writes = vec![operation(object, OperationType::Failover, spec)];
     let namespaces = words::list(&object.protected_namespaces);
     proposal.steps = vec![
@@ -350,10 +353,9 @@ mod tests {
     }
 
     #[test]
-    fn a_planned_failover_is_lossless_and_needs_both_sites() {
+    fn a_planned_failover_is_the_smallest_manifest_and_needs_both_sites() {
         let planned = proposed(&[config(), instance("shop")], Some("west"), true);
-        let expected =
-            json!({ "instanceName": "shop", "operationType": "failover", "lossless": true });
+        let expected = json!({ "instanceName": "shop", "operationType": "failover" });
         assert_eq!(*spec(&planned), expected);
 
         let lost = [config_without("east"), instance("shop")];

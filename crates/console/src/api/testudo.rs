@@ -28,9 +28,8 @@ pub struct InstanceOperation {
     /// Continues if the cluster that the application leaves cannot be synced or stopped.
     #[serde(default)]
     force: bool,
-    /// Makes a failover sync once more after the source has stopped, so that no write is lost. The downtime is longer.
-    #[serde(default)]
-    lossless: bool,
+    /// Whether a failover syncs once more after the source has stopped, so that no write is lost. It does unless it is forced.
+    lossless: Option<bool>,
 }
 
 impl InstanceOperation {
@@ -40,7 +39,7 @@ impl InstanceOperation {
             operation_type: OperationType::Failover,
             primary_cluster: primary_cluster.into(),
             force: true,
-            lossless: false,
+            lossless: None,
         }
     }
 }
@@ -64,7 +63,7 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
             "A drill is not an operationType. Start it at /api/v1/testudo/instances/{namespace}/{name}/drills.",
         ));
     }
-    if asked.lossless && asked.operation_type != OperationType::Failover {
+    if asked.lossless == Some(true) && asked.operation_type != OperationType::Failover {
         return Err(ApiError::invalid("lossless applies only to a failover."));
     }
     let instance: DisasterInstance = call.get().await?;
@@ -83,11 +82,7 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
 pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
     let instance = instance(&call, &asked).await?;
     let summary = BoardSummary::of(&call, &id_of(&instance)).await;
-    let request = Request {
-        what: asked.operation_type,
-        force: asked.force,
-        lossless: asked.lossless,
-    };
+    let request = Request::new(asked.operation_type, asked.force, asked.lossless);
     let mut plan = Plan::from(assess(&instance, request, &summary.unusable));
     if request.what == OperationType::Failover {
         plan.downtime.get_or_insert(summary.downtime);
@@ -108,8 +103,8 @@ pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
     instance(&call, &asked).await?;
     let (name, what) = (call.name("name"), asked.operation_type);
     let mut spec = json!({"instanceName": name, "operationType": what, "force": asked.force});
-    if asked.lossless {
-        spec["lossless"] = true.into();
+    if let Some(lossless) = asked.lossless {
+        spec["lossless"] = lossless.into();
     }
     let metadata = call.metadata(&format!("{name}-{what}"));
     call.create::<DisasterOperation>(metadata, spec).await

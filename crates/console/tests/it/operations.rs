@@ -147,7 +147,8 @@ async fn a_testudo_operation_is_refused_when_the_roles_are_not_those_that_the_us
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lossless_failover_is_planned_with_its_downtime_and_what_the_standby_lacks() {
+async fn a_failover_is_lossless_by_default_and_planned_with_its_downtime_and_what_the_standby_lacks()
+ {
     const SHOP: &str = "/api/v1/testudo/instances/default/shop";
     const KINDS: &str = "/apis/testudo.softcdata.com/v1/namespaces/default";
     let setting = Setting::new().await;
@@ -168,13 +169,16 @@ async fn a_lossless_failover_is_planned_with_its_downtime_and_what_the_standby_l
         .put(&format!("{KINDS}/disasterinstances"), instance)
         .await;
     let olga = setting.user("olga", OPERATOR).await;
-    let ask = async |path: &str, what: &str| {
-        let asked = json!({"operationType": what, "primaryCluster": "east", "lossless": true});
+    let ask = async |path: &str, what: &str, lossless: Option<bool>| {
+        let asked = json!({"operationType": what, "primaryCluster": "east", "lossless": lossless});
         setting
             .ask(&olga, "POST", &format!("{SHOP}/{path}"), asked)
             .await
     };
-    let plan = ask("plan", "failover").await.json;
+    let lossy = ask("plan", "failover", Some(false)).await.json;
+    let risk = lossy["dataAtRisk"].to_string();
+    assert!(risk.contains("stay on east"), "{lossy}");
+    let plan = ask("plan", "failover", None).await.json;
     assert_eq!(plan["downtime"], "About 95 s.");
     assert_eq!(
         plan["steps"][4],
@@ -184,12 +188,12 @@ async fn a_lossless_failover_is_planned_with_its_downtime_and_what_the_standby_l
         plan["blockers"].as_array().unwrap()[1..],
         ["No class.", "No port."]
     );
-    assert_eq!(ask("operations", "pause").await.code, 400);
-    assert_eq!(ask("operations", "failover").await.code, 201);
+    assert_eq!(ask("operations", "pause", Some(true)).await.code, 400);
+    assert_eq!(ask("operations", "failover", None).await.code, 201);
     let created = setting
         .kube("GET", &format!("{KINDS}/disasteroperations"), json!(null))
         .await;
-    assert_eq!(created["items"][0]["spec"]["lossless"], true);
+    assert_eq!(created["items"][0]["spec"]["lossless"], json!(null));
 }
 
 #[tokio::test(start_paused = true)]

@@ -25,7 +25,7 @@ async fn the_console_has_the_verdicts_of_the_table() {
     };
     for case in &cases {
         let (name, mut plans) = (case.name, Vec::new());
-        for (action, switch) in [("Relocate", "lossless"), ("Failover", "force")] {
+        for (action, force) in [("Relocate", false), ("Failover", true)] {
             let (kind, body) = match case.is_ramen {
                 true => (
                     "ramen/applications",
@@ -33,7 +33,7 @@ async fn the_console_has_the_verdicts_of_the_table() {
                 ),
                 false => (
                     "testudo/instances",
-                    json!({"operationType": "failover", "primaryCluster": case.source, switch: true}),
+                    json!({"operationType": "failover", "primaryCluster": case.source, "force": force}),
                 ),
             };
             plans.push(ask(format!("/api/v1/{kind}/default/{name}/plan"), body).await);

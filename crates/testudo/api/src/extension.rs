@@ -252,11 +252,6 @@ impl Extensible for crate::DisasterOperation {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct OperationSpecExtension {
-    /// Makes a failover sync once more after the source has stopped, so that no write is lost. The application is down for
-    /// that sync: see the instance's condition `ExpectedDowntime`. With `force`, the failover continues if that sync cannot
-    /// be made.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub lossless: bool,
     /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
     /// `restore` makes it production, on the point's site.
     #[schemars(length(min = 1, max = 63))]

@@ -26,7 +26,6 @@ pub mod legacy;
 pub mod meta;
 pub mod names;
 pub mod operation;
-pub mod operation_settings;
 mod operation_type;
 pub mod points;
 pub mod policy;

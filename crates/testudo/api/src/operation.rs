@@ -60,7 +60,12 @@ pub struct DisasterOperationSpec {
     /// Continues if the cluster that the application leaves cannot be synced or stopped. Both are still attempted.
     #[serde(default)]
     pub force: bool,
-    /// Skips the step `FinalSync`. A restore then takes no undo point.
+    /// Whether a failover syncs once more after the source has stopped, so that no write is lost. The application is down for
+    /// that sync: see the instance's condition `ExpectedDowntime`. The default is true, except with `force`, `skipFinalSync` or
+    /// `skipScaleDownSource`. With both this and `force`, the failover continues if that sync cannot be made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lossless: Option<bool>,
+    /// Skips the step `FinalSync`, and the last sync unless `lossless` is set. A restore then takes no undo point.
     #[serde(default)]
     pub skip_final_sync: bool,
     /// Makes a failover leave the application running on the source.
@@ -103,6 +108,7 @@ impl DisasterOperationSpec {
             instance_name: None,
             group_name: None,
             force: false,
+            lossless: None,
             skip_final_sync: false,
             skip_scale_down_source: false,
             allow_incomplete_standby: false,
@@ -114,6 +120,13 @@ impl DisasterOperationSpec {
             directive: None,
             drill_config: None,
         }
+    }
+
+    /// Whether an operation that begins with this spec, and without a recovery point, has a last sync.
+    pub fn is_lossless(&self) -> bool {
+        let is_planned = self.operation_type == OperationType::Failover
+            && !(self.force || self.skip_final_sync || self.skip_scale_down_source);
+        self.lossless.unwrap_or(is_planned)
     }
 }
 
@@ -365,11 +378,6 @@ impl DisasterOperationStatus {
     }
 }
 
-/// The switch in the spec of a failover: a planned one is lossless, and an unplanned one forced.
-pub fn failover_switch(planned: bool) -> &'static str {
-    if planned { "lossless" } else { "force" }
-}
-
 impl DisasterOperation {
     /// Its state; `Pending` before it was first looked at.
     pub fn state(&self) -> OperationState {
@@ -408,7 +416,7 @@ pub mod condition {
     pub const MIXED_RECOVERY_POINTS: &str = "MixedRecoveryPoints";
     /// There when the syncs report that the standby differs from the backup.
     pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
-    /// Of a failover with `spec.lossless`: whether the target got every write. Unknown until the last sync has ended.
+    /// Of a lossless failover: whether the target got every write. Unknown until the last sync has ended.
     pub const LOSSLESS: &str = "Lossless";
 }
 

@@ -7,7 +7,7 @@ use farshore_api::testudo::instance::{DisasterInstanceStatus, FsmState, reason};
 use farshore_api::testudo::operation::OperationType::{
     self, Cancel, Failover, Reprotect, Reset, Undo,
 };
-use farshore_api::testudo::operation::StepName;
+use farshore_api::testudo::operation::{DisasterOperationSpec, StepName};
 use farshore_common::conditions;
 use farshore_common::words::moment;
 use farshore_testudo_core::sync::downtime::EXPECTED_DOWNTIME;
@@ -26,13 +26,23 @@ pub struct Request {
 }
 
 impl Request {
-    /// A planned failover is lossless, and an unplanned one forced.
-    pub fn failover(planned: bool) -> Self {
+    /// What the operator makes of a spec with these fields.
+    pub fn new(what: OperationType, force: bool, lossless: Option<bool>) -> Self {
+        let spec = DisasterOperationSpec {
+            force,
+            lossless,
+            ..DisasterOperationSpec::of(what)
+        };
         Self {
-            what: Failover,
-            force: !planned,
-            lossless: planned,
+            what,
+            force,
+            lossless: spec.is_lossless(),
         }
+    }
+
+    /// An unplanned failover is forced.
+    pub fn failover(planned: bool) -> Self {
+        Self::new(Failover, !planned, None)
     }
 }
 

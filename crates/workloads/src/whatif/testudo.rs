@@ -1,7 +1,7 @@
 //! What a loss does to Testudo's instances.
 
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
-use farshore_api::testudo::operation::{OperationState, OperationType, failover_switch};
+use farshore_api::testudo::operation::{OperationState, OperationType};
 use farshore_api::testudo::points::is_restore;
 use farshore_api::testudo::{
     API_VERSION, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
@@ -147,7 +147,7 @@ fn forced_failover(instance: &DisasterInstance) -> String {
         "apiVersion": API_VERSION,
         "kind": "DisasterOperation",
         "metadata": { "namespace": place, "generateName": format!("{name}-failover-") },
-        "spec": { "instanceName": name, "operationType": "failover", failover_switch(false): true },
+        "spec": { "instanceName": name, "operationType": "failover", "force": true },
     });
     format!("create -f - <<'END'\n{operation}\nEND")
 }

@@ -51,7 +51,7 @@ pub struct Step {
 pub enum Action {
     /// Creates the instance and waits for its first syncs.
     Protect,
-    /// Runs an operation.
+    /// Runs an operation; a failover with `lossless: false`.
     Operate(OperationType),
     /// Runs an operation with `force`.
     Force(OperationType),

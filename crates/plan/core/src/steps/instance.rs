@@ -259,7 +259,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             return Ok(restore);
         }
         let mut spec = spec(cx, at, "failover");
-        spec[operation::failover_switch(task.action == Action::Stop)] = true.into();
+        if task.action != Action::Stop {
+            spec["force"] = true.into();
+        }
         Ok(cx.manifest(&key, task, spec))
     })?;
     let status = operation.status.clone().unwrap_or_default();

@@ -1,6 +1,6 @@
 //! An operation on a group: one operation for each member, level by level.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::queue;
 use farshore_common::conditions::{self, Truth};
@@ -17,7 +17,7 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Action, Decision, checks, deadline, scaling, warnings};
+use super::{Action, Decision, checks, deadline, lossless, scaling, warnings};
 use crate::group;
 use crate::recoverable::Report;
 
@@ -32,8 +32,6 @@ pub struct Observed {
     pub standbys: Vec<(String, Report)>,
     /// All operations of the namespace.
     pub operations: Vec<DisasterOperation>,
-    /// The names of those with `spec.lossless`.
-    pub lossless: BTreeSet<String>,
     /// Their progress, by name.
     pub progress: BTreeMap<String, Progress>,
 }
@@ -126,7 +124,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     if let Some(why) = group::spec_error(group).or_else(|| crossing(seen)) {
         return out.fail(reason::INVALID_STATE, why, now);
     }
-    let is_lossless = seen.lossless.contains(name(&seen.operation.metadata));
+    let is_lossless = lossless::is_wanted(&seen.operation, false);
     if let Some((reason, why)) = checks::refuse_group(&seen.operation, is_lossless, &seen.standbys)
     {
         return out.fail(reason, why, now);
@@ -190,8 +188,6 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
     progress.current_level_index = level.index;
     level.start_time.get_or_insert(time(now));
 
-    let is_lossless = |op: &DisasterOperation| seen.lossless.contains(name(&op.metadata));
-    let lossless = is_lossless(&seen.operation);
     let (mut running, mut waiting) = (Vec::new(), Vec::new());
     for member in &level.instances {
         let wanted = child(&seen.operation, member, &policy);
@@ -208,9 +204,8 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             Some(found) if found.has_ended() => {}
             Some(found) => {
                 running.push(member);
-                let mut switches = json!(wanted.spec);
-                switches["lossless"] = (lossless && !is_lossless(found)).into();
-                out.actions.extend(pass_on_switches(switches, found));
+                out.actions
+                    .extend(pass_on_switches(json!(wanted.spec), found));
             }
         }
     }
@@ -224,10 +219,7 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             .take(limit.saturating_sub(running.len()))
         {
             running.push(member);
-            out.actions.push(Action::CreateOperation {
-                operation: Box::new(child),
-                lossless,
-            });
+            out.actions.push(Action::CreateOperation(Box::new(child)));
         }
     }
     if running.is_empty() {
@@ -344,7 +336,8 @@ fn child(parent: &DisasterOperation, member: &str, policy: &GroupPolicy) -> Disa
 fn pass_on_switches(mut patch: Value, child: &DisasterOperation) -> Option<Action> {
     let has = json!(child.spec);
     patch.as_object_mut()?.retain(|field, value| {
-        (*value == true || value["confirmed"] == true) && has[field] != *value
+        let is_opt_out = field == "lossless" && has[field].is_null();
+        (*value == true || value["confirmed"] == true || is_opt_out) && has[field] != *value
     });
     (patch != json!({})).then(|| Action::PatchOperation(name(&child.metadata).into(), patch))
 }

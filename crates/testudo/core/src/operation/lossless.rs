@@ -23,11 +23,14 @@ use farshore_common::text::shell;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta, words};
 use farshore_testudo_api::app_restore::{FILES_IGNORED, Part, VolumeState};
 use farshore_testudo_api::operation::condition::{LOSSLESS, SOURCE_FENCED};
-use farshore_testudo_api::operation::{DisasterOperationStatus, OperationType, StepName, reason};
+use farshore_testudo_api::operation::{
+    DisasterOperation, DisasterOperationStatus, OperationType, StepName, reason,
+};
 use farshore_testudo_api::sync::Run;
 use jiff::SignedDuration;
 use serde_json::Value;
 
+use super::scaling::skips_scale_down;
 use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
@@ -57,7 +60,7 @@ const LONG_BACKUP: i64 = 10;
 /// What a lossless failover goes by.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// `spec.lossless`.
+    /// See [`is_wanted`].
     pub wanted: bool,
     /// Read only until the stop.
     pub contention: downtime::Contention,
@@ -71,6 +74,22 @@ pub struct Observed {
     pub refuses_early_pods: bool,
     /// Velero's namespace on the source, for the command that updates the credential's permissions.
     pub velero_namespace: String,
+}
+
+/// Whether an operation is to have a last sync. The default is decided once, with the steps: a `force` that is added later
+/// still tries that sync, and a failover that began without one keeps its steps.
+pub fn is_wanted(operation: &DisasterOperation, has_point: bool) -> bool {
+    let spec = &operation.spec;
+    if let Some(chosen) = spec.lossless {
+        return chosen;
+    }
+    if has_point || spec.operation_type != OperationType::Failover || skips_scale_down(operation) {
+        return false;
+    }
+    match operation.status.as_ref().map_or(&[][..], |it| &it.steps) {
+        [] => spec.is_lossless(),
+        steps => steps.iter().any(|step| step.name == StepName::Sync),
+    }
 }
 
 /// Why the API server would not create a pod.
@@ -148,8 +167,7 @@ impl<'a> Step<'a> {
             }
             Err(Halt::Fail(_, why)) if self.spec.force => why,
             Err(Halt::Fail(reason, why)) => {
-                let advice =
-                    "Without spec.lossless, a failover loses the writes after its final backup.";
+                let advice = "With spec.lossless: false, a failover loses the writes after its final backup.";
                 return fail(
                     reason,
                     format!("A lossless failover is not possible. {advice} {why}"),
@@ -413,7 +431,7 @@ impl<'a> Step<'a> {
     /// Ends when the condition `Lossless` is settled.
     fn try_last_sync(&mut self) -> Outcome<()> {
         if !self.seen.lossless.wanted {
-            self.skip_last_sync("spec.lossless was turned off.");
+            self.skip_last_sync("The last sync was turned off.");
             return Ok(());
         }
         // Half of the step's time is left for what follows.

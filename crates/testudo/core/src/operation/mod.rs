@@ -8,7 +8,7 @@
 //! | PauseSchedules | both syncs are paused | `syncing` |
 //! | FinalSync | both have answered *this* operation's trigger; the source still runs, as file-system backup needs | `syncing` |
 //! | ScaleDownSource | the standby is locked and whole; then, the source's pods are gone | `standby`, `automation`, `scaling` |
-//! | Sync | with `spec.lossless` only: both syncs have restored a backup of the stopped source | `lossless` |
+//! | Sync | if it is lossless, as a planned one is by default: both syncs have restored a backup of the stopped source | `lossless` |
 //! | ScaleUpTarget | the target's workloads have the replicas of the last backup | `scaling` |
 //! | CheckReplicas | their pods are ready, and their restore hooks have ended | `scaling`, `restore_hooks` |
 //! | SwitchRoles | the instance names the target as its primary | `standby` |
@@ -103,7 +103,7 @@ pub fn plan(operation: OperationType) -> &'static [StepName] {
     }
 }
 
-/// The steps of a failover with `spec.lossless`.
+/// The steps of a lossless failover.
 pub fn lossless_plan() -> Vec<StepName> {
     let with_last_sync = |&step| match step {
         StepName::ScaleDownSource => vec![step, StepName::Sync],
@@ -221,10 +221,7 @@ pub enum Action {
     /// Deletes a drill's AppRestore.
     DeleteRestore(String),
     /// Creates an operation that this one owns: that of a group's member, or the reprotect after a restore.
-    CreateOperation {
-        operation: Box<DisasterOperation>,
-        lossless: bool,
-    },
+    CreateOperation(Box<DisasterOperation>),
     /// Merges this into the spec of a member's operation.
     PatchOperation(String, Value),
 }

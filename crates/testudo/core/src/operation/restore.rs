@@ -259,10 +259,7 @@ impl<'a> Step<'a> {
         let mut operation = Box::new(DisasterOperation::new(&name, spec));
         operation.metadata.labels =
             Some([(labels::INSTANCE.into(), names::label(instance))].into());
-        self.out.actions.push(Action::CreateOperation {
-            operation,
-            lossless: false,
-        });
+        self.out.actions.push(Action::CreateOperation(operation));
         wait_on(
             ObjectRef::new("DisasterOperation", self.namespace(), &name),
             "is being created",

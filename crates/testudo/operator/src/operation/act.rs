@@ -117,15 +117,8 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
             cx.hub::<AppRestore>().create(&restore).await.map(drop)
         }
         Action::DeleteRestore(name) => cx.hub::<AppRestore>().delete(&name).await,
-        Action::CreateOperation {
-            operation: mut child,
-            lossless,
-        } => {
+        Action::CreateOperation(mut child) => {
             child.owner_references_mut().extend(owner());
-            let mut child = json!(child);
-            if lossless {
-                child["spec"]["lossless"] = true.into();
-            }
             cx.hub::<DisasterOperation>().create(&child).await.map(drop)
         }
         Action::PatchOperation(name, spec) => {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::object::{find, label, name, namespace, path, uid};
 use farshore_common::{Cause, CauseKind, Seen, meta};
 use farshore_testudo_api::meta::finalizers;
@@ -19,15 +18,6 @@ use crate::{ClusterClient, Context, Result, application};
 
 /// How long an operation's end or deletion waits for an unreachable source. The instance removes what is left.
 const CLEANUP_LIMIT: Duration = Duration::from_secs(30);
-
-/// `spec.lossless`.
-pub(super) async fn is_wanted(cx: &Context, operation: &DisasterOperation) -> Result<bool> {
-    let settings = cx
-        .hub::<Extended<DisasterOperation>>()
-        .get(&operation.name_any())
-        .await?;
-    Ok(settings.is_some_and(|settings| settings.extension.spec.lossless))
-}
 
 pub(super) async fn observe(cx: &Context, seen: &Observed) -> Result<lossless::Observed> {
     let operation = &seen.operation;
@@ -169,13 +159,18 @@ pub(super) async fn record(
 }
 
 /// Holds an operation that may create source pods until [`clean_up`] has deleted them.
-pub(super) async fn hold(cx: &Context, operation: &mut DisasterOperation) -> Result<()> {
+pub(super) async fn hold(
+    cx: &Context,
+    operation: &mut DisasterOperation,
+    has_point: bool,
+) -> Result<()> {
     if operation.spec.instance_name.is_none() || operation.metadata.deletion_timestamp.is_some() {
         return Ok(());
     }
     let is_failover = operation.spec.operation_type == OperationType::Failover;
     if undo_point::has_begun(operation)
-        || (is_failover && (takes_undo_point(operation) || is_wanted(cx, operation).await?))
+        || (is_failover
+            && (takes_undo_point(operation) || lossless::is_wanted(operation, has_point)))
     {
         cx.add_finalizer(operation, finalizers::COMMON).await?;
     }

@@ -48,7 +48,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
         return Ok(Requeue::Change);
     }
 
-    lossless::hold(cx, &mut operation).await?;
+    lossless::hold(cx, &mut operation, extension.spec.point.is_some()).await?;
 
     // All that a DisasterDrill has made has one label, whichever member it is of.
     let by_label = operation.spec.operation_type == OperationType::DrillCleanup

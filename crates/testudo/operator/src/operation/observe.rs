@@ -9,6 +9,7 @@ use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType, StepName};
 use farshore_testudo_core::instance::Syncs;
+use farshore_testudo_core::operation::lossless::is_wanted;
 use farshore_testudo_core::operation::{
     Observed, checks, drill_steps, levels, looks_at, step_at_work,
 };
@@ -43,13 +44,9 @@ pub(super) async fn group(
         group,
         instances,
         operations: Vec::new(),
-        lossless: Default::default(),
         progress: Default::default(),
     };
     for other in cx.hub::<Extended<DisasterOperation>>().list("").await? {
-        if other.extension.spec.lossless {
-            seen.lossless.insert(other.name_any());
-        }
         if let Some(progress) = other.extension.status.progress {
             seen.progress.insert(other.object.name_any(), progress);
         }
@@ -87,7 +84,7 @@ pub(super) async fn instance(
         settings: cx.settings(),
         instance,
     };
-    seen.lossless.wanted = lossless::is_wanted(cx, operation).await?;
+    seen.lossless.wanted = is_wanted(operation, seen.point.is_some());
     let Some(instance) = &seen.instance else {
         return Ok(seen);
     };

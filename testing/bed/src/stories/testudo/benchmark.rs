@@ -28,7 +28,7 @@ async fn measure(kib: u32, source: Cluster, turns: &[Cluster]) -> anyhow::Result
     timing::sync(&operate("synconce").await?).await?;
     protected_on(source).await?;
     write(source, kib / 100).await?;
-    let failover = user::operate_with("failover", json!({"lossless": true})).await?;
+    let failover = user::operate_with("failover", json!({})).await?;
     nothing_was_lost(&failover, source.peer(), turns).await?;
     timing::downtime(&failover, source.peer()).await
 }

@@ -96,6 +96,10 @@ impl TestudoRun {
             kind == OperationType::Failover && self.instance()["standbyLock"] == "Failover";
         let mut spec =
             json!({ "instanceName": SHOP, "operationType": kind, "skipFinalSync": carries_on });
+        if kind == OperationType::Failover {
+            // Each failover of a schedule either has a last sync, or opts out of it.
+            spec["lossless"] = json!(false);
+        }
         for switch in switches {
             spec[switch] = json!(true);
         }

@@ -38,7 +38,7 @@ fn a_stopped_application_waits_for_twice_the_prediction_and_an_hour_whatever_the
         // The preview rests on this sync. The slower one of FinalSync does not extend its deadline.
         env.run("synconce", &[]);
         env.sync_time = (4 * HOUR, 4 * HOUR);
-        let failover = env.begin("failover", &["lossless"]);
+        let failover = env.begin("failover", &[]);
         env.until_step(failover, StepName::Sync);
         env.sync_time = (hours * HOUR, hours * HOUR);
         let deadline = env.now + 7 * HOUR;
@@ -76,7 +76,7 @@ fn nothing_is_stopped_for_a_last_sync_that_would_time_out() {
 #[test]
 fn nothing_is_stopped_if_the_final_sync_shows_that_the_previewed_deadline_is_too_short() {
     let mut env = with_syncs_of_three_hours();
-    let message = env.run("failover", &["lossless"]).message.unwrap();
+    let message = env.run("failover", &[]).message.unwrap();
     assert!(message.contains("would take about 3 h"), "{message}");
-    assert_eq!(env.run("failover", &["lossless"]).reason, None);
+    assert_eq!(env.run("failover", &[]).reason, None);
 }

@@ -49,8 +49,6 @@ pub struct OperationEnv {
     pub stuck: BTreeSet<&'static str>,
     /// What a check of the standby finds.
     pub standby: Option<Report>,
-    /// The names of the operations with `spec.lossless`.
-    pub lossless: BTreeSet<String>,
     /// The later fields of each operation's status, by name.
     pub extensions: BTreeMap<String, OperationStatusExtension>,
     /// The time of one tick.
@@ -97,7 +95,6 @@ impl OperationEnv {
             down: BTreeSet::new(),
             stuck: BTreeSet::new(),
             standby: None,
-            lossless: BTreeSet::new(),
             extensions: BTreeMap::new(),
             moment: MOMENT,
             sync_time: (4 * MOMENT, Duration::ZERO),
@@ -139,21 +136,19 @@ impl OperationEnv {
         self.clusters.get_mut(cluster).unwrap()
     }
 
+    /// A switch that begins with `!` is set to false.
     pub fn begin(&mut self, kind: &str, switches: &[&str]) -> usize {
         let mut spec = json!({"operationType": kind, "instanceName": "shop"});
         if kind == "drill" {
             spec["drillConfig"] =
                 json!({"namespaceMapping": {"shop": "copy"}, "skipValidation": true});
         }
-        switches
-            .iter()
-            .for_each(|switch| spec[switch] = true.into());
+        for switch in switches {
+            spec[switch.trim_start_matches('!')] = (!switch.starts_with('!')).into();
+        }
         let mut operation: DisasterOperation =
             object(&format!("{kind}-{}", self.now.as_second()), spec);
         operation.metadata.creation_timestamp = Some(time(self.now));
-        if switches.contains(&"lossless") {
-            self.lossless.insert(name(&operation.metadata).into());
-        }
         self.operations.push(operation);
         self.operations.len() - 1
     }
@@ -407,9 +402,7 @@ impl OperationEnv {
                 ..Default::default()
             },
             lossless: lossless::Observed {
-                wanted: self
-                    .lossless
-                    .contains(name(&self.operations[operation].metadata)),
+                wanted: lossless::is_wanted(&self.operations[operation], false),
                 source: Some(backed_up.map_into(|_| Default::default())),
                 ..Default::default()
             },
@@ -500,7 +493,7 @@ impl OperationEnv {
             Action::PatchAutomation(cluster, object, _) => {
                 self.on(&cluster).automation.retain(|it| *it != *object);
             }
-            Action::CreateOperation { operation, .. } => {
+            Action::CreateOperation(operation) => {
                 let spec = json!(operation.spec);
                 let mut created: DisasterOperation = object(name(&operation.metadata), spec);
                 created.metadata.creation_timestamp = Some(time(self.now));

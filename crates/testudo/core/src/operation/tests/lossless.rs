@@ -1,7 +1,6 @@
 //! Lossless failovers, disturbed at every moment.
 
 use farshore_common::conditions;
-use farshore_common::meta::name;
 use farshore_testudo_api::operation::{DisasterOperationStatus, StepName};
 use serde_json::json;
 
@@ -9,7 +8,7 @@ use super::env::OperationEnv;
 use crate::operation::{poll_interval, source_pods};
 
 fn moments() -> Vec<OperationEnv> {
-    OperationEnv::protected().moments_with("failover", &["lossless"])
+    OperationEnv::protected().moments_of("failover")
 }
 
 /// The condition's status. True is checked against the time of the backup.
@@ -24,6 +23,39 @@ fn verdict(status: &DisasterOperationStatus) -> &str {
 }
 
 #[test]
+fn a_failover_is_lossless_unless_it_opts_out() {
+    for (switches, is_lossless) in [
+        (&[][..], true),
+        (&["allowIncompleteStandby"], true),
+        (&["lossless", "force"], true),
+        (&["lossless", "skipFinalSync"], true),
+        (&["!lossless"], false),
+        (&["force"], false),
+        (&["skipFinalSync"], false),
+        (&["skipScaleDownSource"], false),
+    ] {
+        let status = OperationEnv::protected().run("failover", switches);
+        assert_eq!(status.reason, None, "{switches:?}");
+        let reported = conditions::is_true(&status.conditions, "Lossless");
+        assert_eq!(reported, is_lossless, "{switches:?}");
+    }
+}
+
+#[test]
+fn a_failover_that_began_without_a_last_sync_keeps_its_steps() {
+    for mut env in OperationEnv::protected().moments_with("failover", &["!lossless"]) {
+        let has_begun = !env.status(0).steps.is_empty();
+        env.operations[0].spec.lossless = None;
+        env.settle();
+        let status = env.status(0);
+        assert_eq!(env.summary(), "Active west 0:3");
+        assert_eq!(status.steps.len(), if has_begun { 7 } else { 8 });
+        let result = conditions::get(&status.conditions, "Lossless");
+        assert_eq!(result.is_none(), has_begun);
+    }
+}
+
+#[test]
 fn a_lossless_failover_can_be_cancelled_or_deleted_at_any_moment() {
     for mut env in moments() {
         let mut deleted = env.clone();
@@ -33,7 +65,6 @@ fn a_lossless_failover_can_be_cancelled_or_deleted_at_any_moment() {
         assert_eq!(env.summary(), "Protected east 3:0");
 
         deleted.operations.clear();
-        deleted.lossless.clear();
         deleted.run("failover", &["skipFinalSync"]);
         assert_eq!(deleted.summary(), "Active west 0:3");
     }
@@ -60,10 +91,9 @@ fn whenever_the_source_is_lost_force_gets_through_and_reports_the_loss() {
 #[test]
 fn lossless_can_be_turned_on_until_the_stop_begins_and_off_until_the_last_sync_ends() {
     let mut verdicts = Vec::new();
-    for mut env in OperationEnv::protected().moments_of("failover") {
+    for mut env in OperationEnv::protected().moments_with("failover", &["!lossless"]) {
         let too_late = conditions::get(&env.status(0).conditions, "SourceFenced").is_some();
-        env.lossless
-            .insert(name(&env.operations[0].metadata).into());
+        env.operations[0].spec.lossless = Some(true);
         env.settle();
         assert_eq!(verdict(&env.status(0)) == "False", too_late);
     }
@@ -71,7 +101,7 @@ fn lossless_can_be_turned_on_until_the_stop_begins_and_off_until_the_last_sync_e
         .into_iter()
         .filter(|env| env.status(0).steps.len() == 8)
     {
-        env.lossless.clear();
+        env.operations[0].spec.lossless = Some(false);
         env.settle();
         assert_eq!(env.summary(), "Active west 0:3");
         verdicts.push(verdict(&env.status(0)).to_owned());

@@ -514,8 +514,8 @@ fn a_failover_names_automation_that_it_could_not_read_on_the_source() {
 fn a_missing_permission_for_restore_hooks_blocks_no_lossless_failover() {
     use crate::recoverable::{Report, Severity, cannot_run_hooks};
     for (switches, summary) in [
-        (&["lossless"][..], "Active west 0:3"),
-        (&[], "Protected east 3:0"),
+        (&[][..], "Active west 0:3"),
+        (&["!lossless"], "Protected east 3:0"),
     ] {
         let (mut env, mut report) = (OperationEnv::protected(), Report::default());
         report.add(Severity::Missing, cannot_run_hooks("west"));

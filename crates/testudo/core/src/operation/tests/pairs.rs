@@ -37,7 +37,7 @@ fn activities() -> Vec<Activity> {
     let mut all = vec![
         Activity::Sync,
         Activity::Deletion,
-        Activity::Operation(Failover, &["lossless"]),
+        Activity::Operation(Failover, &["!lossless"]),
     ];
     all.extend([Failover, Undo, Cancel].map(|kind| Activity::Operation(kind, &["force"])));
     for kind in types.iter().filter(|kind| *kind != "restore") {

@@ -82,7 +82,6 @@ fn waves(policy: Value, failing: &str) -> String {
     let mut seen = levels::Observed {
         standbys: Vec::new(),
         progress: Default::default(),
-        lossless: Default::default(),
         operation: object(
             "op",
             json!({"operationType": "failover", "groupName": "all"}),
@@ -102,11 +101,7 @@ fn waves(policy: Value, failing: &str) -> String {
             let decision = levels::decide(&seen, Timestamp::UNIX_EPOCH);
             seen.operation.status = Some(decision.status);
             for action in decision.actions {
-                let Action::CreateOperation {
-                    operation: mut child,
-                    ..
-                } = action
-                else {
+                let Action::CreateOperation(mut child) = action else {
                     panic!("{action:?}")
                 };
                 child.metadata.owner_references = from_value(json!([{"uid": "op"}])).unwrap();
@@ -157,7 +152,6 @@ fn a_group_neither_crosses_its_members_nor_undoes_those_that_never_moved() {
         let mut seen = levels::Observed {
             standbys: Vec::new(),
             progress: Default::default(),
-            lossless: Default::default(),
             operation: object("op", json!({"operationType": kind, "groupName": "all"})),
             group: Some(object("all", json!({"levels": [["shop", "db"]]}))),
             instances: vec![paused.instance, moved],

@@ -54,7 +54,6 @@ fn a_group_says_which_member_may_still_run_on_the_source() {
     let mut seen = levels::Observed {
         standbys: Vec::new(),
         progress: Default::default(),
-        lossless: Default::default(),
         operation: object(
             "op",
             json!({"operationType": "failover", "groupName": "all"}),

@@ -52,7 +52,7 @@ async fn a_failover_names_deleted_objects_and_missing_crds_and_finds_its_pvc_gro
         .patch("web", json!({"spec": {"resources": larger}}))
         .await?;
 
-    let despite_the_crd = json!({"allowIncompleteStandby": true});
+    let despite_the_crd = json!({"allowIncompleteStandby": true, "lossless": false});
     let failover = json!({"status": user.operate("shop", "failover", despite_the_crd).await?});
     let said = text(&condition(&failover, "StandbyDiffers")["message"]);
     for named in [

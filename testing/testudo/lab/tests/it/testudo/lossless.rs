@@ -102,10 +102,12 @@ async fn is_back_on_east(user: &User) -> Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_plain_failover_loses_writes_and_a_lossless_one_does_not() -> Result<()> {
+async fn a_failover_loses_writes_only_if_it_opts_out() -> Result<()> {
     let user = lab().await?;
     user.protect(&App::shop(), json!({})).await?;
-    let plain = user.operate("shop", "failover", json!({})).await?;
+    let plain = user
+        .operate("shop", "failover", json!({"lossless": false}))
+        .await?;
     assert_eq!(lost(&user, "east", "west"), ["data-db-0", "web"]);
     assert_eq!((items(&plain["steps"]).len(), &*verdict(&plain)), (7, ""));
     user.operate("shop", "reprotect", json!({})).await?;
@@ -117,7 +119,7 @@ async fn a_plain_failover_loses_writes_and_a_lossless_one_does_not() -> Result<(
         estimate.contains("stops the application for about"),
         "{instance}"
     );
-    let name = user.begin("shop", "failover", lossless()).await?;
+    let name = user.begin("shop", "failover", json!({})).await?;
     reaches(&user, &name, "ScaleUpTarget").await?;
     assert_eq!(source_pods(&user, "west").await?, [] as [Value; 0]);
     let status = user.ended(&name).await?;
@@ -393,7 +395,8 @@ async fn a_lossless_failback_spares_the_pvc_that_the_failover_left_behind() -> R
     let only_data = || user.files("east", "shop")["data-db-1"].clone();
     let before = only_data();
 
-    user.operate("shop", "failover", json!({})).await?;
+    user.operate("shop", "failover", json!({"lossless": false}))
+        .await?;
     user.operate("shop", "reprotect", json!({})).await?;
     let status = user.operate("shop", "failover", lossless()).await?;
     assert!(before.files > 0 && before == only_data());
@@ -628,7 +631,7 @@ async fn a_group_fails_over_losslessly_with_an_operator_that_dies_at_every_write
     user.create("DisasterGroup", "all", json!({"levels": [["shop"]]}))
         .await?;
     user.testudo.kill_at_each_write(true);
-    let spec = json!({"groupName": "all", "operationType": "failover", "lossless": true});
+    let spec = json!({"groupName": "all", "operationType": "failover"});
     user.create(OPERATION, "all", spec).await?;
     let status = user.ended("all").await?;
     assert!(user.testudo.kill_at_each_write(false) > 30);

@@ -172,7 +172,9 @@ async fn neither_a_run_under_way_nor_a_cron_tick_stands_in_for_the_final_sync() 
     user.volume("east", "shop", "data-db-0")?
         .write("last-order", "42", user.lab.clock.now());
 
-    let failover = user.begin("shop", "failover", json!({})).await?;
+    let failover = user
+        .begin("shop", "failover", json!({"lossless": false}))
+        .await?;
     reaches(&user, &failover, "FinalSync").await?;
     pass(65).await;
     assert_eq!(

@@ -558,6 +558,7 @@ async fn a_credential_without_the_permissions_says_so_and_blocks_nothing() -> Re
         "PermissionMissing",
         "Run: kubectl --context east apply -f charts/testudo-access.yaml",
     );
-    user.operate("shop", "failover", json!({})).await?;
+    user.operate("shop", "failover", json!({"lossless": false}))
+        .await?;
     Ok(())
 }

@@ -28,7 +28,9 @@ async fn an_operator_that_dies_at_every_write_syncs_fails_over_reprotects_and_dr
     user.protect(&App::new("shop").stateful_set("db", 1), json!({}))
         .await
         .unwrap();
-    user.operate("shop", "failover", json!({})).await.unwrap();
+    user.operate("shop", "failover", json!({"lossless": false}))
+        .await
+        .unwrap();
     assert_eq!(user.places("shop"), ["west"]);
     user.operate("shop", "reprotect", json!({})).await.unwrap();
     user.in_state("DisasterInstance", "shop", "Protected")

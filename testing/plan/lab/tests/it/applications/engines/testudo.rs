@@ -119,8 +119,7 @@ impl Engine for Testudo {
     }
 
     async fn fail_over(&self, app: &Application, _: &Listing, _: &'static str) -> Result<()> {
-        self.operate(app, "failover", json!({ "lossless": true }))
-            .await
+        self.operate(app, "failover", json!({})).await
     }
 
     async fn protect_again(&self, app: &Application) -> Result<()> {
