@@ -42,8 +42,10 @@ pub mod reason {
 pub const BACKUP_IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
 /// Condition of a ResourceSync: Velero's warnings about the application's objects.
 pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
+/// Condition of a DataSync: Velero has uploaded volumes that the standby does not keep.
+pub const VOLUMES_UPLOADED: &str = "VolumesUploaded";
 /// Further keys of `status.differences`, which become conditions of the sync.
-pub const NOTICES: [&str; 2] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS];
+pub const NOTICES: [&str; 3] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS, VOLUMES_UPLOADED];
 /// Key of `status.differences`, and condition of a ResourceSync: objects such as HelmReleases are active on the standby,
 /// because Testudo could not release them in a failover.
 pub const AUTOMATION_NOT_HELD: &str = "AutomationNotHeld";

@@ -35,7 +35,7 @@ pub mod condition {
     pub const VOLUMES_TOO_SMALL: &str = "VolumesTooSmall";
     /// Names the PVCs that pods mount and neither the backup nor the standby has.
     pub const CLAIMS_MISSING: &str = "ClaimsMissing";
-    /// Names the volumes without a PVC that may hold secrets or lasting data: Velero uploads them, and no standby keeps them.
+    /// Names the volumes without a PVC that may hold lasting data. No sync copies them.
     pub const INLINE_VOLUMES: &str = "InlineVolumes";
     /// Those that come from `status.differences` of an AppRestore.
     pub const DIFFERENCES: [&str; 5] = [

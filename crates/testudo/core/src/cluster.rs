@@ -26,7 +26,7 @@ const LIMITS: [([u32; 3], &str); 5] = [
     ),
     (
         [1, 16, 0],
-        "Before 1.16, restored pods need the image velero/velero-restore-helper, and a restored PVC keeps the source's node if this cluster has one of that name.",
+        "Before 1.16, restored pods need the image velero/velero-restore-helper, the files of excluded PVCs are uploaded, and a restored PVC keeps the source's node if this cluster has one of that name.",
     ),
     (
         [1, 17, 0],

@@ -18,6 +18,7 @@ pub mod location;
 pub mod modifiers;
 pub mod operation;
 pub mod other_engines;
+mod pod_volumes;
 pub mod policy;
 pub mod queue;
 pub mod readiness;

@@ -7,7 +7,15 @@ use crate::filter::selects;
 use crate::object::{Object, from_yaml, only_value};
 use crate::process::Process;
 
-const CONDITIONS: [&str; 4] = ["volumeTypes", "storageClass", "pvcLabels", "csi"];
+const CONDITIONS: [&str; 5] = [
+    "volumeTypes",
+    "storageClass",
+    "pvcLabels",
+    "csi",
+    "capacity",
+];
+/// The one range of `capacity` that is simulated. Only a volume without a PV, whose capacity is zero, is in it.
+const BELOW_A_BYTE: &str = "0,1m";
 
 pub struct Policy(Value);
 
@@ -40,6 +48,10 @@ impl Policy {
             if !matches!(rule.text("action.type"), "skip" | "fs-backup" | "snapshot") {
                 return Err(invalid("invalid action type").into());
             }
+            if !["", BELOW_A_BYTE].contains(&rule.text("conditions.capacity")) {
+                let why = format!("the simulated Velero knows only the capacity {BELOW_A_BYTE}");
+                return Err(invalid(&why).into());
+            }
             if rule["conditions"]
                 .as_object()
                 .into_iter()
@@ -65,6 +77,7 @@ impl Policy {
             let driver = rule.text("conditions.csi.driver");
             let has_driver = source.has("csi") && ["", source.text("csi.driver")].contains(&driver);
             (rule.at("conditions.csi").is_null() || has_driver)
+                && (rule.at("conditions.capacity").is_null() || !source.has("capacity"))
                 && (types.is_empty() || types.iter().any(|kind| source.has(kind)))
                 && (classes.is_empty() || classes.contains(&source["storageClassName"]))
                 && selects(

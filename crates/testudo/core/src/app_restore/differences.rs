@@ -5,7 +5,7 @@ use farshore_common::object::{
     Object, find, has_finished, is_deleted, items, label, name, namespace, owners, path, text,
 };
 use farshore_common::{quantity, words};
-use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RECREATED};
+use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, RECREATED, VOLUMES_UPLOADED};
 use farshore_testudo_api::sync::condition::{
     CLAIMS_MISSING, INLINE_VOLUMES, RESOURCES_NOT_SERVED, RESTORE_HOOKS_IGNORED, STALE_OBJECTS,
     VOLUMES_MISPLACED, VOLUMES_TOO_SMALL,
@@ -17,13 +17,25 @@ use super::plan::mapped;
 use super::{Pass, Plan, Step, Target, placement};
 use crate::application::restore_hook;
 use crate::kinds::{Kind, PERSISTENT_VOLUME_CLAIM as CLAIM, POD, group_resource};
+use crate::pod_volumes::{Handling, claim_of, handling, is_offered, is_read_only};
+
+/// The volumes of a backup's pods that are not copied, and need a word.
+#[derive(Default)]
+struct NotCopied {
+    /// The PVCs that the standby should provide, and lacks.
+    missing: Vec<String>,
+    /// Writable storage without a PVC, unless its pod excludes it.
+    inline: Vec<String>,
+    /// Those whose files are in the backup nevertheless.
+    uploaded: Vec<String>,
+}
 
 impl Pass<'_> {
     /// Grows the PVCs that can grow, and puts the differences into status.
     pub(super) fn compare(&mut self, plan: &Plan, target: &Target) {
         let (stale, small) = (self.stale(plan, target), self.grow(plan, target));
         let cluster = self.cluster();
-        let (missing, inline) = self.unprotected(plan, target);
+        let not_copied = self.not_copied(plan, target);
         let spec = &self.observed.restore.spec;
         let misplaced = placement::misplaced(&placement::carriers(spec, plan, target), target);
         let hooks = self.ignored_hooks(plan);
@@ -42,15 +54,21 @@ impl Pass<'_> {
             ),
             (
                 CLAIMS_MISSING,
-                &missing,
+                &not_copied.missing,
                 "lacks PVCs that pods mount and that are not in the backup",
                 "Create them there",
             ),
             (
                 INLINE_VOLUMES,
-                &inline,
-                "does not keep these volumes, which have no PVC; Velero still uploads their files, including any secrets",
-                "Use a PVC, or list them in the pod annotation backup.velero.io/backup-volumes-excludes",
+                &not_copied.inline,
+                "gets no files of these volumes, which have no PVC",
+                "Use a PVC. If that cluster provides them, list them in the pod annotation backup.velero.io/backup-volumes-excludes",
+            ),
+            (
+                VOLUMES_UPLOADED,
+                &not_copied.uploaded,
+                "does not keep these volumes, but Velero has uploaded their files",
+                "List them in the pod annotation backup.velero.io/backup-volumes-excludes",
             ),
             (
                 STALE_OBJECTS,
@@ -110,33 +128,37 @@ impl Pass<'_> {
             .collect()
     }
 
-    /// The PVCs that the application would not find, and its other volumes with files, except for scratch space on disk.
-    fn unprotected(&self, plan: &Plan, target: &Target) -> (Vec<String>, Vec<String>) {
-        let (mut missing, mut inline) = (Vec::new(), Vec::new());
-        for pod in plan
-            .contents
-            .of(POD)
-            .iter()
-            .filter(|pod| self.is_data() && !has_finished(pod))
-        {
+    fn not_copied(&self, plan: &Plan, target: &Target) -> NotCopied {
+        let mut found = NotCopied::default();
+        let pods = plan.contents.of(POD).iter();
+        for pod in pods.filter(|pod| self.is_data() && !has_finished(pod)) {
             let there = mapped(&self.observed.restore.spec.template, namespace(pod));
+            let is_protected =
+                |claim: &str| find(plan.contents.of(CLAIM), namespace(pod), claim).is_some();
             for volume in items(&pod["spec"]["volumes"]) {
-                let scratch = volume["ephemeral"].is_object()
-                    || volume
-                        .get("emptyDir")
-                        .is_some_and(|dir| dir["medium"] != "Memory");
-                if let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() {
-                    let is_missing = find(plan.contents.of(CLAIM), namespace(pod), claim).is_none()
-                        && find(&target.claims, there, claim).is_none();
-                    missing.extend(is_missing.then(|| format!("{there}/{claim}")));
-                } else if !scratch && plan.contents.bytes(pod, volume) > 0 {
-                    inline.push(format!("{} of pod {}", text(&volume["name"]), path(pod)));
+                let title = format!("{} of pod {}", text(&volume["name"]), path(pod));
+                match (handling(pod, volume, is_protected), claim_of(volume)) {
+                    (Handling::Copied, _) => continue,
+                    (Handling::Provided, Some(claim))
+                        if !is_protected(claim) && find(&target.claims, there, claim).is_none() =>
+                    {
+                        found.missing.push(format!("{there}/{claim}"))
+                    }
+                    (Handling::Provided, None)
+                        if is_offered(pod, volume) && !is_read_only(volume) =>
+                    {
+                        found.inline.push(title.clone())
+                    }
+                    _ => {}
+                }
+                if plan.contents.bytes(pod, volume) > 0 {
+                    found.uploaded.push(title);
                 }
             }
         }
-        missing.sort();
-        missing.dedup();
-        (missing, inline)
+        found.missing.sort();
+        found.missing.dedup();
+        found
     }
 
     /// They are not deleted: a deletion at the source may be the disaster.

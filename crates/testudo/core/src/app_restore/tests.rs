@@ -514,10 +514,12 @@ fn volumes_that_no_standby_gets_are_named() {
     backup.objects.get_mut("pods").unwrap()[0]["spec"]["volumes"] = json!([
         {"name": "data", "emptyDir": {"medium": "Memory"}},
         {"name": "raw", "persistentVolumeClaim": {"claimName": "excluded"}},
+        {"name": "share", "nfs": {"server": "files"}},
     ]);
     env.0.plan = Ok(Some(Plan::of(&env.0.restore.spec, backup)));
     env.at(0);
-    assert!(env.status().differences["InlineVolumes"].contains("data of pod shop/db-0"));
+    assert!(env.status().differences["VolumesUploaded"].contains(": data of pod shop/db-0."));
+    assert!(env.status().differences["InlineVolumes"].contains(": share of pod shop/db-0."));
     assert!(env.status().differences["ClaimsMissing"].contains("shop/excluded"));
 }
 

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_common::Note;
 use farshore_common::object::{
     WithJson, has_finished, is_deleted, is_owned_by, items, label, name, namespace, path, phase,
     text,
@@ -51,6 +50,8 @@ pub struct Source {
     pub volumes: Vec<Value>,
     /// The source pods whose creation was refused, as `namespace/name`.
     pub refused: BTreeSet<String>,
+    /// The version of its Velero.
+    pub velero_version: Option<String>,
 }
 
 impl Source {
@@ -198,14 +199,9 @@ impl Pass<'_> {
                 return Ok(None);
             }
         };
-        let unskipped = volume_policy::apply(&mut template, instance, &source.pods, &source.claims);
-        // An instance of an earlier release has always uploaded them, and an upgrade must not end its syncs.
-        let warning = match unskipped {
-            Err(why) if observed.copies_unmounted => {
-                return Err(Fault::new(reason::DEPENDENCY_FAILED, why));
-            }
-            other => other.err(),
-        };
+        let (pods, version) = (&source.pods, source.velero_version.as_deref());
+        let policy = volume_policy::apply(&mut template, instance, pods, &source.claims, version)
+            .map_err(|why| Fault::new(reason::DEPENDENCY_FAILED, why))?;
         let idle = observed.idle_claims(source);
         self.out.extension.idle_claims = idle.iter().map(|it| path(*it)).collect();
         let pods = Vec::from_iter(
@@ -222,8 +218,7 @@ impl Pass<'_> {
             last::select_source_pods(&mut template, &observed.sync.instance);
             spare_source_pods(&mut template);
         }
-        (self.out.notes).extend(warning.map(|why| Note::warning("SecretVolumesUploaded", why)));
-        self.out.needs_volume_policy = template.resource_policy.is_some();
+        self.out.volume_policy = policy;
         self.watch_idle_claims();
         Ok(Some(template))
     }

@@ -21,7 +21,7 @@ pub mod templates;
 mod tests;
 mod trigger;
 pub mod unchanged;
-pub mod volume_policy;
+mod volume_policy;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -237,8 +237,8 @@ pub struct Decision {
     pub create: Vec<(crate::kinds::Kind, serde_json::Value)>,
     /// Source pods to delete there.
     pub delete: Vec<crate::application::TrafficlessPod>,
-    /// Whether the step needs [`volume_policy::config_map`] there.
-    pub needs_volume_policy: bool,
+    /// The ConfigMap with the volume policy that the step needs there.
+    pub volume_policy: Option<serde_json::Value>,
     /// Whether to decide again, with [`Observed::source`].
     pub asks_for_source: bool,
     /// The new status.

@@ -752,7 +752,7 @@ fn a_pod_that_would_fail_a_backup_with_the_volume_policy_is_left_out_or_named() 
         &json!({"metadata": {"namespace": "shop", "name": "web", "labels": {"app": "shop"}}, "spec": {"volumes": volumes}}),
     );
     env.look();
-    assert!(decide(&env.0).needs_volume_policy);
+    assert!(decide(&env.0).volume_policy.is_some());
     let mut pod = pod_of_job("a", json!({"phase": "Succeeded"}));
     pod["metadata"]["labels"] = json!({"app": "shop", "job": "export"});
     add_pod(&mut env, &pod);
@@ -767,12 +767,36 @@ fn a_pod_that_would_fail_a_backup_with_the_volume_policy_is_left_out_or_named() 
 
     pod["metadata"]["labels"] = json!({"app": "shop"});
     add_pod(&mut env, &pod);
-    for copies_unmounted in [false, true] {
-        env.0.copies_unmounted = copies_unmounted;
-        let decision = decide(&env.0);
-        let said = format!("{:?}", decision.notes);
-        assert!(said.contains("while pod shop/export-1 has a PVC"), "{said}");
-        assert_eq!(decision.step.is_none(), copies_unmounted);
+    let decision = decide(&env.0);
+    let said = format!("{:?}", decision.notes);
+    assert!(said.contains("while pod shop/export-1 has a PVC"), "{said}");
+    assert_eq!(decision.step, None);
+}
+
+#[test]
+fn a_backup_skips_scratch_and_excluded_pvcs_as_far_as_its_velero_can() {
+    let cache = json!({"name": "cache", "persistentVolumeClaim": {"claimName": "cache"}});
+    let scratch = json!({"name": "tmp", "emptyDir": {}});
+    for (volume, version, by_label) in [
+        (&cache, "v1.16.0", Some(true)),
+        (&cache, "v1.15.2", None),
+        (&scratch, "v1.15.2", Some(false)),
+        (&json!({"name": "etc", "configMap": {}}), "v1.16.0", None),
+    ] {
+        let mut env = SyncEnv::new();
+        let labels = json!({source_pod::EXCLUDED: "true"});
+        let claim = json!({"metadata": {"namespace": "shop", "name": "cache", "labels": labels}, "status": {"phase": "Bound"}});
+        env.0.live = Some(Ok(live::Source {
+            claims: typed([claim]),
+            velero_version: Some(version.into()),
+            ..live::Source::default()
+        }));
+        let pod = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {"volumes": [volume]}});
+        add_pod(&mut env, &pod);
+        env.look();
+        let policy = decide(&env.0).volume_policy;
+        let found = policy.map(|it| it.to_string().contains("pvcLabels"));
+        assert_eq!(found, by_label, "{volume} with {version}");
     }
 }
 

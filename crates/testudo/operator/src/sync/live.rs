@@ -2,9 +2,10 @@
 
 use farshore_common::Cause;
 use farshore_common::object::{namespace, path};
+use farshore_testudo_api::Cluster;
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::sync::live::Source;
-use farshore_testudo_core::sync::{Decision, Observed, decide, volume_policy};
+use farshore_testudo_core::sync::{Decision, Observed, decide};
 use serde_json::Value;
 
 use super::snapshots;
@@ -40,9 +41,9 @@ pub(super) async fn prepare(cx: &Context, seen: &mut Observed) -> Result<Decisio
         decision = decide(seen);
         decision.notes.extend(notes);
     }
-    if decision.needs_volume_policy {
+    if let Some(policy) = &decision.volume_policy {
         let maps = remote.velero::<Value>(kinds::CONFIG_MAP);
-        maps.ensure(&volume_policy::config_map()).await?;
+        maps.ensure(policy).await?;
     }
     Ok(decision)
 }
@@ -53,7 +54,9 @@ async fn read(cx: &Context, cluster: &str, seen: &Observed) -> Result<Source, Ca
         .as_ref()
         .map_or(&[][..], |it| &it.spec.namespaces);
     let contents = application::contents(cx, cluster, namespaces).await?;
+    let registered = cx.hub::<Cluster>().get(cluster).await?;
     let mut source = Source {
+        velero_version: registered.and_then(|it| it.status?.velero_version),
         workloads: contents.workloads,
         pods: contents.pods,
         claims: contents.claims,

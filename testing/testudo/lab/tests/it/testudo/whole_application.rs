@@ -282,13 +282,17 @@ async fn a_field_that_the_standbys_crd_drops_is_named_until_that_is_upgraded() -
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sync_copies_an_unmounted_pvc_and_no_volume_of_secrets_or_memory() -> Result<()> {
+async fn a_sync_copies_an_unmounted_pvc_and_no_scratch_or_excluded_volume() -> Result<()> {
     let user = lab().await?;
-    let mut app = small_shop().deployment("export");
+    let mut app = small_shop().deployment("export").claim("cache");
+    app.manifest("PersistentVolumeClaim", "cache")["metadata"]["labels"] =
+        json!({"velero.io/exclude-from-backup": "true"});
     let pod = app.pod_spec("Deployment", "web");
     let volumes = [
         json!({"name": "vault", "csi": {"driver": "secrets-store.csi.k8s.io"}}),
         json!({"name": "shm", "emptyDir": {"medium": "Memory"}}),
+        json!({"name": "share", "csi": {"driver": "files.example.com"}}),
+        json!({"name": "cache", "persistentVolumeClaim": {"claimName": "cache"}}),
     ];
     for volume in volumes {
         let mount =
@@ -316,7 +320,9 @@ async fn a_sync_copies_an_unmounted_pvc_and_no_volume_of_secrets_or_memory() -> 
         .in_state("DisasterInstance", "shop", "Protected")
         .await?;
 
-    assert_eq!(user.files("west", "shop"), user.files("east", "shop"));
+    let mut copied = user.files("east", "shop");
+    copied.remove("cache");
+    assert_eq!(user.files("west", "shop"), copied);
     let copies = user
         .objects("east", "PodVolumeBackup", "velero")
         .list("")
