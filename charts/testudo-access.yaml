@@ -91,7 +91,7 @@ rules:
   - apiGroups: [""]
     resources: ["serviceaccounts"]
     verbs: ["patch"]
-  # Isolates the drill of a recovery point.
+  # Isolates a drill.
   - apiGroups: ["networking.k8s.io"]
     resources: ["networkpolicies"]
     verbs: ["create"]

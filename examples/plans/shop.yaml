@@ -20,7 +20,6 @@ spec:
     - name: web
       dependsOn: [db-answers]
       disasterInstance: { namespace: disaster-system, name: shop }
-      testWithoutIsolation: true
     - name: web-answers
       dependsOn: [web]
       probe: { namespace: shop, host: web, port: 80, http: { path: /healthz } }

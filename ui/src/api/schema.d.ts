@@ -4383,7 +4383,9 @@ export interface components {
             namespaceMapping: {
                 [key: string]: string;
             };
-            /** @description A recovery point to start, in isolation, instead of the last backups. */
+            /** @description Default: `Isolated`. */
+            networkIsolation?: components["schemas"]["NetworkIsolation"] | null;
+            /** @description A recovery point to start instead of the last backups. */
             point?: string | null;
         };
         /** @description What a run would do if it started now. The operator checks everything again when it starts. */

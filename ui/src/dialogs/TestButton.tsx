@@ -111,23 +111,24 @@ function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Sche
   );
   const site = point?.site ?? instance.standbyCluster;
   const backups = point ? "point's" : "latest";
-  const isolation = point ? "isolated if the cluster enforces NetworkPolicies" : "not isolated from the network";
+  const [isolated, setIsolated] = useState(true);
   return (
     <Dialog
       title={`Drill of ${instance.name}${asOf(point)}`}
       verb="Start the drill"
+      confirm={isolated ? undefined : instance.name}
       submit={() =>
         answer(
           api.POST("/testudo/instances/{namespace}/{name}/drills", {
             params: { path: instance },
-            body: { namespaceMapping, point: point?.name },
+            body: { namespaceMapping, networkIsolation: isolated ? undefined : "None", point: point?.name },
           }),
         ).then(toOperation)
       }
     >
       <p>
-        The {backups} backups are restored into new namespaces on {site} and started there. The drill is {isolation},
-        and runs until you clean it up.
+        The {backups} backups are restored into new namespaces on {site} and started there. The drill runs until you
+        clean it up.
       </p>
       {Object.entries(namespaceMapping).map(([from, to]) => (
         <Field
@@ -137,6 +138,12 @@ function Drill({ instance, point }: { instance: Schema["Instance"]; point?: Sche
           onChange={(name) => setMapping({ ...namespaceMapping, [from]: name })}
         />
       ))}
+      <Tick
+        label="Isolate the copy from the network"
+        help="The cluster must enforce NetworkPolicies. Without isolation the copy can reach production, with the application's Secrets."
+        value={isolated}
+        onChange={setIsolated}
+      />
     </Dialog>
   );
 }

@@ -22,8 +22,7 @@ use crate::rest;
         .help("Lifetime of the test copy, from 1m to 7d [default: 1h]")
         .help_heading("Site Recovery and Ramen"),
     "no_isolation" => arg
-        .help("Do not isolate the test copy from the network; it can then reach production")
-        .help_heading("Site Recovery and Ramen"),
+        .help("Do not isolate the test copy from the network; it can then reach production"),
     "vms" => arg.help_heading("Site Recovery"),
     _ => arg,
 }))]
@@ -120,9 +119,19 @@ impl Test {
             (Kind::ProtectionGroup | Kind::TestFailover, true) => {
                 return clean_up(&cx.zone_of(object).await?, &name, waiting).await;
             }
+            (Kind::DisasterInstance | Kind::DisasterGroup, false)
+                if !self.options.limits_copy() =>
+            {
+                let mut drill =
+                    testudo::drill(hub, &inventory, object, point, self.options.no_isolation);
+                if let Some((workload, point)) = &selected {
+                    drill.warnings.extend(workload.notes(&point.name));
+                }
+                drill
+            }
             _ if self.options.is_given() => {
                 return usage(
-                    "--vms applies only to a group of Site Recovery; --ttl and --no-isolation also to a DRPC".into(),
+                    "--vms applies only to a group of Site Recovery; --ttl also to a DRPC; --no-isolation to all but a plan".into(),
                 );
             }
             (Kind::RecoveryPlan, true) => {
@@ -146,13 +155,6 @@ impl Test {
                 };
                 return start.run(&hub.within(&object.namespace)).await;
             }
-            (Kind::DisasterInstance | Kind::DisasterGroup, false) => {
-                let mut drill = testudo::drill(hub, &inventory, object, point);
-                if let Some((workload, point)) = &selected {
-                    drill.warnings.extend(workload.notes(&point.name));
-                }
-                drill
-            }
             (Kind::DisasterInstance | Kind::DisasterGroup | Kind::DisasterDrill, true) => {
                 testudo::end_drills(&inventory, object)?
             }
@@ -167,12 +169,10 @@ impl Test {
                 ));
             }
         };
-        let is_isolated = match object.kind {
-            Kind::Drpc => !self.options.no_isolation,
-            _ => point.is_some(),
-        };
         let how = Submission {
-            question: (!self.cleanup && !is_isolated)
+            question: self
+                .options
+                .no_isolation
                 .then(|| format!("Start a copy of {reference} that is not isolated?")),
             confirmation,
             waiting,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_api::testudo::drill::DrillState;
-use farshore_api::testudo::operation::OperationType;
+use farshore_api::testudo::operation::{NetworkIsolation, OperationType};
 use farshore_api::testudo::points::name_point;
 use farshore_api::testudo::policy::PolicyType;
 use farshore_api::testudo::{
@@ -255,7 +255,13 @@ pub fn protect(
     Ok(proposal)
 }
 
-pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object, point: Option<&Point>) -> Proposal {
+pub fn drill(
+    hub: &Hub,
+    inventory: &Inventory,
+    object: &Object,
+    point: Option<&Point>,
+    no_isolation: bool,
+) -> Proposal {
     let copy = |namespace: &String| {
         let short: String = namespace.chars().take(57).collect();
         (namespace.clone(), format!("{short}-drill"))
@@ -281,14 +287,14 @@ pub fn drill(hub: &Hub, inventory: &Inventory, object: &Object, point: Option<&P
     }
     let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
     let mut drill = request::<DisasterDrill>(object, "drill", spec);
-    let warning = match point {
-        Some(point) => {
-            name_point(&mut drill, &point.name);
-            "The copy has the application's Secrets. It is isolated only if the cluster enforces NetworkPolicies."
-        }
-        None => {
-            "The copy is not isolated. It has the application's Secrets, and can reach production."
-        }
+    if let Some(point) = point {
+        name_point(&mut drill, &point.name);
+    }
+    let warning = if no_isolation {
+        drill["spec"]["networkIsolation"] = json!(NetworkIsolation::None);
+        "The copy is not isolated. It has the application's Secrets, and can reach production."
+    } else {
+        "The copy has the application's Secrets. It is isolated only if the cluster enforces NetworkPolicies."
     };
     proposal.warnings.push(warning.into());
     proposal.writes = vec![Write::Create(drill)];

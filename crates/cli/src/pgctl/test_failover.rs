@@ -131,7 +131,12 @@ pub async fn clean_up(session: &Session, name: &str, waiting: WaitOptions) -> an
 impl TestOptions {
     /// Whether any of these flags was given.
     pub fn is_given(&self) -> bool {
-        self.ttl.is_some() || !self.vms.is_empty() || self.no_isolation
+        self.limits_copy() || self.no_isolation
+    }
+
+    /// Whether `--ttl` or `--vms` was given.
+    pub fn limits_copy(&self) -> bool {
+        self.ttl.is_some() || !self.vms.is_empty()
     }
 
     /// Whether `--vms` was given.

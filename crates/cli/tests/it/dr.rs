@@ -285,7 +285,7 @@ fn kubectl_dr_tests_and_fails_over_with_each_engine() {
         &t.exits(4, "kubectl dr test billing"),
         &["The storage replicates PVC"],
     );
-    for words in ["shop", "database --no-isolation"] {
+    for words in ["shop --no-isolation", "database --no-isolation"] {
         says(
             &t.exits(2, &format!("kubectl dr test {words}")),
             &["not isolated"],

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_api::test_failover::NetworkIsolation;
 use farshore_api::testudo::operation::OperationType;
 use farshore_api::testudo::points::name_point;
 use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
@@ -50,7 +51,9 @@ impl InstanceOperation {
 pub struct Drill {
     /// Maps each protected namespace to a new one for the drill.
     namespace_mapping: BTreeMap<String, String>,
-    /// A recovery point to start, in isolation, instead of the last backups.
+    /// Default: `Isolated`.
+    network_isolation: Option<NetworkIsolation>,
+    /// A recovery point to start instead of the last backups.
     point: Option<String>,
 }
 
@@ -117,6 +120,9 @@ pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     let mut metadata = call.metadata(&format!("{name}-drill"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
     let mut drill = json!({"metadata": metadata, "spec": spec});
+    if let Some(isolation) = asked.network_isolation {
+        drill["spec"]["networkIsolation"] = json!(isolation);
+    }
     if let Some(point) = &asked.point {
         points::find(&call, &id_of(&tested), point).await?;
         name_point(&mut drill, point);

@@ -118,8 +118,7 @@ pub struct Step {
     /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals, DNS and probes from the hub.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modes: Vec<Mode>,
-    /// Tests the workload without network isolation. The present state of a Testudo workload is tested only with this.
-    /// A recovery point is always isolated.
+    /// Tests the workload without network isolation, so that its copy can reach production. A recovery point is always isolated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub test_without_isolation: bool,
     /// Completes a step of DRPCs once they are Available, without waiting for their pods: for an application that a later step

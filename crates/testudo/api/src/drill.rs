@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::instance::VeleroHooks;
-use super::operation::{GroupProgress, StepName, StepStatus};
+use super::operation::{GroupProgress, NetworkIsolation, StepName, StepStatus};
 use super::restore_policy::RestorePolicy;
 
 /// Tests a failover: restores the latest backups of an instance or group into separate namespaces and starts the application
@@ -67,6 +67,10 @@ pub struct DisasterDrillSpec {
     /// Deletes the drill's namespaces. Deleting the drill does the same.
     #[serde(default)]
     pub cleanup: bool,
+    /// With Isolated, the default, the copy's pods reach only each other and DNS, no other pod reaches them, and they may not be
+    /// privileged. With None, the copy can reach production, with the application's Secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_isolation: Option<NetworkIsolation>,
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,

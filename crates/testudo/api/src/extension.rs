@@ -252,7 +252,7 @@ impl Extensible for crate::DisasterOperation {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct OperationSpecExtension {
-    /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
+    /// The name of one of the instance's status.recoveryPoints. A drill starts a copy of it. The operation
     /// `restore` makes it production, on the point's site.
     #[schemars(length(min = 1, max = 63))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -325,7 +325,7 @@ impl Extensible for crate::DisasterDrill {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct DrillSpecExtension {
-    /// The name of one of the instance's status.recoveryPoints. A drill starts it behind NetworkPolicies. The operation
+    /// The name of one of the instance's status.recoveryPoints. A drill starts a copy of it. The operation
     /// `restore` makes it production, on the point's site.
     #[schemars(length(min = 1, max = 63))]
     #[serde(default, skip_serializing_if = "Option::is_none")]

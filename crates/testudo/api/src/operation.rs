@@ -163,6 +163,10 @@ pub struct DrillConfig {
     /// Maps each protected namespace to a namespace for the drill.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_mapping: BTreeMap<String, String>,
+    /// With Isolated, the default, the copy's pods reach only each other and DNS, no other pod reaches them, and they may not be
+    /// privileged. With None, the copy can reach production, with the application's Secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_isolation: Option<NetworkIsolation>,
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,
@@ -172,6 +176,18 @@ pub struct DrillConfig {
     /// Overrides the instance's hooks. Only `dataRestore` may be set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_hooks: Option<VeleroHooks>,
+}
+
+impl DrillConfig {
+    /// Whether the copy is cut off from the network.
+    pub fn is_isolated(&self) -> bool {
+        self.network_isolation != Some(NetworkIsolation::None)
+    }
+}
+
+string_enum! {
+    /// Isolation of a drill's pods.
+    pub enum NetworkIsolation { Isolated = "Isolated", None = "None" }
 }
 
 string_enum! {

@@ -145,6 +145,7 @@ fn config(seen: &Observed) -> DrillConfig {
     DrillConfig {
         target_cluster: named_target(drill).map(Into::into),
         namespace_mapping: drill.spec.namespace_mapping.clone(),
+        network_isolation: drill.spec.network_isolation,
         // Points are tried when the application is damaged, which may fail its syncs.
         skip_validation: drill.spec.skip_validation || seen.point.is_some(),
         restore_policy: drill.spec.restore_policy.clone(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::hold::HELD;
 use farshore_common::{conditions, meta};
 use farshore_plan_api::RUN;
-use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
+use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
 use farshore_testudo_api::extension::Extended;
@@ -29,22 +29,18 @@ use crate::timeout;
 
 /// How long the later steps of a restore wait for the undo point of an application that already runs.
 const UNDO_POINT_WAIT: SignedDuration = SignedDuration::from_mins(1);
-const NOT_ISOLATED: &str = "Not tested: a Testudo drill has no network isolation. To accept that, set testWithoutIsolation on the step.";
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     let instance = facts.get::<DisasterInstance>(&Key::of(INSTANCE, at));
     Some(instance.present()?.roles()?.0.into())
 }
 
-pub(super) fn checks(scope: &Scope, step: &Step, at: &ObjectRef) -> Vec<Finding> {
+pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
     let key = Key::of(INSTANCE, at);
     let instance = match scope.find::<DisasterInstance>(&key) {
         Ok(instance) => instance,
         Err(finding) => return vec![finding],
     };
-    if scope.mode == Mode::Test && !step.test_without_isolation {
-        return vec![("Testable", CheckResult::Warning, NOT_ISOLATED.into())];
-    }
     let clusters = instance.roles().map_or(Vec::new(), |(a, b)| vec![a, b]);
     if clusters.first() == Some(&scope.target.name.as_str()) {
         return vec![scope.arrived(&key, running(scope, at))];
@@ -418,9 +414,6 @@ fn left_nothing_behind(cx: &Context, at: &ObjectRef, instance: &DisasterInstance
 
 fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let point = cx.scope.point(cx.step);
-    if point.is_none() && !cx.step.test_without_isolation {
-        return Err(Halt::NotTested(NOT_ISOLATED.into()));
-    }
     let key = cx.key(DRILL, &at.namespace, task.action);
     let drill: DisasterDrill = cx.request(task, &key, |cx, task| {
         let instance: DisasterInstance = cx.scope.workload(&Key::of(INSTANCE, at))?;
@@ -433,6 +426,8 @@ fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let mut drill = cx.manifest(&key, task, spec);
         if let Some(point) = point {
             points::name_point(&mut drill, &point.name);
+        } else if cx.step.test_without_isolation {
+            drill["spec"]["networkIsolation"] = json!(operation::NetworkIsolation::None);
         }
         Ok(drill)
     })?;

@@ -50,7 +50,7 @@ pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
     } else if let Some(group) = &step.protection_group {
         group::checks(scope, group)
     } else if let Some(instance) = &step.disaster_instance {
-        instance::checks(scope, step, instance)
+        instance::checks(scope, instance)
     } else if let Some(group) = &step.disaster_group {
         let key = Key::of(LEVELS, group);
         let (result, message) = match scope.facts.get::<DisasterGroup>(&key) {

@@ -295,12 +295,6 @@ fn an_instance_on_the_target_must_run_and_is_reprotected_by_its_last_failover() 
             },
             skipped,
         ),
-        (
-            "a drill without consent",
-            plan(),
-            |w| w.start("Test"),
-            "Failed test/it=Skipped cleanup/it=Unchanged",
-        ),
     ];
     insta::assert_snapshot!(play(cases));
 }

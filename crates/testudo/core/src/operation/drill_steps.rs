@@ -61,7 +61,7 @@ pub struct Observed {
     pub restores: Vec<AppRestore>,
     /// Their progress, by name.
     pub progress: BTreeMap<String, Progress>,
-    /// In a drill of a point: its namespaces that have their NetworkPolicy.
+    /// Its namespaces that have their NetworkPolicy.
     pub isolated: BTreeSet<String>,
     /// Velero's namespace there, for the command that updates the credential's permissions.
     pub velero_namespace: String,
@@ -251,6 +251,8 @@ impl<'a> Step<'a> {
         let Some(restored) = restore.and_then(|restore| restore.status.as_ref()) else {
             return not_found("The AppRestore of the resources was deleted. Run the drill again.");
         };
+        // Again: a policy may have been deleted, or asked for, since the namespaces were created.
+        self.isolate_copy()?;
         let mapping = mapping(self.instance()?, &self.drill());
         let started = self.release(self.target, |workload| {
             let (from, _) = mapping.iter().find(|(_, to)| **to == workload.namespace)?;
@@ -259,10 +261,12 @@ impl<'a> Step<'a> {
         })?;
         let started = started + &self.run_restore_hooks()?;
         match self.check_replicas() {
-            Ok(_) | Err(Halt::Skip(_)) if self.seen.point.is_some() => Ok(format!(
+            Ok(_) | Err(Halt::Skip(_)) if self.drill().is_isolated() => Ok(format!(
                 "{started} They are isolated if the cluster's network plugin enforces NetworkPolicies."
             )),
-            Ok(_) | Err(Halt::Skip(_)) => Ok(started),
+            Ok(_) | Err(Halt::Skip(_)) => Ok(format!(
+                "{started} They are not isolated, and can reach production."
+            )),
             waiting => waiting,
         }
     }
@@ -360,7 +364,7 @@ impl<'a> Step<'a> {
             let model = find(&from).or_else(|| others.flatten().find(|found| name(found) == from));
             let mut labels = follow::for_drill(model.and_then(|model| model.labels.as_ref()));
             labels.extend(labelled(&mark));
-            if self.seen.point.is_some() {
+            if drill.is_isolated() {
                 confine(&mut labels);
             }
             outcome = wait_for_namespace(cluster, &to, "created");
@@ -369,9 +373,18 @@ impl<'a> Step<'a> {
             let namespace = NAMESPACE.manifest(json!({"metadata": metadata}));
             self.create(cluster, NAMESPACE, namespace);
         }
-        if outcome.is_ok() && self.seen.point.is_some() {
-            for to in mapping(instance, &drill).values() {
-                outcome = outcome.and(self.isolate(to, &labelled(&mark)));
+        outcome?;
+        self.isolate_copy()
+    }
+
+    /// Ends when each namespace has its NetworkPolicy, unless the drill has opted out.
+    fn isolate_copy(&mut self) -> Outcome<()> {
+        let drill = self.drill();
+        let mut outcome = Ok(());
+        if drill.is_isolated() {
+            let labels = labelled(&mark(&self.seen.operation));
+            for to in mapping(self.instance()?, &drill).values() {
+                outcome = outcome.and(self.isolate(to, &labels));
             }
         }
         outcome
@@ -453,7 +466,7 @@ impl<'a> Step<'a> {
         if sync.part == Part::Resources {
             let template = &mut restore.spec.template;
             let mut left_out = templates::shared_routes(&request, &self.seen.drill.table);
-            if self.seen.point.is_some() {
+            if drill.is_isolated() {
                 left_out.extend(LEFT_OUT);
             }
             for resource in left_out {

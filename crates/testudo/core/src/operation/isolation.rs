@@ -1,4 +1,4 @@
-//! The isolation of a drill of a point, which may hold an attacker's workloads.
+//! The isolation of a drill. Its copy has production's Secrets, and a recovery point may hold an attacker's workloads.
 
 use std::collections::BTreeMap;
 

@@ -112,12 +112,12 @@ pub(super) async fn instance(
         }
         _ => instance.spec.namespaces.clone(),
     };
-    if let (Some(point), Some(cluster), OperationType::Drill) = (
-        &seen.point,
-        &status.target_cluster,
-        operation.spec.operation_type,
-    ) {
-        seen.syncs.rewind(seen.points.testable(point).ok(), cluster);
+    if let (Some(cluster), OperationType::Drill) =
+        (&status.target_cluster, operation.spec.operation_type)
+    {
+        if let Some(point) = &seen.point {
+            seen.syncs.rewind(seen.points.testable(point).ok(), cluster);
+        }
         let remote = cx.cluster(cluster).await;
         for namespace in &namespaces {
             let policy = remote

@@ -109,7 +109,7 @@ fn db() -> Value {
 }
 
 fn web() -> Value {
-    json!({ "disasterInstance": { "namespace": "disaster-system", "name": "shop" }, "testWithoutIsolation": true })
+    json!({ "disasterInstance": { "namespace": "disaster-system", "name": "shop" } })
 }
 
 fn billing() -> Value {

@@ -57,6 +57,8 @@ pub struct OperationEnv {
     pub sync_time: (Duration, Duration),
     /// The namespaces of drills, by cluster.
     pub namespaces: BTreeMap<String, Vec<ObjectMeta>>,
+    /// Those that have the NetworkPolicy of a drill.
+    pub isolated: BTreeSet<String>,
     /// The restores of drills.
     pub restores: Vec<AppRestore>,
     /// Whether the deletion of the instance has finished.
@@ -101,6 +103,7 @@ impl OperationEnv {
             namespaces: ["east", "west"]
                 .map(|cluster| (cluster.into(), Vec::new()))
                 .into(),
+            isolated: BTreeSet::new(),
             restores: Vec::new(),
             is_gone: false,
             warned: false,
@@ -399,6 +402,7 @@ impl OperationEnv {
                     .map(|(cluster, all)| (cluster, Seen::Present(all)))
                     .collect(),
                 restores: self.restores.clone(),
+                isolated: self.isolated.clone(),
                 ..Default::default()
             },
             lossless: lossless::Observed {
@@ -482,7 +486,12 @@ impl OperationEnv {
                     .or_default()
                     .push(crate::typed(&namespace["metadata"]));
             }
-            Action::DeleteNamespace { cluster, .. } => {
+            Action::Create(_, _, policy) if policy["kind"] == "NetworkPolicy" => {
+                let namespace = farshore_common::object::namespace(&policy);
+                self.isolated.insert(namespace.into());
+            }
+            Action::DeleteNamespace { cluster, name, .. } => {
+                self.isolated.remove(&name);
                 self.namespaces.entry(cluster).or_default()[0].deletion_timestamp =
                     Some(time(self.now));
             }

@@ -1,7 +1,9 @@
 //! What belongs to an application, where a drill may go, and the order in a group.
 
 use farshore_common::meta::name;
-use farshore_testudo_api::operation::{DisasterOperation, OperationState};
+use farshore_testudo_api::operation::{
+    DisasterOperation, NetworkIsolation, OperationState, StepName,
+};
 use jiff::Timestamp;
 use serde_json::{Value, from_value, json};
 
@@ -74,6 +76,31 @@ fn a_drill_goes_only_into_namespaces_of_its_own() {
         let said = drill_steps::validation_error(&instance, &drill, "me", cluster, &namespaces)
             .unwrap_or("allowed".into());
         assert!(said.contains(expected), "{cluster} {to}: {said}");
+    }
+}
+
+#[test]
+fn a_drill_is_isolated_before_it_restores_unless_it_opts_out() {
+    for (isolation, is_isolated) in [(None, true), (Some(NetworkIsolation::None), false)] {
+        let mut env = OperationEnv::protected();
+        let drill = env.begin("drill", &[]);
+        let config = env.operations[drill].spec.drill_config.as_mut();
+        config.unwrap().network_isolation = isolation;
+        env.until(|env| !env.restores.is_empty());
+        assert_eq!(env.isolated.contains("copy"), is_isolated);
+        let labels = json!(env.namespaces["west"][0].labels);
+        let level = &labels["pod-security.kubernetes.io/enforce"];
+        assert_eq!(level == "baseline", is_isolated);
+        let left_out = &env.restores[0].spec.template.excluded_resources;
+        let lacks_policies = left_out.contains(&"networkpolicies.networking.k8s.io".into());
+        assert_eq!(lacks_policies, is_isolated);
+
+        env.until_step(drill, StepName::ScaleUp);
+        env.isolated.clear();
+        env.settle();
+        assert_eq!(env.isolated.contains("copy"), is_isolated);
+        let message = env.status(drill).message.unwrap();
+        assert_eq!(message.contains("can reach production"), !is_isolated);
     }
 }
 

@@ -426,6 +426,11 @@ async fn a_drill_on_either_cluster_has_the_namespaces_labels_and_changes_no_clus
             &user.objects(cluster, "Namespace", "").get("copy").await?,
             json!({"metadata": {"labels": labels, "annotations": mesh["annotations"]}}),
         );
+        let policies = user.objects(cluster, "NetworkPolicy", "copy");
+        assert_eq!(
+            policies.get("isolated").await?["spec"]["policyTypes"],
+            json!(["Ingress", "Egress"])
+        );
         user.delete("DisasterDrill", cluster).await?;
         assert_eq!(bindings.get("orders").await?, before);
     }
