@@ -174,7 +174,7 @@ function Terms({ zone, form, set }: { zone: string; form: Form; set: (change: Pa
       )}
       <Tick
         label="Copy dependencies"
-        help="Secrets, ConfigMaps and instance types that a VM refers to."
+        help="Secrets, Services, network policies and routes. Without them a VM may not start, or run unguarded."
         value={form.copyDependencies}
         onChange={(copyDependencies) => set({ copyDependencies })}
       />

@@ -32,7 +32,7 @@ export const EMPTY: Form = {
   schedule: "0 22 * * 6",
   duration: "4h",
   syncMode: "Online",
-  copyDependencies: false,
+  copyDependencies: true,
 };
 
 export const RESTARTS: Record<Restart, [string, string]> = {
@@ -76,6 +76,6 @@ export function formOf(group: Schema["Group"], rule: Schema["Rule"]): Partial<Fo
     selector: rule.selector ?? "",
     group: group.name,
     restart: rule.restart ?? EMPTY.restart,
-    copyDependencies: !!rule.copyDependencies,
+    copyDependencies: rule.copyDependencies !== false,
   };
 }

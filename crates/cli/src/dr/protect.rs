@@ -37,7 +37,7 @@ const NAMESPACES: &str = "Namespaces (Testudo)";
     mut_arg("dry_run", |arg| arg.help("Print the preview and change nothing; exits with 4 if it would be refused")),
     mut_arg("selector", |arg| arg.help("Protect the VMs of the namespace of -n that have these labels, such as tier=gold: a few at a time, and online").conflicts_with("reuse_standby")),
     mut_args(|arg| match arg.get_id().as_str() {
-        "selector" | "online" | "copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
+        "selector" | "online" | "copy_dependencies" | "no_copy_dependencies" | "reuse_standby" | "source_node" | "target_node" => arg.help_heading(VMS),
         _ => arg,
     }),
 )]
@@ -178,6 +178,11 @@ impl Protect {
             ("--follow", self.rule.follow, first.is_none()),
             ("--online", options.online, is_vm),
             ("--copy-dependencies", options.copy_dependencies, is_vm),
+            (
+                "--no-copy-dependencies",
+                options.no_copy_dependencies,
+                is_vm,
+            ),
             ("--reuse-standby", options.reuse_standby, is_vm),
             ("--source-node", options.source_node.is_some(), is_vm),
             ("--target-node", options.target_node.is_some(), is_vm),

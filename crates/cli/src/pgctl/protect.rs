@@ -57,9 +57,12 @@ pub struct ProtectOptions {
     /// DRBDReplicationPolicy to record in the request; the zone's default policy still applies
     #[arg(long, value_name = "NAME")]
     pub policy: Option<String>,
-    /// Also copy the Secrets, ConfigMaps and instance types that a VM refers to
+    /// Copy a VM's Secrets, ConfigMaps, Services, policies and routes to the standby; this is the default
     #[arg(long)]
     pub copy_dependencies: bool,
+    /// Do not copy them; a VM may then not start after a failover, or run without its policies
+    #[arg(long, conflicts_with = "copy_dependencies")]
+    pub no_copy_dependencies: bool,
     /// Overwrite the old replica on the other cluster, sending only changed blocks; requires --source
     // After a failover the zone's primary holds the old copy, so the default would overwrite the newest data.
     #[arg(long, requires = "source")]
@@ -523,12 +526,15 @@ impl Protect {
             SyncMode::Offline
         };
         let hinted = self.options.source_node.is_some() || self.options.target_node.is_some();
-        let spec = json!({
+        let mut spec = json!({
             "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": self.source(session),
-            "syncMode": mode, "copyDependencies": self.options.copy_dependencies,
+            "syncMode": mode,
             "replicationPolicyRef": self.options.policy.as_ref().map(|name| json!({ "name": name })),
             "placement": hinted.then(|| json!({ "sourceNode": self.options.source_node, "targetNode": self.options.target_node })),
         });
+        if self.options.no_copy_dependencies {
+            spec["copyDependencies"] = json!(false);
+        }
         draft(&session.namespace, metadata, spec)
     }
 }

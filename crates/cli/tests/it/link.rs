@@ -134,7 +134,7 @@ fn change_the_vm(terminal: &Terminal) {
     pages.follow("--server-side", &["db01-root-drbd db01-data-drbd"]);
     pages.follow("2Gi", &[]);
     pages.follow("create service", &[]);
-    pages.follow("copyDependencies", &[]);
+    pages.follow("service/db", &[]);
 
     pages.follow("kind: PersistentVolumeClaim", &[]);
     pages.follow("syncPercent", &[]);

@@ -25,17 +25,20 @@ pub struct Protection {
     /// The cluster that runs it.
     pub(super) source_cluster: String,
     pub(super) sync_mode: SyncMode,
-    /// Also copies the Secrets, ConfigMaps and instance types that it refers to.
-    #[serde(default)]
-    pub(super) copy_dependencies: bool,
+    /// With false, the objects around the VM are not copied to the standby.
+    pub(super) copy_dependencies: Option<bool>,
 }
 
 impl Protection {
     pub(super) fn spec(&self) -> Value {
-        json!({
+        let mut spec = json!({
             "vmNamespace": self.vm_namespace, "vmName": self.vm_name, "sourceCluster": self.source_cluster,
-            "syncMode": self.sync_mode, "copyDependencies": self.copy_dependencies,
-        })
+            "syncMode": self.sync_mode,
+        });
+        if let Some(copies) = self.copy_dependencies {
+            spec["copyDependencies"] = copies.into();
+        }
+        spec
     }
 }
 

@@ -58,7 +58,7 @@ impl Extensible for crate::ProtectionRequest {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ProtectionSpecExtension {
-    /// Whether copyDependencies also copies network policies, Ingresses, Routes and LoadBalancers.
+    /// Whether copyDependencies also copies network policies, Ingresses, Routes and LoadBalancers. By default it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_networking: Option<bool>,
 }
@@ -68,9 +68,9 @@ pub struct ProtectionSpecExtension {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ProtectionStatusExtension {
-    /// The default of spec.copyNetworking. It is absent if an earlier release protected the VM.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub copy_networking_default: Option<bool>,
+    /// Whether the spec has the defaults of this release. Earlier releases stored their own in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub migrated: bool,
     /// The copies of Services, policies and routes that were seen where the VM runs. If you delete one, its original is deleted too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub primary_copies: Vec<PrimaryCopy>,

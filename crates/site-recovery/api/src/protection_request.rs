@@ -89,11 +89,11 @@ pub struct ProtectionRequestSpec {
     /// Pauses replication. When it resumes, only changed blocks are synced.
     #[serde(default)]
     pub paused: bool,
-    /// Copies the Secrets, ConfigMaps, instance types and preferences that the VM refers to in its namespace, and the
-    /// Services that select it, to the standby cluster. Later changes follow from whichever side is primary. An object
-    /// that was created or changed on the standby cluster is not overwritten, unless it is such a copy. Without it, the
-    /// condition Recoverable lists what the standby lacks.
-    #[serde(default)]
+    /// Copies the Secrets, ConfigMaps, instance types and preferences that the VM refers to in its namespace, and its
+    /// Services, network policies and routes, to the standby cluster. Later changes follow from whichever side is primary.
+    /// An object that was created or changed on the standby cluster is not overwritten, unless it is such a copy. With
+    /// false, the condition Recoverable lists what the standby lacks.
+    #[serde(default = "yes")]
     pub copy_dependencies: bool,
     /// Preferred nodes for the disks. They are used only when the disks are first placed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,6 +103,10 @@ pub struct ProtectionRequestSpec {
 string_enum! {
     /// How the initial sync is done.
     pub enum SyncMode { Offline = "Offline", Online = "Online" }
+}
+
+fn yes() -> bool {
+    true
 }
 
 fn offline() -> SyncMode {

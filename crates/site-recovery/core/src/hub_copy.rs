@@ -121,10 +121,9 @@ pub fn of_request(request: &ProtectionRequest, copy_networking: Option<bool>) ->
     ] {
         spec.remove(shown);
     }
-    let defaults = json!({"rpo": 0, "syncMode": "Offline", "copyDependencies": false});
+    let defaults = json!({"rpo": 0, "syncMode": "Offline", "copyDependencies": true});
     spec.retain(|field, value| defaults[field] != *value);
-    // Its default is in the status, which a rebuilt hub lacks.
-    if let Some(chosen) = copy_networking.filter(|it| !it || request.spec.copy_dependencies) {
+    if let Some(chosen) = copy_networking {
         spec.insert("copyNetworking".into(), chosen.into());
     }
     text(copy(&request.metadata, spec))

@@ -17,6 +17,7 @@ pub mod hub_copy;
 mod ignored;
 pub mod kinds;
 mod message;
+pub mod migrate;
 pub mod needs;
 pub mod networks;
 mod new_condition;

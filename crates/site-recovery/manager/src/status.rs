@@ -11,9 +11,9 @@ pub(crate) struct WithProgress<'a, S> {
     status: &'a S,
     #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<&'a Progress>,
-    /// Of a ProtectionRequest. It is written once, so a patch without it leaves it alone.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    copy_networking_default: Option<bool>,
+    /// Of a ProtectionRequest.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    migrated: bool,
 }
 
 impl<'a, S> WithProgress<'a, S> {
@@ -21,15 +21,12 @@ impl<'a, S> WithProgress<'a, S> {
         Self {
             status,
             progress,
-            copy_networking_default: None,
+            migrated: false,
         }
     }
 
-    /// Records that this release begins a protection, if it does.
-    pub fn beginning(self, begins: bool) -> Self {
-        Self {
-            copy_networking_default: begins.then_some(true),
-            ..self
-        }
+    /// With a request's `status.migrated`.
+    pub fn migrated(self, migrated: bool) -> Self {
+        Self { migrated, ..self }
     }
 }

@@ -78,7 +78,7 @@ impl RuleOptions {
         rule.window = window.map(|(schedule, duration)| Window::new(schedule, duration));
         rule.max_concurrent_restarts = self.max_restarts;
         rule.source_cluster.clone_from(&options.source);
-        rule.copy_dependencies = options.copy_dependencies.then_some(true);
+        rule.copy_dependencies = options.no_copy_dependencies.then_some(false);
         fleet::check(&rule).map_err(|why| Exit::Usage.because(why))?;
         Ok(Some(rule))
     }

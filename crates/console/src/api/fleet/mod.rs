@@ -33,8 +33,8 @@ pub struct NamedVms {
     /// A new group for them.
     group: Option<String>,
     sync_mode: SyncMode,
-    #[serde(default)]
-    copy_dependencies: bool,
+    /// With false, the objects around the VMs are not copied to the standby.
+    copy_dependencies: Option<bool>,
 }
 
 fn vm_refs(names: &[String]) -> Result<Vec<VmRef>> {

@@ -27,8 +27,8 @@ pub struct NewRule {
     pub(super) restart: Restart,
     /// Required with InWindow.
     pub(super) window: Option<Window>,
-    #[serde(default)]
-    pub(super) copy_dependencies: bool,
+    /// With false, the objects around the VMs are not copied to the standby.
+    pub(super) copy_dependencies: Option<bool>,
 }
 
 response_types! {

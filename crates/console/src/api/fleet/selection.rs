@@ -31,8 +31,8 @@ pub struct VmSelection {
     pub window: Option<Window>,
     /// A rule always syncs online.
     pub sync_mode: SyncMode,
-    #[serde(default)]
-    pub copy_dependencies: bool,
+    /// With false, the objects around the VMs are not copied to the standby.
+    pub copy_dependencies: Option<bool>,
 }
 
 impl VmSelection {

@@ -70,6 +70,9 @@ pub const SERVICE_MISSING: &str = "ServiceMissing";
 /// A reason of `Recoverable=False` that blocks nothing, and a condition that is there while it applies: the standby
 /// site differs in objects around the VM. That condition is Unknown until the sites were compared once.
 pub const OBJECTS_NOT_CARRIED: &str = farshore_common::inventory::OBJECTS_NOT_CARRIED;
+/// Reason of `Recoverable=False` and `ObjectsNotCarried=True`: the standby site lacks a policy that restricts the VM. It
+/// blocks a planned failover.
+pub const POLICIES_MISSING: &str = "PoliciesMissing";
 /// Reason of `Recoverable=Unknown` and `ObjectsNotCarried=Unknown`.
 pub const NOT_COMPARED: &str = "NotCompared";
 /// A reason of `Recoverable=False`, and a condition that is there while it applies: the standby's node or quota is too

@@ -145,6 +145,9 @@ fn creation_warnings(new: &ProtectionRequest, facts: &Facts) -> Vec<String> {
     let managers = facts.vm.present().map(surroundings::managers);
     warnings.extend(surroundings::managed_warning(&managers.unwrap_or_default()));
     warnings.extend(ignored::of_request(new));
+    if !new.spec.copy_dependencies {
+        warnings.push("with copyDependencies false, the VM's Secrets, Services and network policies do not reach the standby: after an unplanned failover it may not start, or run without its policies".into());
+    }
     warnings.extend(SIDE_EFFECTS.map(String::from));
     warnings
 }

@@ -159,6 +159,7 @@ pub fn obstacle(seen: &FailoverContext, overlap: Option<Overlap>) -> Option<Obst
         .or_else(|| at_rest(seen))
         .or_else(|| complete(seen))
         .or_else(|| admitted(seen))
+        .or_else(|| guarded(seen))
         .or_else(|| disks(seen))
         .or(overlap)
 }
@@ -502,6 +503,30 @@ fn complete(seen: &FailoverContext) -> Option<Obstacle> {
         message::without_command(&missing.message)
     ));
     Some(Obstacle::new(condition::DEPENDENCIES_MISSING, problem))
+}
+
+/// No VM would run on the target without a policy that restricts it now. A site that is lost is left all the same.
+fn guarded(seen: &FailoverContext) -> Option<Obstacle> {
+    if unplanned::is(seen) {
+        return None;
+    }
+    let mut staying = seen.members.iter().filter(|it| !seen.flipped(it));
+    staying.find_map(|request| {
+        let found = crate::surroundings::unguarded(request)?;
+        let (vm, target) = (request.vm(), &seen.target.cluster);
+        let cause = Cause::from(message::without_command(&found.message).trim_end_matches('.'))
+            .about(refs::object("ProtectionRequest", &request.metadata));
+        if found.reason == condition::NOT_COMPARED {
+            let fact = format!("The policies of VM {vm} are not yet known to be on {target}");
+            let problem = Problem::new(fact, cause).advise("force: true skips this check");
+            let obstacle = Obstacle::new(condition::NOT_COMPARED, problem);
+            return (!seen.request.spec.force).then_some(obstacle);
+        }
+        let fact = format!("VM {vm} would run on {target} without one of its policies");
+        let command = found.message.rsplit_once("Run: ").map_or("", |it| it.1);
+        let problem = Problem::new(fact, cause).run(command);
+        Some(Obstacle::new(condition::POLICIES_MISSING, problem))
+    })
 }
 
 /// On the target nothing of the group runs or stops any more. Its VMs would start late: KubeVirt ends the old instances first.

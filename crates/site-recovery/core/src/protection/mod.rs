@@ -139,12 +139,9 @@ pub struct Observed {
     /// The name of its group; read only when the source has no VM.
     #[serde(default)]
     pub group: Option<String>,
-    /// The request's `copyNetworking`, or its default.
+    /// The request's `copyNetworking`.
     #[serde(default)]
     pub copy_networking: Option<bool>,
-    /// Whether an earlier release or an earlier hub began the protection.
-    #[serde(default)]
-    pub is_inherited: bool,
     /// What was last found of the VM's surroundings on the standby site.
     #[serde(skip)]
     pub checks: Checks,
@@ -153,7 +150,7 @@ pub struct Observed {
 impl Observed {
     /// Whether all that can be copied is: also what leads to the VM, and the owner's labels and annotations.
     pub fn copies_all(&self) -> bool {
-        self.request.spec.copy_dependencies && self.copy_networking == Some(true)
+        self.request.spec.copy_dependencies && self.copy_networking != Some(false)
     }
 }
 
@@ -484,12 +481,6 @@ fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decisio
             unprotect::source_first::order(ctx, &mut decision.steps);
         }
     }
-}
-
-/// Whether a decision lets a new protection begin. The adoption of an existing pair does not.
-pub fn begins(request: &ProtectionRequest, decision: &Decision) -> bool {
-    request.status.as_ref().and_then(|status| status.phase) == Some(ProtectionPhase::Validating)
-        && decision.status.phase == Some(ProtectionPhase::CreatingDRBD)
 }
 
 /// Whether the request has given up a protection that failed after it had stopped the VM.

@@ -27,7 +27,7 @@ pub(super) fn manifest(
         "apiVersion": format!("{GROUP}/{VERSION}"), "kind": "ProtectionRequest", "metadata": metadata,
         "spec": {
             "vmName": vm.name, "vmNamespace": vm.namespace, "sourceCluster": source,
-            "syncMode": SyncMode::Online, "copyDependencies": rule.copy_dependencies == Some(true),
+            "syncMode": SyncMode::Online, "copyDependencies": rule.copy_dependencies != Some(false),
         },
     })
 }

@@ -17,15 +17,16 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use farshore_common::inventory::{Class, Difference, Inventory, Item, Resource, Rules};
+use farshore_common::inventory::{Class, Difference, Id, Inventory, Item, Resource, Rules, State};
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, Problem};
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{
-    INSUFFICIENT_CAPACITY, MANAGED_ELSEWHERE, OBJECTS_NOT_CARRIED,
+    INSUFFICIENT_CAPACITY, MANAGED_ELSEWHERE, NOT_COMPARED, OBJECTS_NOT_CARRIED, POLICIES_MISSING,
 };
 use farshore_site_recovery_api::extension::{ProtectionSpecExtension, ProtectionStatusExtension};
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -54,6 +55,8 @@ pub struct Comparison {
     pub differences: Vec<Arc<Difference>>,
     /// How many further differences were found, and not kept.
     pub omitted: usize,
+    /// The policies among all differences that the standby site lacks.
+    pub missing_policies: Vec<Id>,
     /// Whether a route or Service was not copied because a policy is missing.
     pub is_withheld: bool,
     /// Whether the request could have one of them copied, and does not.
@@ -95,13 +98,6 @@ pub struct LaterFields {
     pub status: ProtectionStatusExtension,
 }
 
-impl LaterFields {
-    /// `copyNetworking`, or its default. With `copyDependencies` it turns [`carried`] on.
-    pub fn copy_networking(&self) -> Option<bool> {
-        (self.spec.copy_networking).or(self.status.copy_networking_default)
-    }
-}
-
 /// A namespaced kind, as inventories name it.
 pub fn resource(kind: Kind) -> Resource {
     Resource {
@@ -130,6 +126,24 @@ pub fn differences(primary: &Inventory, standby: &Inventory, vm: &Item) -> Vec<D
     let mut all = standby.differences(&primary.entries(members(primary, vm)));
     all.extend(standby.leftovers(members(standby, vm), primary));
     all
+}
+
+/// The policies among these differences without which the VM would run on the standby site.
+pub fn missing_policies(rules: &Rules, differences: &[Difference]) -> Vec<Id> {
+    let is_missing = |it: &&Difference| {
+        matches!(it.state, State::Missing | State::Unserved)
+            && rules.get(&it.entry.resource().name()).class == Class::Policy
+    };
+    let missing = differences.iter().filter(is_missing);
+    missing.map(|it| it.entry.id()).collect()
+}
+
+/// The request's condition by which its standby site lacks one of the VM's policies, or is not yet known to have them.
+pub fn unguarded(request: &ProtectionRequest) -> Option<&Condition> {
+    let found = request.condition(OBJECTS_NOT_CARRIED)?;
+    [POLICIES_MISSING, NOT_COMPARED]
+        .contains(&found.reason.as_str())
+        .then_some(found)
 }
 
 /// What a VM's own manifest shows of [`Comparison::managers`].

@@ -5,6 +5,7 @@ mod claims;
 mod dry_runs;
 mod evidence;
 mod host_ports;
+mod migrate;
 mod observe;
 mod references;
 mod role_change;
@@ -27,6 +28,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::hub::{Clusters, Hub};
 use crate::status::WithProgress;
+use migrate::Migration;
 
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
 const PACE: Pace = Pace::every(Duration::from_millis(500));
@@ -101,6 +103,10 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
             .with(|frame| frame.needing_only(&request.spec.source_cluster)),
         false => cx.hub.clone(),
     };
+    let migration = Box::pin(migrate::run(hub, &request)).await?;
+    if migration == Migration::Written {
+        return Ok(Some(protection::MOVING).into());
+    }
     let (mut seen, clusters) = observe::observe(hub, request).await?;
     Box::pin(observe::add_progress(hub, &mut seen)).await?;
     let has_lost_port = Box::pin(check_ports(cx, hub, &mut seen, &clusters)).await;
@@ -147,9 +153,10 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         .progress(if is_paced { PROGRESS } else { &[] })
         .patch_status(
             &mut metadata,
-            &WithProgress::new(&seen.request.status, seen.progress.as_ref()),
+            &WithProgress::new(&seen.request.status, seen.progress.as_ref())
+                .migrated(migration == Migration::Recorded),
             &WithProgress::new(&decision.status, decision.progress.as_ref())
-                .beginning(protection::begins(&seen.request, &decision)),
+                .migrated(migration != Migration::Open),
         )
         .await?;
     drop(ports);

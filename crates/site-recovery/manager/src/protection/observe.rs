@@ -28,7 +28,6 @@ use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM}
 use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::manifest::volumes;
 use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy};
-use farshore_site_recovery_core::surroundings::LaterFields;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt;
@@ -231,8 +230,7 @@ pub async fn observe(
     let stored = surroundings::stored(hub, &request).await?;
 
     let mut seen = Observed {
-        copy_networking: stored.as_ref().and_then(LaterFields::copy_networking),
-        is_inherited: stored.is_some_and(|it| it.status.copy_networking_default.is_none()),
+        copy_networking: stored.and_then(|it| it.spec.copy_networking),
         strict: added.strict,
         tls: added.tls,
         has_witness: reads::has_witness(hub, &request).await?,

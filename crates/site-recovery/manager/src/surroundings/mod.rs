@@ -57,7 +57,7 @@ fn record(hub: &Hub, request: &ProtectionRequest, change: impl FnOnce(&mut Check
     }
 }
 
-/// A request's later fields. Only this process writes the default of `copyNetworking`, and its cache has its own writes.
+/// A request's later fields. Only this process writes its status, and its cache has its own writes.
 pub(crate) async fn stored(
     hub: &Hub,
     request: &ProtectionRequest,
@@ -75,7 +75,7 @@ pub(crate) async fn copies_networking(
         return Ok(false);
     }
     let stored = stored(hub, request).await?;
-    Ok(stored.as_ref().and_then(LaterFields::copy_networking) == Some(true))
+    Ok(stored.and_then(|it| it.spec.copy_networking) != Some(false))
 }
 
 /// What one round leaves for the next.

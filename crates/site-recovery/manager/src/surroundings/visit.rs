@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::inventory::{self, Class, Difference, Id, Inventory};
+use farshore_common::isolation::POLICY;
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind, meta};
 use farshore_runtime::frame::{ClusterClient, INVENTORY_PAUSE, INVENTORY_PERIOD, lock};
@@ -34,6 +35,13 @@ fn again(now: Timestamp) -> Timestamp {
         - Duration::from_nanos(now.subsec_nanosecond().unsigned_abs().into())
 }
 
+/// Whether a namespace has a NetworkPolicy, or cannot be read.
+async fn may_have_policies(cluster: &ClusterClient, namespace: &str) -> bool {
+    let policies = cluster.json(POLICY, namespace);
+    let found = policies.filter_map("", |_| Some(())).await;
+    !found.is_ok_and(|all| all.is_empty())
+}
+
 /// What one visit leaves for the next.
 #[derive(Clone, Default)]
 pub(super) struct Progress {
@@ -47,6 +55,8 @@ pub(super) struct Progress {
     unreleased: Option<Timestamp>,
     /// Whether the copies were gone through in this direction.
     has_followed: bool,
+    /// Whether anything around the VM was to be copied then.
+    has_objects: bool,
     /// The objects that needed nothing, with their [`Changes::version`] at that time. Without a watch, that is `reread`.
     settled: BTreeMap<Id, u64>,
     /// When the objects without a watch are read again.
@@ -73,11 +83,20 @@ impl Progress {
     /// Forgets what does not hold after a failover, or after copying was turned on or off.
     pub fn follow(&mut self, request: &ProtectionRequest, copies: bool, now: Timestamp) {
         if self.source != request.spec.source_cluster || self.copies != copies {
+            // Without copies to turn around, a failover of many VMs starts no inventory of each namespace.
+            let needs_inventory = copies && (!self.copies || self.has_objects);
+            let mut watchable = std::mem::take(&mut self.watchable);
+            watchable.retain(|_| copies);
             *self = Self {
                 copies,
+                watchable,
                 has_begun: self.has_begun,
                 recorded: std::mem::take(&mut self.recorded),
-                since: if copies { Some(now) } else { self.since },
+                since: if needs_inventory {
+                    Some(now)
+                } else {
+                    self.since
+                },
                 ..Self::new(request, now)
             };
         }
@@ -204,13 +223,16 @@ impl Visit<'_> {
         }
         // A new direction has each copy read on both sites. The failover needs the servers first.
         let is_new_direction = progress.copies && !progress.has_followed;
-        if is_new_direction && hub.is_in_failover(meta::name(&request.metadata)) {
+        let is_awaited = surroundings::unguarded(request).is_some();
+        if is_new_direction && !is_awaited && hub.is_in_failover(meta::name(&request.metadata)) {
             return Ok(hub.now() + INVENTORY_PAUSE);
         }
         let since = progress.since;
         let is_fresh = |it: &Inventory| Some(it.read_at) >= since;
-        // A first verdict that promises no copies may rest on the inventories of a VM that was protected a moment ago.
-        let waits = progress.copies || matches!(hub.findings.get(request).objects, Some(Ok(_)));
+        // A first verdict may rest on the inventories of a VM that was protected a moment ago, unless they may lack a policy.
+        let waits = matches!(hub.findings.get(request).objects, Some(Ok(_)))
+            || progress.copies
+                && (is_fresh(&primary) || may_have_policies(source, &spec.vm_namespace).await);
         if waits && !is_fresh(&primary) {
             return Ok(primary.read_at + INVENTORY_PAUSE);
         }
@@ -232,7 +254,9 @@ impl Visit<'_> {
             if hub.now() >= progress.reread {
                 progress.reread = hub.now() + INVENTORY_PERIOD;
             }
-            for object in carried::objects([&primary, &standby], &vm) {
+            let around = carried::objects([&primary, &standby], &vm);
+            progress.has_objects = !around.is_empty();
+            for object in around {
                 let (id, kind) = (object.id.clone(), object.kind.clone());
                 objects.insert(origins::key(&id, &kind));
                 // Any change in the namespace brings all its VMs here, and must not have all their routes read.
@@ -282,6 +306,7 @@ impl Visit<'_> {
         differences.retain(is_open);
         differences = self.recheck(target, differences).await;
         differences.extend(of_copies.into_iter().filter(is_open));
+        found.missing_policies = surroundings::missing_policies(&rules, &differences);
         found.could_copy = !progress.copies
             && (differences.iter())
                 .any(|it| primary.find(&it.entry).is_some_and(carried::is_carried));

@@ -98,7 +98,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::BackUp => return backup::take().await,
         Step::RestoreBackup => return without_restart(&[East], backup::restore()).await,
         Step::Protect => {
-            let options = "--group shop --online --copy-dependencies";
+            let options = "--group shop --online";
             show(&format!("kubectl dr protect shop/db01 {options} {WAIT}")).await?;
             protected(&[East]).await?;
         }

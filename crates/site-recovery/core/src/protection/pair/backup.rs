@@ -80,49 +80,19 @@ pub(super) fn disks(replicated: &[ProtectedVolume]) -> impl Iterator<Item = &str
     all.map(|it| &*it.pvc)
 }
 
-/// Whether the claims get labels. An upgrade alone must not put them into the selectors of their owner's tools.
-fn is_wanted(ctx: &RequestContext, replicated: &[ProtectedVolume]) -> bool {
-    let sides = [ctx.s, ctx.t].into_iter();
-    let mut claims =
-        sides.flat_map(|side| disks(replicated).filter_map(move |name| side.claim(name)));
-    !ctx.seen.is_inherited
-        || meta::annotation(&ctx.seen.request.metadata, BACKUP_LABELS) == "true"
-        || claims.any(|it| !meta::annotation(&it.metadata, BACKUP_LABELS).is_empty())
-}
-
-/// Which backups lack a disk until its claim gets labels, with the command that allows those.
-fn offer(ctx: &RequestContext, replicated: &[ProtectedVolume], of_vm: &Labels) -> Option<String> {
-    let claims = disks(replicated).filter_map(|name| ctx.s.claim(name));
-    let labels = claims.flat_map(|claim| added(claim, of_vm));
-    let labels = BTreeSet::from_iter(labels.map(|(key, value)| format!("{key}={value}")));
-    let request = &ctx.seen.request.metadata;
-    (!labels.is_empty()).then(|| {
-        format!(
-            "A backup that selects the VM by {} lacks its disks. Let their PVCs have the VM's labels. Run: kubectl -n {} annotate protectionrequest {} {BACKUP_LABELS}=true",
-            Vec::from_iter(labels).join(" or "),
-            meta::namespace(request),
-            meta::name(request)
-        )
-    })
-}
-
 /// Labels the backing claims that were read, and names the labels that the primary's cannot get.
 pub(crate) fn follow(ctx: &RequestContext, decision: &mut Decision) {
     let Some(of_vm) = ctx.s.vm.present().map(labels_of) else {
         return;
     };
     let replicated = &decision.status.volumes;
-    let is_wanted = is_wanted(ctx, replicated);
-    for cluster in [ctx.source, ctx.target].into_iter().filter(|_| is_wanted) {
+    for cluster in [ctx.source, ctx.target] {
         let steps = disks(replicated).filter_map(|name| step(ctx, cluster, name, &of_vm));
         decision.steps.extend(steps);
         let leaving = decision.status.leaving.as_ref();
         (decision.steps).extend(leaving.and_then(|it| step(ctx, cluster, &it.pvc, &Labels::new())));
     }
-    let offer = (!is_wanted)
-        .then(|| offer(ctx, replicated, &of_vm))
-        .flatten();
-    match offer.or_else(|| gap(ctx, replicated).map(|gap| format!("A {gap}."))) {
+    match gap(ctx, replicated).map(|gap| format!("A {gap}.")) {
         Some(message) => ctx.set(
             decision,
             BACKUP_LABELS_MISSING,

@@ -4,7 +4,7 @@
 use farshore_common::conditions::{self, Truth};
 use farshore_common::inventory::{self, Difference, State};
 use farshore_site_recovery_api::conditions::request::{
-    INSUFFICIENT_CAPACITY, MANAGED_ELSEWHERE, NOT_COMPARED, OBJECTS_NOT_CARRIED,
+    INSUFFICIENT_CAPACITY, MANAGED_ELSEWHERE, NOT_COMPARED, OBJECTS_NOT_CARRIED, POLICIES_MISSING,
 };
 
 use crate::needs::{self, Need};
@@ -42,7 +42,18 @@ pub(super) fn report(ctx: &RequestContext, decision: &mut Decision) {
     let stored = conditions::get(&decision.status.conditions, OBJECTS_NOT_CARRIED);
     match &checks.objects {
         Some(Ok(found)) => {
-            set(ctx, decision, OBJECTS_NOT_CARRIED, not_carried(ctx, found));
+            match not_carried(ctx, found) {
+                Some(message) if lacks_policy(ctx, found) => {
+                    ctx.set(
+                        decision,
+                        OBJECTS_NOT_CARRIED,
+                        Truth::True,
+                        POLICIES_MISSING,
+                        message,
+                    );
+                }
+                message => set(ctx, decision, OBJECTS_NOT_CARRIED, message),
+            }
             let managed = surroundings::managed_warning(&found.managers);
             set(
                 ctx,
@@ -72,6 +83,11 @@ fn set(ctx: &RequestContext, decision: &mut Decision, type_: &str, message: Opti
     }
 }
 
+fn lacks_policy(ctx: &RequestContext, found: &Comparison) -> bool {
+    let request = &ctx.seen.request.metadata;
+    (found.missing_policies.iter()).any(|id| !inventory::is_accepted(request, id))
+}
+
 fn not_carried(ctx: &RequestContext, found: &Comparison) -> Option<String> {
     let open = found
         .differences
@@ -85,6 +101,9 @@ fn not_carried(ctx: &RequestContext, found: &Comparison) -> Option<String> {
     }
     if found.omitted > 0 {
         problem = problem.advise(format!("Another {} objects differ too", found.omitted));
+    }
+    if lacks_policy(ctx, found) {
+        problem = problem.advise("A missing policy blocks a planned failover");
     }
     if found.is_withheld {
         problem = problem.advise(

@@ -1,6 +1,7 @@
 //! The objects that a VM refers to besides its disks, and the Services that select it.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::inventory::{self, Id};
 use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
 use farshore_site_recovery_api::conditions::request as condition;
 
@@ -56,7 +57,10 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Fi
         copies.extend(copy);
         match there {
             Some(there) if here.is_some_and(|here| here.digest != there.digest) && !fixed => {
-                found.differing.push(title)
+                let id = Id::new(need.kind.kind, &need.namespace, &need.name);
+                if !inventory::is_accepted(&ctx.seen.request.metadata, &id) {
+                    found.differing.push(title);
+                }
             }
             None if need.is_service() && !fixed => found.missing_services.push(title),
             None if !need.optional => lacks.push(need),
@@ -124,7 +128,7 @@ fn report_differing(ctx: &RequestContext, decision: &mut Decision, titles: &[Str
     let cause = format!("cluster {} has another {}", ctx.target, titles.join(", "));
     let advice = match ctx.seen.request.spec.copy_dependencies {
         true => {
-            "An object that was created or changed there is not overwritten. Delete it there to have it copied"
+            "An object that was created or changed there is not overwritten. Delete it there to have it copied, or add its Kind/name to the annotation farshore.io/accept"
         }
         false => "Update it there, unless the sites are meant to differ",
     };

@@ -89,6 +89,9 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
                 )],
             )
         }
+        (None, Some(it)) if it.reason == condition::POLICIES_MISSING => {
+            (Truth::False, condition::POLICIES_MISSING, Vec::new())
+        }
         (None, Some(_)) if not_carried.is_some() => {
             (Truth::False, condition::OBJECTS_NOT_CARRIED, Vec::new())
         }

@@ -48,6 +48,7 @@ fn copies(world: &World) -> Vec<(String, String)> {
 #[test]
 fn what_the_standby_lacks_is_told_until_it_is_there() {
     let mut world = refers(json!([{"name": "a", "secret": {"secretName": "keys"}}]));
+    world.seen.request.spec.copy_dependencies = false;
     let decision = decide(&world.seen, world.now);
     let told: Vec<&str> = decision.notes.iter().map(|n| n.reason.as_str()).collect();
     assert_eq!(told, ["DependenciesMissing"]);
@@ -82,6 +83,7 @@ fn what_the_standby_lacks_is_told_until_it_is_there() {
 fn a_vm_starts_without_what_is_optional() {
     let volumes = json!([{"name": "a", "configMap": {"name": "conf", "optional": true}}]);
     let mut world = refers(volumes);
+    world.seen.request.spec.copy_dependencies = false;
     world.settle();
     assert!(world.says("DependenciesMissing").is_none());
 }
@@ -92,7 +94,7 @@ fn copies_follow_their_original_and_what_somebody_else_made_is_left_alone() {
         {"name": "a", "secret": {"secretName": "keys"}},
         {"name": "b", "serviceAccount": {"serviceAccountName": "db"}},
     ]));
-    world.seen.request.spec.copy_dependencies = true;
+    world.seen.copy_networking = Some(false);
     let title = "Secret shop/keys".to_owned();
     assert_eq!(copies(&world), [(title.clone(), "east/a/1".into())]);
     world.settle();
@@ -120,7 +122,7 @@ fn copies_follow_their_original_and_what_somebody_else_made_is_left_alone() {
 #[test]
 fn an_original_follows_its_copy_unless_it_has_changed_itself() {
     let mut world = refers(json!([{"name": "a", "secret": {"secretName": "keys"}}]));
-    world.seen.request.spec.copy_dependencies = true;
+    world.seen.copy_networking = Some(false);
     let title = "Secret shop/keys".to_owned();
     let found = |version: &str, copied_from: Option<&str>, digest: &str| {
         Seen::Present(Found {
@@ -143,6 +145,10 @@ fn an_original_follows_its_copy_unless_it_has_changed_itself() {
     let (status, reason, message) = world.says("Recoverable").unwrap();
     assert_eq!((&*status, &*reason), ("False", "DependenciesDiffer"));
     assert!(message.contains("Secret shop/keys"), "{message}");
+    let accepted = ("farshore.io/accept".into(), "Secret/keys".into());
+    world.seen.request.metadata.annotations = Some([accepted].into());
+    world.settle();
+    assert_eq!(world.says("Recoverable").unwrap().0, "True");
 }
 
 #[test]
@@ -150,6 +156,7 @@ fn every_missing_dependency_is_named() {
     let secret =
         |n: u8| json!({"name": format!("v{n}"), "secret": {"secretName": format!("s{n}")}});
     let mut world = refers((0..5).map(secret).collect());
+    world.seen.request.spec.copy_dependencies = false;
     world.settle();
     for type_ in ["DependenciesMissing", "Recoverable"] {
         let (_, _, message) = world.says(type_).unwrap();
@@ -163,10 +170,6 @@ fn every_missing_dependency_is_named() {
 #[test]
 fn labels_go_back_to_an_original_only_from_a_copy_that_was_made_with_them() {
     let mut world = refers(json!([{"name": "a", "secret": {"secretName": "keys"}}]));
-    (
-        world.seen.request.spec.copy_dependencies,
-        world.seen.copy_networking,
-    ) = (true, Some(true));
     let title = "Secret shop/keys".to_owned();
     let mut written = |primary: (Option<&str>, Option<&str>), standby| {
         for (cluster, (copied_from, metadata)) in [(EAST, primary), (WEST, standby)] {

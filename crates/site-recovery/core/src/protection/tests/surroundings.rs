@@ -130,48 +130,27 @@ fn backing_claims_have_the_vms_labels_while_it_is_protected_and_keep_their_own()
 }
 
 #[test]
-fn the_claims_of_an_earlier_protection_get_no_label_until_its_request_allows_that() {
-    let mut world = settled();
-    world.seen.is_inherited = true;
-    let Seen::Present(vm) = &mut world.side(EAST).vm else {
-        panic!("no VM")
-    };
-    vm["metadata"]["labels"]["nightly"] = json!("yes");
-    let is_labelled = |world: &World| {
-        let claim = world.seen.sides[EAST].claim("db01-root").unwrap();
-        claim.labels().contains_key("nightly")
-    };
-    let key = "siterecovery.trilio.io/backup-labels";
-    for cluster in [EAST, WEST] {
-        for claim in world.side(cluster).pvcs.values_mut() {
-            if let Seen::Present(claim) = claim {
-                claim.annotations_mut().remove(key);
-            }
-        }
-    }
-    world.settle();
-    assert!(!is_labelled(&world));
-    let (_, _, offer) = world.says("BackupLabelsMissing").unwrap();
-    assert!(offer.ends_with(&format!("{key}=true")), "{offer}");
-    (world.seen.request.annotations_mut()).insert(key.into(), "true".into());
-    world.settle();
-    assert!(is_labelled(&world));
+fn the_sites_keep_what_a_request_does_not_copy() {
+    let mut request = observed().request;
+    assert_eq!(hub_copy::of_request(&request, None), None);
+    request.spec.copy_dependencies = false;
+    let text = hub_copy::of_request(&request, Some(false)).unwrap();
+    let copy: serde_json::Value = serde_json::from_str(&text).unwrap();
+    let kept = json!({"copyDependencies": false, "copyNetworking": false});
+    assert_eq!(copy["spec"], kept);
 }
 
 #[test]
-fn the_sites_keep_whether_a_request_copies_its_networking() {
-    let mut request = observed().request;
-    for (copies, chosen, kept) in [
-        (true, Some(true), Some(true)),
-        (false, Some(false), Some(false)),
-        (false, Some(true), None),
-        (true, None, None),
-    ] {
-        request.spec.copy_dependencies = copies;
-        let text = hub_copy::of_request(&request, chosen).unwrap_or_else(|| "{}".into());
-        let copy: serde_json::Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(copy["spec"]["copyNetworking"].as_bool(), kept);
+fn a_missing_policy_has_a_reason_of_its_own_until_it_is_accepted() {
+    let (mut world, mut checks) = (settled(), lacking("NetworkPolicy"));
+    if let Some(Ok(found)) = &mut checks.objects {
+        found.missing_policies = vec![found.differences[0].entry.id()];
     }
+    let (verdict, _) = recoverable(&mut world, checks.clone());
+    assert_eq!(verdict, "False PoliciesMissing");
+    assert!(crate::surroundings::unguarded(&world.seen.request).is_some());
+    (world.seen.request.annotations_mut()).insert(ACCEPT.into(), "NetworkPolicy/team".into());
+    assert_eq!(recoverable(&mut world, checks).0, "True Recoverable");
 }
 
 #[test]
@@ -208,8 +187,9 @@ fn a_dry_run_says_how_much_storage_quota_both_sites_need() {
 }
 
 #[test]
-fn the_owners_labels_of_a_disk_and_annotations_of_a_namespace_follow_only_on_request() {
+fn the_owners_labels_of_a_disk_and_annotations_of_a_namespace_follow_by_default() {
     let mut world = settled();
+    world.seen.copy_networking = Some(false);
     let relabel = |world: &mut World, cluster: &str, labels: serde_json::Value| {
         let Some(Seen::Present(claim)) = world.side(cluster).pvcs.get_mut("db01-root") else {
             panic!("no claim")
@@ -239,10 +219,7 @@ fn the_owners_labels_of_a_disk_and_annotations_of_a_namespace_follow_only_on_req
         namespace.annotations.insert(key.into(), "a".into());
     }
     assert_eq!(on_west(&mut world), json!([[null, "yes", null], {}]));
-    (
-        world.seen.request.spec.copy_dependencies,
-        world.seen.copy_networking,
-    ) = (true, Some(true));
+    world.seen.copy_networking = None;
     assert!(crate::protection::disk_labels::is_due(&world.seen));
     assert_eq!(
         on_west(&mut world),

@@ -131,7 +131,6 @@ pub fn observed() -> Observed {
         sync_budget: None,
         swept: false,
         copy_networking: None,
-        is_inherited: false,
         checks: Checks {
             objects: Some(Ok(Comparison::default())),
             shortages: None,

@@ -197,7 +197,6 @@ fn told(
         sync_budget: None,
         swept: false,
         copy_networking: None,
-        is_inherited: false,
         checks: Default::default(),
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);

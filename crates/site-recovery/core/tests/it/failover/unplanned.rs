@@ -361,6 +361,28 @@ fn what_vms_refer_to_must_be_on_the_target_unless_the_source_is_lost() {
 }
 
 #[test]
+fn a_policy_that_may_be_missing_blocks_only_a_planned_failover() {
+    for (truth, reason, fact) in [
+        (
+            Truth::True,
+            "PoliciesMissing",
+            "without one of its policies",
+        ),
+        (Truth::Unknown, "NotCompared", "are not yet known to be on"),
+    ] {
+        for mut world in [World::new(), lost()] {
+            let status = Arc::make_mut(&mut world.seen.members[0])
+                .status
+                .get_or_insert_default();
+            let (all, type_) = (&mut status.conditions, "ObjectsNotCarried");
+            conditions::set(all, type_, truth, reason, "A policy.", None, world.now);
+            let told = plan(&world.seen, world.now).lines(&world.seen).join("\n");
+            assert_eq!(told.contains(fact), !unplanned::is(&world.seen), "{told}");
+        }
+    }
+}
+
+#[test]
 fn who_is_blocked_hears_that_force_takes_bad_disks_too() {
     let mut world = lost();
     world.taint(&["drbd.linbit.com/lost-quorum"]);

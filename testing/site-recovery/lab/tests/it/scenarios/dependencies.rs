@@ -84,10 +84,10 @@ pub async fn refer(lab: &SiteRecoveryLab, vm: &str, spec: Value, volumes: &[Valu
     }
 }
 
-/// Has the request copy what its VM refers to.
-pub async fn copy(lab: &SiteRecoveryLab, request: &str) {
+/// Sets whether the request copies what its VM refers to.
+pub async fn set_copying(lab: &SiteRecoveryLab, request: &str, copies: bool) {
     let requests: Api<ProtectionRequest> = user(lab).api();
-    let patch = Patch::Merge(json!({ "spec": { "copyDependencies": true } }));
+    let patch = Patch::Merge(json!({ "spec": { "copyDependencies": copies } }));
     requests
         .patch(request, &PatchParams::default(), &patch)
         .await
@@ -110,6 +110,7 @@ pub async fn lacks(lab: &SiteRecoveryLab, request: &str, something: bool) {
 #[tokio::test(start_paused = true)]
 async fn a_kind_that_nobody_serves_is_missed_with_the_others() {
     let (lab, _) = lab_with_vm(1).await;
+    set_copying(&lab, "db01", false).await;
     let keys = json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "keys", "namespace": "shop" } });
     user(&lab).apply("east", &keys).await.unwrap();
     let network = json!({ "template": { "spec": { "networks": [{ "name": "vlan7", "multus": { "networkName": "vlan7" } }] } } });
@@ -130,6 +131,7 @@ async fn a_kind_that_nobody_serves_is_missed_with_the_others() {
 #[tokio::test(start_paused = true)]
 async fn what_a_vm_refers_to_is_missed_before_the_failover_and_copied_when_asked() {
     let (lab, vms) = lab_with_vm(1).await;
+    set_copying(&lab, "db01", false).await;
     let keys = |text: &str| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "keys", "namespace": "shop" }, "stringData": { "key": text } });
     let conf = |text: &str| json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "conf", "namespace": "shop" }, "data": { "site": text } });
     user(&lab).apply("east", &keys("old")).await.unwrap();
@@ -151,7 +153,7 @@ async fn what_a_vm_refers_to_is_missed_before_the_failover_and_copied_when_asked
     );
     assert_eq!(lab.guests.places("shop/db01"), ["east"]);
 
-    copy(&lab, "db01").await;
+    set_copying(&lab, "db01", true).await;
     lacks(&lab, "db01", false).await;
     user(&lab).apply("east", &keys("new")).await.unwrap();
     let west = lab.cluster("west").admin.clone();

@@ -118,7 +118,7 @@ async fn each_site_has_what_rebuilds_the_hubs_objects_and_no_credential() {
         (
             "ProtectionRequest",
             "db01",
-            json!({"copyDependencies": true}),
+            json!({"copyDependencies": false}),
         ),
         (
             "ProtectionZone",
@@ -146,11 +146,7 @@ async fn each_site_has_what_rebuilds_the_hubs_objects_and_no_credential() {
             &rebuilt.policies[0],
         ];
         for ((kind, name, _), manifest) in changes.iter().zip(found) {
-            let mut live = user(&lab).hub(kind).get(name).await.unwrap();
-            if *kind == "ProtectionRequest" {
-                // Its default was in the status.
-                live["spec"]["copyNetworking"] = json!(true);
-            }
+            let live = user(&lab).hub(kind).get(name).await.unwrap();
             // The server fills in the defaults.
             let applied = super::plain(&user(&lab).apply("hub", manifest).await.unwrap());
             assert_eq!(applied["spec"], live["spec"], "{kind} from {site}");

@@ -123,11 +123,14 @@ async fn refer(lab: &SiteRecoveryLab) {
         json!({ "name": "settings", "configMap": { "name": "settings" } }),
         json!({ "name": "secrets", "secret": { "secretName": "settings" } }),
     ];
+    for request in ["db01", "web01"] {
+        dependencies::set_copying(lab, request, false).await;
+    }
     dependencies::refer(lab, "db01", shared, &settings).await;
     dependencies::refer(lab, "web01", own, &[]).await;
     for request in ["db01", "web01"] {
         dependencies::lacks(lab, request, true).await;
-        dependencies::copy(lab, request).await;
+        dependencies::set_copying(lab, request, true).await;
         dependencies::lacks(lab, request, false).await;
     }
 }

@@ -305,8 +305,7 @@ impl<'a> Shape<'a> {
 
     /// Asks for protection, and returns the request when it is in this phase.
     async fn request(&self, phase: &str) -> Result<Value> {
-        let mut request = self.user.protection_manifest(&self.vm, "east", "Offline");
-        request["spec"]["copyDependencies"] = json!(true);
+        let request = self.user.protection_manifest(&self.vm, "east", "Offline");
         self.user.apply("hub", &request).await?;
         let decided =
             |request: &Value| matches!(text(&request["status"]["phase"]), "Protected" | "Failed");

@@ -74,7 +74,6 @@ async fn what_leads_to_a_vm_is_copied_and_follows_through_a_failover_and_a_failb
     user(&lab).vm_runs("east", &vms[0]).await.unwrap();
     surround(&lab).await;
     request(&lab, &vms[0], "Online").await;
-    dependencies::copy(&lab, "db01").await;
     request_says(&lab, "db01", ("Recoverable", "True"), "").await;
     let copy = async |kind| lab.objects("west", kind, "shop").get("db").await.unwrap();
     let service = copy("Service").await;
@@ -116,7 +115,6 @@ async fn lab_with_copies() -> SiteRecoveryLab {
     user(&lab).apply("east", &namespace("shop")).await.unwrap();
     surround(&lab).await;
     let (lab, _) = with_vms(lab, vec![Vm::new("shop", "db01", 1, 32)]).await;
-    dependencies::copy(&lab, "db01").await;
     until(&lab, "west", "Ingress", Value::is_object).await;
     lab
 }
@@ -267,8 +265,28 @@ async fn a_volume_of_an_earlier_release_is_left_out_of_backups_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_of_an_earlier_release_names_new_kinds_until_it_asks_for_them_and_never_gets_a_permission()
- {
+async fn a_policy_that_is_not_copied_blocks_a_planned_failover_and_an_earlier_request_copies_it() {
+    let (lab, _) = with_vms(lab_with_zone().await, vec![Vm::new("shop", "db01", 1, 32)]).await;
+    dependencies::set_copying(&lab, "db01", false).await;
+    pass(30).await;
+    create(&lab, "east", "NetworkPolicy", policy("192.0.2.0/24")).await;
+    pass(330).await;
+    let refused = user(&lab).fail_over("unguarded", "shop", "west").await;
+    let why = refused.unwrap_err().to_string();
+    assert!(why.contains("lacks NetworkPolicy shop/db"), "{why}");
+    assert_eq!(lab.guests.places("shop/db01"), ["east"]);
+
+    // As an earlier release has left it.
+    let requests = user(&lab).hub("ProtectionRequest");
+    let unmarked = json!({"migrated": null});
+    requests.merge_status("db01", unmarked).await.unwrap();
+    pass(330).await;
+    until(&lab, "west", "NetworkPolicy", Value::is_object).await;
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_permission_is_named_and_never_copied() {
     let lab = lab_with_zone().await;
     user(&lab).apply("east", &namespace("shop")).await.unwrap();
     create(&lab, "east", "NetworkPolicy", policy("192.0.2.0/24")).await;
@@ -284,25 +302,6 @@ async fn a_request_of_an_earlier_release_names_new_kinds_until_it_asks_for_them_
     .await;
     let (lab, _) = with_vms(lab, vec![Vm::new("shop", "db01", 1, 32)]).await;
     let requests = user(&lab).hub("ProtectionRequest");
-    requests
-        .merge_status("db01", json!({"copyNetworkingDefault": null}))
-        .await
-        .unwrap();
-    dependencies::copy(&lab, "db01").await;
-    pass(30).await;
-    let told = request_says(
-        &lab,
-        "db01",
-        ("Recoverable", "False"),
-        "lacks NetworkPolicy shop/db, RoleBinding shop/db",
-    )
-    .await;
-    assert!(told.contains("spec.copyNetworking"), "{told}");
-
-    requests
-        .patch("db01", json!({"spec": {"copyNetworking": true}}))
-        .await
-        .unwrap();
     request_says(
         &lab,
         "db01",

@@ -9,7 +9,7 @@ use farshore_site_recovery_lab::kubevirt::Webhook;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
-use super::{assert_no_data_loss, dependencies, lab_with_zone, pass, request, request_says, user};
+use super::{assert_no_data_loss, lab_with_zone, pass, request, request_says, user};
 
 const POLL: (Duration, Duration) = (Duration::from_millis(500), TIMEOUT);
 
@@ -25,7 +25,6 @@ async fn create(lab: &SiteRecoveryLab, vm: &Vm, edit: impl Fn(&mut Value)) {
 async fn protect_and_group(lab: &SiteRecoveryLab, vms: &[Vm]) {
     for vm in vms {
         request(lab, vm, "Online").await;
-        dependencies::copy(lab, &vm.name).await;
     }
     for vm in vms {
         user(lab).protected(vm).await.unwrap();

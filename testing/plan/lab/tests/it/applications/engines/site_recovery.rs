@@ -56,8 +56,7 @@ impl Engine for SiteRecovery {
     async fn protect(&self, app: &Application) -> Result<()> {
         let user = self.0.site_recovery_user()?;
         for vm in machines(app) {
-            let mut request = user.protection_manifest(&vm, "east", "Online");
-            request["spec"]["copyDependencies"] = true.into();
+            let request = user.protection_manifest(&vm, "east", "Online");
             user.apply("hub", &request).await?;
         }
         Ok(())

@@ -1,0 +1,3 @@
+//! What earlier releases stored, and how it becomes what this release would have stored.
+
+pub mod request;
