@@ -9,6 +9,7 @@ pub mod credential;
 pub mod digest;
 pub mod doubt;
 pub mod extension;
+pub mod external_dns;
 pub mod facts;
 pub mod helm;
 pub mod hold;

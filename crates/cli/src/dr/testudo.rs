@@ -246,7 +246,7 @@ pub fn protect(
         "Delete an object on {target} when it is deleted on {source}, except PVCs (spec.propagateDeletions)."
     ));
     proposal.warnings.push(format!(
-        "The syncs write into namespace {namespace} on {target}, and overwrite its volumes there. Its Ingresses and load balancers become live there."
+        "The syncs write into namespace {namespace} on {target}, and overwrite its volumes there. Its load balancers are created there too."
     ));
     let metadata = json!({ "namespace": new.hub_namespace, "name": namespace });
     proposal

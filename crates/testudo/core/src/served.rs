@@ -4,8 +4,15 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use farshore_common::inventory::{Discovery, Resource, Rules};
+use farshore_common::external_dns;
+use farshore_common::inventory::{Discovery, HeldField, Resource, Rules};
+use farshore_common::isolation::publishes_host;
+use farshore_common::object::text;
 use farshore_common::text::shell;
+use serde_json::Value;
+
+/// The value of [`external_dns::CONTROLLER`] on a standby.
+const UNPUBLISHED: &str = "testudo-standby";
 
 /// The table of kinds. Its default is the built-in one: an empty one would hold nothing and leave nothing out.
 #[derive(Clone, Debug)]
@@ -25,13 +32,46 @@ impl Deref for Table {
     }
 }
 
+impl Table {
+    /// Whether a standby holds any objects of a resource.
+    pub fn holds(&self, resource: &str) -> bool {
+        let rule = self.get(resource);
+        !rule.hold.is_empty() || external_dns::is_source(resource, rule.class)
+    }
+
+    /// The fields that keep an object from acting on a standby, and from attracting clients to it.
+    pub fn held_fields(&self, resource: &str, object: &Value) -> Vec<HeldField> {
+        let rule = self.get(resource);
+        let mut fields = rule.hold.clone();
+        if external_dns::is_source(resource, rule.class)
+            && external_dns::may_hold(object, UNPUBLISHED)
+            && !(resource == "services" && is_internal(object))
+        {
+            let key = external_dns::CONTROLLER.replace('/', "~1");
+            fields.push(HeldField {
+                path: format!("/metadata/annotations/{key}"),
+                value: UNPUBLISHED.into(),
+            });
+        }
+        fields
+    }
+}
+
+/// Whether a Service has neither an outside address nor a host name. Most are so, and a failover need not patch them.
+fn is_internal(service: &Value) -> bool {
+    let annotations = service["metadata"]["annotations"].as_object();
+    let mut keys = annotations.into_iter().flat_map(|all| all.keys());
+    matches!(text(&service["spec"]["type"]), "" | "ClusterIP")
+        && !keys.any(|key| publishes_host(key))
+}
+
 /// The kinds of one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Served {
     pub discovery: Discovery,
-    /// The kinds with `hold` that the credential may list and patch.
+    /// The kinds that [`Table::holds`] and that the credential may list and patch.
     pub holdable: Vec<Resource>,
-    /// The other kinds with `hold`, as `plural.group`.
+    /// The other kinds that it holds, as `plural.group`.
     pub unholdable: BTreeSet<String>,
 }
 

@@ -138,14 +138,17 @@ async fn add_automation(
     }
     let (selector, mut outcome) = (instance.spec.label_selector.as_ref(), Ok(()));
     for (resource, list) in resources.into_iter().zip(join_all(lists).await) {
-        let fields = &table.get(&resource.name()).hold;
         let own = list
             .iter()
             .flatten()
             .filter(|it| !is_deleted(*it) && selector.is_none_or(|own| matches(own, *it)));
-        application
-            .automation
-            .extend(own.map(|it| Automation::read(resource, fields, it)));
+        for object in own {
+            let fields = table.held_fields(&resource.name(), object);
+            if !fields.is_empty() {
+                let read = Automation::read(resource, &fields, object);
+                application.automation.push(read);
+            }
+        }
         outcome = outcome.and(list.map(drop).map_err(Cause::from));
     }
     outcome

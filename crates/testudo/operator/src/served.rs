@@ -36,8 +36,7 @@ pub(crate) fn kinds<'a>(
         let table = table(cx).await;
         let discovery = cluster.discover(&table).await?;
         let [readable, unread] = [&discovery.readable, &discovery.unread].map(|all| {
-            let is_held =
-                |it: &&Resource| it.is_namespaced && !table.get(&it.name()).hold.is_empty();
+            let is_held = |it: &&Resource| it.is_namespaced && table.holds(&it.name());
             Vec::from_iter(all.iter().filter(is_held).cloned())
         });
         let reviews = readable.iter().map(|it| {

@@ -13,6 +13,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::external_dns::{self, CONTROLLER as DNS_CONTROLLER, PUBLISHED};
 use farshore_common::inventory::{self, Class, Id, Inventory, Item, Resource, Rule, State};
 use farshore_common::kind::{SECRET, SERVICE};
 use farshore_common::object::{annotation, is_deleted, label, name, resource_version, uid};
@@ -22,10 +23,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{ownership, vm};
 
-/// external-dns ignores an object on which this annotation has another value than [`PUBLISHED`].
-const DNS_CONTROLLER: &str = "external-dns.alpha.kubernetes.io/controller";
-const PUBLISHED: &str = "dns-controller";
-/// Its value on the standby site, where nothing answers at the host name.
+/// The value of [`DNS_CONTROLLER`] on the standby site, where nothing answers at the host name.
 const HELD: &str = "site-recovery-standby";
 /// OpenShift has chosen the host name of a Route with this annotation, in the domain of its cluster.
 const GENERATED_HOST: &str = "openshift.io/host.generated";
@@ -386,8 +384,8 @@ impl Pair<'_> {
 
     /// Whether external-dns could publish an object with these settings.
     fn is_published(&self, settings: &Value) -> bool {
-        (self.rule.class == Class::Route || is_service(self.kind))
-            && annotation(settings, DNS_CONTROLLER).is_empty()
+        external_dns::is_source(&self.kind.name(), self.rule.class)
+            && external_dns::may_hold(settings, HELD)
     }
 
     /// Identifies the settings of an object. A status changes its resourceVersion, and a hash could give a Secret away.

@@ -78,7 +78,8 @@ fn kind_of<'a>(served: &'a Served, reference: &Value) -> Option<&'a Resource> {
 
 /// Whether a restore needs [`Target::served`].
 pub fn needs_kinds(spec: &AppRestoreSpec, contents: &Contents, table: &Table) -> bool {
-    let has_automation = (contents.others.keys()).any(|it| !table.get(it).hold.is_empty());
+    let has_automation =
+        (contents.all()).any(|(resource, it)| !table.held_fields(&resource, it).is_empty());
     spec.standby == Some(Part::Resources)
         && (has_automation || !links(spec, contents, table).is_empty())
 }
@@ -110,33 +111,38 @@ impl Controllers {
     /// A standby's automation is held only where a failover can release it. A drill releases none.
     fn hold(&mut self, spec: &AppRestoreSpec, contents: &Contents, target: &Target) {
         let mut denied = BTreeSet::new();
-        for (resource, objects) in &contents.others {
-            let fields = &target.table.get(resource).hold;
+        for (resource, object) in contents.all() {
+            let resource = &resource;
+            // A drill's routes are left out or renamed instead.
+            let fields = &if is_drill(spec) {
+                target.table.get(resource).hold.clone()
+            } else {
+                target.table.held_fields(resource, object)
+            };
             let mut listed = target.further_kinds.usable.iter();
             if fields.is_empty() || listed.any(|it| group_resource(it.api()) == *resource) {
                 continue;
             }
             let is_denied =
                 (target.served.as_ref()).is_some_and(|it| it.unholdable.contains(resource));
-            for object in objects {
-                let is_users = (fields.iter())
-                    .any(|it| last_patch(spec, resource, object, &it.path).is_some());
-                if is_users || !takes_resource(&spec.template, resource, object) {
-                    continue;
-                }
-                if is_denied && !is_drill(spec) {
-                    denied.insert(resource.as_str());
-                    // A lossless failover has held it on the source.
-                    let released = automation::released(fields, object);
-                    self.rules
-                        .extend(released.map(|it| only_for(object, rule(resource, it))));
-                    continue;
-                }
-                let held = rule(resource, automation::for_standby(fields, object));
-                self.rules.push(only_for(object, held));
+            let is_users =
+                (fields.iter()).any(|it| last_patch(spec, resource, object, &it.path).is_some());
+            if is_users || !takes_resource(&spec.template, resource, object) {
+                continue;
             }
+            if is_denied && !is_drill(spec) {
+                denied.insert(resource.clone());
+                // A lossless failover has held it on the source.
+                let released = automation::released(fields, object);
+                self.rules
+                    .extend(released.map(|it| only_for(object, rule(resource, it))));
+                continue;
+            }
+            let held = rule(resource, automation::for_standby(fields, object));
+            self.rules.push(only_for(object, held));
         }
-        let message = automation::not_held(&spec.cluster, &Vec::from_iter(denied));
+        let denied = Vec::from_iter(denied.iter().map(String::as_str));
+        let message = automation::not_held(&spec.cluster, &denied);
         self.messages
             .extend(message.map(|it| (AUTOMATION_NOT_HELD, it)));
     }
@@ -251,6 +257,30 @@ mod tests {
             patches("secrets", &secret, &target),
             ["add /metadata/ownerReferences []"]
         );
+    }
+
+    #[test]
+    fn a_standby_publishes_no_host_name() {
+        let named = json!({"external-dns.alpha.kubernetes.io/hostname": "shop.test"});
+        let foreign = json!({"external-dns.alpha.kubernetes.io/controller": "other"});
+        let hold = "add /metadata/annotations/external-dns.alpha.kubernetes.io~1controller testudo-standby";
+        for (resource, type_, annotations, is_held) in [
+            ("ingresses.networking.k8s.io", "", json!({}), true),
+            ("httproutes.gateway.networking.k8s.io", "", json!({}), true),
+            ("services", "LoadBalancer", json!({}), true),
+            ("services", "ClusterIP", named, true),
+            ("services", "ClusterIP", json!({}), false),
+            ("services", "LoadBalancer", foreign, false),
+        ] {
+            let metadata = json!({"namespace": "shop", "name": "web", "annotations": annotations});
+            let object = json!({"metadata": metadata, "spec": {"type": type_}});
+            let found = patches(resource, &object, &Target::default());
+            assert_eq!(
+                found.first().map(String::as_str),
+                is_held.then_some(hold),
+                "{object}"
+            );
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! Automation: the objects that would start, scale or change a standby, such as HelmReleases and ScaledObjects. The table of
-//! kinds has the fields that hold each. The write that sets those also notes their owner's values.
+//! Automation: the objects that would start, scale or change a standby, such as HelmReleases and ScaledObjects, or send
+//! clients to it. The table of kinds has the fields that hold each. The write that sets those also notes their owner's
+//! values.
 
 use farshore_common::inventory::{HeldField, Resource};
 use farshore_common::object::{annotation, name, namespace};
@@ -86,7 +87,7 @@ pub(crate) fn not_held(cluster: &str, resources: &[&str]) -> Option<String> {
     let first = resources.first()?;
     let role = format!("testudo-{first}");
     Some(format!(
-        "Testudo does not hold {} on cluster {cluster}, which can start or change a stopped application: it may not list and patch them. Apply the current charts/testudo-access.yaml there, or grant each kind. Run: {}",
+        "Testudo does not hold {} on cluster {cluster}, which can start, change or publish a stopped application: it may not list and patch them. Apply the current charts/testudo-access.yaml there, or grant each kind. Run: {}",
         words::list(resources),
         grant_resource(cluster, &role, "get,list,patch", first)
     ))

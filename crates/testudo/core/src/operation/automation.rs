@@ -28,7 +28,7 @@ pub(super) fn not_held(application: &Application, cluster: &str) -> Option<Strin
     let active = Vec::from_iter(active.map(ToString::to_string).chain(unread(application)));
     (!active.is_empty()).then(|| {
         format!(
-            "Testudo could not hold {} on cluster {cluster}, which can start the application again. Suspend each.",
+            "Testudo could not hold {} on cluster {cluster}, which can start or publish the application again. Suspend each.",
             words::list(&active)
         )
     })

@@ -126,7 +126,7 @@ impl Comparison<'_> {
 
     /// The object as a failover leaves it on the source, if it holds its kind.
     fn held(self, id: &Id, object: &Value) -> Option<Value> {
-        let fields = &self.table.get(&id.resource).hold;
+        let fields = &self.table.held_fields(&id.resource, object);
         let patch = match self.kind(&id.resource) {
             Some(kind) => Workload::read(kind, object).hold(),
             None if fields.is_empty() => return None,

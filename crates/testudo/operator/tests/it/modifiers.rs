@@ -479,10 +479,10 @@ fn a_mapped_drill_leaves_chosen_node_ports_to_the_standby() {
         let restored = services
             .clone()
             .map(|service| handed.restored("services", service));
-        assert_eq!(
-            (&restored[0]["spec"], &restored[1..]),
-            (&expected, &services[1..])
-        );
+        assert_eq!(restored[0]["spec"], expected);
+        for (restored, saved) in restored.iter().zip(&services).skip(1) {
+            assert_eq!(restored["spec"], saved["spec"]);
+        }
     }
 }
 

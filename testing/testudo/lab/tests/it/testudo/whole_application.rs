@@ -104,6 +104,37 @@ async fn a_helm_release_is_active_only_on_the_primary_and_one_that_its_owner_sus
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_the_site_that_runs_the_application_publishes_its_host_names() -> Result<()> {
+    let user = lab().await?;
+    let rules = json!({"rules": [{"host": "shop.example.com"}]});
+    let balancer =
+        json!({"type": "LoadBalancer", "selector": {"app": "web"}, "ports": [{"port": 80}]});
+    let app = small_shop()
+        .with(object("networking.k8s.io/v1", "Ingress", "web", rules))
+        .with(object("v1", "Service", "web", balancer));
+    user.protect(&app, json!({})).await?;
+    let is_published_on = async |primary: &str| {
+        for site in SITES {
+            for kind in ["Ingress", "Service"] {
+                let found = user.objects(site, kind, "shop").get("web").await?;
+                let annotations = &found["metadata"]["annotations"];
+                let hold = &annotations["external-dns.alpha.kubernetes.io/controller"];
+                assert_eq!(hold.is_null(), site == primary, "{site}: {found}");
+            }
+        }
+        anyhow::Ok(())
+    };
+    is_published_on("east").await?;
+    user.operate("shop", "failover", json!({})).await?;
+    is_published_on("west").await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    is_published_on("west").await?;
+    user.operate("shop", "failover", json!({"force": true}))
+        .await?;
+    is_published_on("east").await
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_secret_has_the_standbys_owner_after_the_first_sync() -> Result<()> {
     const API: &str = "bitnami.com/v1alpha1";
     let user = lab().await?;
