@@ -7,6 +7,9 @@ kind: DRPlacementControl
 metadata:
   name: app-1
   namespace: app-1-ns
+  annotations:
+    # This storage does not report its link. Monitor that in the storage system.
+    farshore.io/accept: UnseenLink
 spec:
   drPolicyRef:
     name: policy-0m
@@ -23,6 +26,9 @@ kind: DRPlacementControl
 metadata:
   name: app-2
   namespace: app-2-ns
+  annotations:
+    # This storage does not report its link. Monitor that in the storage system.
+    farshore.io/accept: UnseenLink
 spec:
   drPolicyRef:
     name: policy-0m

@@ -20,6 +20,9 @@ kind: DRPlacementControl
 metadata:
   name: app-3
   namespace: app-3-ns
+  annotations:
+    # This storage does not report its link. Monitor that in the storage system.
+    farshore.io/accept: UnseenLink
 spec:
   drPolicyRef:
     name: policy-0m

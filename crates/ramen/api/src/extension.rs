@@ -94,6 +94,16 @@ pub struct VrgStatusExtension {
     /// On a primary: the last two syncs of each PVC on Ceph RBD.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rbd_syncs: Vec<RbdSyncs>,
+    /// On a primary: up to 50 PVCs of its namespaces, as `namespace/name`, that nothing protects and that are not accepted.
+    #[serde(
+        default,
+        rename = "unselectedPVCs",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub unselected_pvcs: Vec<String>,
+    /// On a primary with the interval `0m`: the storage reports for every PVC whether it is replicating.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub link_reported: bool,
 }
 
 /// The last two syncs of a PVC on Ceph RBD.

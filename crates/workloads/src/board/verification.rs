@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::conditions::PEER_READY;
+use farshore_api::ramen::conditions::{PEER_READY, RECOVERABLE};
 use farshore_api::ramen::test::{TestPhase, TestStatus, reason};
 use farshore_api::ramen::{DRPlacementControl, DRTest};
 use farshore_api::testudo::{DisasterDrill, DisasterInstance};
-use farshore_api::{ProtectionGroup, TestFailover};
-use farshore_common::{meta, words};
+use farshore_api::{ProtectionGroup, ProtectionRequest, TestFailover};
+use farshore_common::{doubt, meta, words};
 use farshore_plan_api::plan::{Fingerprint, Mode};
 use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::changes;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use serde::Serialize;
 use serde_json::json;
 
@@ -61,23 +61,28 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     let operations = board.operations.iter();
     let failovers = operations.filter(|one| one.sort == Sort::Failover && !one.ended);
     let failing_over = BTreeSet::from_iter(failovers.map(|one| &one.subject));
-    let count = |subject: &mut Subject, has_standby: bool| {
+    let count = |subject: &mut Subject, has_standby: bool, conditions: &[Condition]| {
         subject.category = category(subject, has_standby, failing_over.contains(&subject.id));
+        count_doubt(subject, conditions);
     };
     for group in &mut board.groups {
         let vms = Vec::from_iter(group.members.iter().map(|member| member.vm.clone()));
         tests.judge(&mut group.subject, &vms);
-        count(&mut group.subject, true);
+        count(&mut group.subject, true, &group.conditions);
     }
     for instance in &mut board.instances {
         tests.judge(&mut instance.subject, &instance.namespaces);
-        count(&mut instance.subject, true);
+        count(&mut instance.subject, true, &instance.conditions);
     }
     for application in &mut board.applications {
         tests.judge(&mut application.subject, &[]);
         // Its last sync time outlasts a failover, although the former primary is no replica until it is demoted.
         let has_standby = unmet(&application.conditions, &[PEER_READY]).is_none();
-        count(&mut application.subject, has_standby);
+        count(
+            &mut application.subject,
+            has_standby,
+            &application.conditions,
+        );
     }
     let groups = board.groups.iter().map(|group| &group.subject);
     let of_groups: BTreeMap<_, _> = groups
@@ -91,6 +96,19 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
             Some(group) => category(&vm.subject, true, failing_over.contains(&group.id)),
             None => Category::NotProtected,
         };
+        let request = objects.find::<ProtectionRequest>(&vm.subject.namespace, &vm.subject.name);
+        if let Some(status) = request.and_then(|it| it.status.as_ref()) {
+            count_doubt(&mut vm.subject, &status.conditions);
+        }
+    }
+}
+
+/// A doubt leaves a workload healthy, so that nothing waits for it. But no test can settle it.
+fn count_doubt(subject: &mut Subject, conditions: &[Condition]) {
+    let is_doubted =
+        unmet(conditions, &[RECOVERABLE]).is_some_and(|it| doubt::is_doubt(&it.reason));
+    if is_doubted && matches!(subject.category, Category::Verified | Category::NotVerified) {
+        subject.category = Category::AtRisk;
     }
 }
 

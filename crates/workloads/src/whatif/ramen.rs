@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
+use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, RECOVERABLE, ROLLED_BACK};
 use farshore_api::ramen::drpc::{DRPlacementControlStatus, Stage};
 use farshore_api::ramen::meta::NO_S3;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl};
 use farshore_common::conditions::is_true;
+use farshore_common::doubt::is_doubt;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace_and_name, path};
 use farshore_common::text::shell;
@@ -54,9 +55,17 @@ pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> 
             *worst = own.min(worst.clone());
         }
     }
-    drpcs()
-        .map(|it| workload(objects, it, holders.get(&it.global_group()), lost, now))
-        .collect()
+    let outcomes = drpcs().map(|it| {
+        let mut out = workload(objects, it, holders.get(&it.global_group()), lost, now);
+        // Only here, because a doubt holds no other member.
+        if out.verdict == Recoverable
+            && (it.condition(RECOVERABLE)).is_some_and(|it| is_doubt(&it.reason))
+        {
+            out.verdict = Unknown;
+        }
+        out
+    });
+    outcomes.collect()
 }
 
 /// `holder` is the worst verdict in its global group with the cause, if that is in the way of a failover.
@@ -256,6 +265,15 @@ mod tests {
 
     fn after(words: &str, objects: &Objects) -> Outcome {
         judge(&objects.hub(), &lost(words), now()).remove(0)
+    }
+
+    #[test]
+    fn a_doubt_leaves_the_outcome_unknown() {
+        let objects = shop(
+            "Regional",
+            &format!("{HEALTHY} Recoverable=Unknown/UnseenLink"),
+        );
+        assert_eq!(after("site east", &objects).verdict, Unknown);
     }
 
     #[test]

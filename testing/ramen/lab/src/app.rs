@@ -146,13 +146,18 @@ impl App {
 
     /// Its DRPC.
     pub fn drpc(&self) -> Value {
-        json!({
+        let mut drpc = json!({
             "apiVersion": "ramendr.openshift.io/v1alpha1", "kind": super::DRPC,
             "metadata": { "name": self.name, "namespace": self.namespace },
             "spec": {
                 "placementRef": { "kind": self.placement_kind(), "name": self.name }, "drPolicyRef": { "name": self.policy },
                 "preferredCluster": self.cluster, "pvcSelector": { "matchLabels": { "app": self.name } },
             },
-        })
+        });
+        // The lab's array does not report its link at that interval.
+        if self.policy == "policy-0m" {
+            drpc["metadata"]["annotations"] = json!({ "farshore.io/accept": "UnseenLink" });
+        }
+        drpc
     }
 }

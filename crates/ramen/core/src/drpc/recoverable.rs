@@ -1,12 +1,15 @@
-//! The condition Recoverable: what the primary leaves out and what the standby lacks, in their own words, and the objects
-//! that a failover would not carry.
+//! The condition Recoverable: what the primary leaves out and what the standby lacks, in their own words, the objects
+//! that a failover would not carry, and the doubts.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::doubt::{self, Doubt, Kind};
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::problem::split_command;
 use farshore_common::{Cause, Problem};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::{RECOVERABLE, SYNCED_ONCE};
+use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::vrg::Role;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{Pass, Site, objects, syncing};
@@ -26,6 +29,7 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
     let was_different = conditions::get(&pass.report.conditions, RECOVERABLE)
         .is_some_and(|it| it.reason == OBJECTS_NOT_CARRIED);
     let with_differences = |lines: &str| format!("{lines}\n{differences}").trim().to_owned();
+    let doubted = doubt::unsettled(&doubts(home), "drpc", &pass.o.drpc.metadata);
     match findings(home, standby) {
         Some((worst, lines)) if worst.status == "False" => {
             let message = with_differences(&lines);
@@ -41,9 +45,11 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
                 .set(RECOVERABLE, false, OBJECTS_NOT_CARRIED, message);
         }
         _ if was_different && standby.view.unknown().is_some() => {}
-        Some((worst, lines)) => pass
-            .report
-            .set(RECOVERABLE, Truth::Unknown, &worst.reason, lines),
+        Some((worst, mut lines)) => {
+            lines.extend(doubted.map(|it| format!("\n{}", it.message)));
+            pass.report
+                .set(RECOVERABLE, Truth::Unknown, &worst.reason, lines);
+        }
         None if is_unchecked => {
             let cause = Cause::of(standby.object(), "has not reported on them");
             let problem = Problem::new("The application's needs are not checked yet", cause)
@@ -51,8 +57,41 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
             pass.report
                 .set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
         }
-        None => pass.report.remove(RECOVERABLE),
+        None => match doubted {
+            Some(it) => pass
+                .report
+                .set(RECOVERABLE, Truth::Unknown, it.reason, it.message),
+            None => pass.report.remove(RECOVERABLE),
+        },
     }
+}
+
+fn doubts(home: &Site) -> Vec<Doubt> {
+    let unselected = home.unselected_pvcs.iter().map(|pvc| {
+        let problem = Problem::new(
+            format!("PVC {pvc} is not replicated"),
+            "no protection selects it",
+        );
+        let advice = "Give it the labels that select PVCs";
+        Doubt::new(Kind::UnselectedPvc, pvc, problem.advise(advice))
+    });
+    Vec::from_iter(unselected.chain(unseen_link(home)))
+}
+
+fn unseen_link(home: &Site) -> Option<Doubt> {
+    let interval = &home.vrg()?.spec.async_.as_ref()?.scheduling_interval;
+    let is_replicating = home.reports(Role::Primary) && !home.status()?.protected_pvcs.is_empty();
+    if interval != UNSCHEDULED || !is_replicating || home.is_link_reported {
+        return None;
+    }
+    let problem = Problem::new(
+        "A broken replication link would go unnoticed",
+        format!(
+            "the interval is {UNSCHEDULED}, and the storage does not report the condition Replicating"
+        ),
+    );
+    let advice = "Monitor the link in the storage system";
+    Some(Doubt::new(Kind::UnseenLink, "", problem.advise(advice)))
 }
 
 /// It leaves Protected True, because a relocation is safe and need not wait for another interval.

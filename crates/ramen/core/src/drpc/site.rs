@@ -114,6 +114,10 @@ pub struct Site {
     pub left_out: Vec<LeftOutPvc>,
     /// `status.rbdSyncs` of the view.
     pub rbd_syncs: Vec<RbdSyncs>,
+    /// `status.unselectedPVCs` of the view.
+    pub unselected_pvcs: Vec<String>,
+    /// `status.linkReported` of the view.
+    pub is_link_reported: bool,
     /// `status.volSync` of the view.
     pub volsync: Option<VolSyncStatus>,
     /// `status.rdInfo` of the view.

@@ -58,6 +58,8 @@ impl DrpcEnv {
             comparison: None,
             left_out: Vec::new(),
             rbd_syncs: Vec::new(),
+            unselected_pvcs: Vec::new(),
+            is_link_reported: true,
             volsync: None,
             destinations: Vec::new(),
             namespaces: Default::default(),

@@ -14,6 +14,7 @@ mod cleanup;
 pub mod contents;
 mod delete;
 mod destination;
+mod doubts;
 mod first_sync;
 mod foreign;
 mod global;

@@ -128,6 +128,10 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
         comparison: added.and_then(|it| it.comparison.clone()),
         left_out: added.map(|it| it.left_out_pvcs.clone()).unwrap_or_default(),
         rbd_syncs: added.map(|it| it.rbd_syncs.clone()).unwrap_or_default(),
+        unselected_pvcs: added
+            .map(|it| it.unselected_pvcs.clone())
+            .unwrap_or_default(),
+        is_link_reported: added.is_some_and(|it| it.link_reported),
         volsync: added.and_then(|it| it.vol_sync.clone()),
         destinations: added.map(|it| it.rd_info.clone()).unwrap_or_default(),
         view: view.map_into(|vrg| vrg.object),

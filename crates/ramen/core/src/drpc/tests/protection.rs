@@ -154,6 +154,27 @@ fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing
 }
 
 #[test]
+fn a_doubt_is_named_until_it_is_accepted_and_holds_nothing() {
+    let mut env = DrpcEnv::deployed();
+    env.site("east").is_link_reported = false;
+    env.site("east").unselected_pvcs = vec!["ns/cache".into()];
+    env.run();
+    let both = "UnselectedPVC/ns/cache,UnseenLink";
+    env.assert_says(RECOVERABLE, "Unknown UnselectedPVC", both);
+    env.assert_says(PROTECTED, "True", "");
+    env.annotate(farshore_common::inventory::ACCEPT, both);
+    env.run();
+    assert_eq!(env.says(RECOVERABLE), "");
+
+    env.annotate(farshore_common::inventory::ACCEPT, "UnselectedPVC");
+    env.run();
+    env.assert_says(RECOVERABLE, "Unknown UnseenLink", "");
+    env.lose("east");
+    env.ask(FAILOVER, "west");
+    assert_eq!(env.run()[0], "west primary");
+}
+
+#[test]
 fn a_foreign_pvc_holds_a_failover_and_a_leftover_does_not() {
     let mut env = DrpcEnv::deployed();
     env.reports("west", [FOREIGN_PVCS, "True", "Found", "PVC stranger"]);

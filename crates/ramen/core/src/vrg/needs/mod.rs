@@ -24,7 +24,7 @@ use farshore_ramen_api::added::{NeededObject, Needs};
 use farshore_ramen_api::conditions::RECOVERABLE;
 use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, NEEDS, PRIMARY_CLUSTER};
 
-use super::{Observed, POLL, Pass, inventory};
+use super::{Observed, POLL, Pass, doubts, inventory};
 use crate::kinds::{self, Kind, PERSISTENT_VOLUME_CLAIM};
 
 /// The kinds that a secondary looks up. The hub compares the StorageClasses of protected PVCs.
@@ -132,6 +132,7 @@ pub(super) fn run(pass: &mut Pass) {
         pass.requeue = pass.requeue.min(POLL);
     }
     let named = Vec::from_iter(all.iter().map(|it| it.need.clone()));
+    doubts::record(pass, &named);
     for (own, problem) in inventory::run(pass, &named) {
         if all.is_empty() {
             reason = own;

@@ -62,6 +62,40 @@ fn a_capture_needs_what_it_would_start_with_and_does_not_contain() {
 }
 
 #[test]
+fn a_bound_pvc_that_no_protection_has_is_recorded_until_it_is_accepted() {
+    let spec = json!({"pvcSelector": {"matchLabels": {"app": "shop"}}, "replicationState": "primary", "s3Profiles": []});
+    let vrg = json!({"metadata": {"namespace": "shop", "name": "shop"}, "spec": spec});
+    let mut o = Observed::new(typed(vrg), "ramen-system", Default::default());
+    let pod =
+        json!([{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "1", "controller": true}]);
+    for (name, metadata, phase) in [
+        ("data", json!({"labels": {"app": "shop"}}), "Bound"),
+        ("uploads", json!({}), "Bound"),
+        ("unused", json!({}), "Pending"),
+        (
+            "of-sibling",
+            json!({"finalizers": [finalizers::PVC]}),
+            "Bound",
+        ),
+        ("p-scratch", json!({"ownerReferences": pod}), "Bound"),
+    ] {
+        let rest = json!({"metadata": metadata, "status": {"phase": phase}});
+        o.claims
+            .push(typed(object("v1", "PersistentVolumeClaim", name, rest)));
+    }
+    let unselected = |o: &Observed| {
+        let decision = crate::vrg::decide(o, jiff::Timestamp::UNIX_EPOCH);
+        decision.added.unselected_pvcs
+    };
+    assert_eq!(unselected(&o), ["shop/uploads"]);
+    for accepted in ["UnselectedPVC/uploads", "PersistentVolumeClaim/uploads"] {
+        let key = farshore_common::inventory::ACCEPT;
+        o.vrg.metadata.annotations = Some([(key.into(), accepted.into())].into());
+        assert_eq!(unselected(&o), [""; 0]);
+    }
+}
+
+#[test]
 fn a_pvc_is_named_if_it_is_mounted_beside_a_selected_one_or_all_are_terminating() {
     let spec = json!({"pvcSelector": {"matchLabels": {"app": "shop"}}, "replicationState": "primary", "s3Profiles": []});
     let vrg = json!({"metadata": {"namespace": "shop", "name": "shop"}, "spec": spec});

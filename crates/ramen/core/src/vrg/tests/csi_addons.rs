@@ -95,6 +95,20 @@ pub(super) fn assert_says(decision: &Decision, type_: &str, start: &str, parts: 
 }
 
 #[test]
+fn without_a_schedule_the_link_is_seen_only_if_the_storage_reports_it() {
+    let mut o = member(Role::Primary, None);
+    assert!(!decide(&o, now()).added.link_reported);
+    for (status, is_reported) in [("Unknown", false), ("True", true), ("False", true)] {
+        report(&mut o, "Replicating", status);
+        assert_eq!(
+            decide(&o, now()).added.link_reported,
+            is_reported,
+            "{status}"
+        );
+    }
+}
+
+#[test]
 fn stopped_mirroring_is_an_error_and_does_not_hold_up_a_promotion() {
     for mut o in [running(false), running(true), member(Role::Primary, None)] {
         report(&mut o, "Replicating", "Unknown");

@@ -1,0 +1,68 @@
+//! What only a primary's cluster can see of the hub's [doubts](farshore_common::doubt).
+
+use farshore_common::doubt::{self, Kind};
+use farshore_common::inventory::Id;
+use farshore_common::object::{name, namespace, path};
+use farshore_ramen_api::conditions::CRD_CURRENT;
+use farshore_ramen_api::meta::UNSCHEDULED;
+
+use super::replication::ReplicationRef;
+use super::verdict::condition;
+use super::{Observed, Pass, other_engine, pvc};
+use crate::kinds::PERSISTENT_VOLUME_CLAIM;
+use crate::stored::Pvc;
+
+/// The most PVCs in the status. Others follow when these are settled.
+const MOST_PVCS: usize = 50;
+
+/// Updates the status. `named` are the objects that other findings name.
+pub(super) fn record(pass: &mut Pass, named: &[String]) {
+    let o = pass.o;
+    // An older CRD would drop the fields, and they would be written at each look.
+    let applies = o.is_home() && o.vrg.condition(CRD_CURRENT).is_none();
+    pass.added.link_reported = applies && is_link_reported(o);
+    pass.added.unselected_pvcs = if applies {
+        unselected(o, named)
+    } else {
+        Vec::new()
+    };
+}
+
+/// With a schedule, a late sync shows a broken link.
+fn is_link_reported(o: &Observed) -> bool {
+    let is_reported = |claim: &Pvc| {
+        let replication = ReplicationRef::of_held(o, claim);
+        let answer = (replication.find(o)).map(|it| replication.inner(o, it).unwrap_or(it));
+        let replicating = answer.and_then(|it| condition(it, "Replicating"));
+        // csi-addons reports Unknown for every driver that does not tell.
+        replicating.is_some_and(|it| it["status"] != "Unknown")
+    };
+    let mut specs = o.vrg.spec.async_.iter();
+    specs.any(|it| it.scheduling_interval == UNSCHEDULED) && o.mirrored().all(is_reported)
+}
+
+fn unselected(o: &Observed, named: &[String]) -> Vec<String> {
+    let is_unprotected = |claim: &&Pvc| {
+        o.namespaces().contains(&namespace(*claim))
+            && o.leaves_out(claim)
+            && other_engine(claim).is_none()
+    };
+    let keeps_data = |claim: &&Pvc| claim.status.phase == "Bound" && !pvc::is_ephemeral(claim);
+    let is_open = |claim: &&Pvc| {
+        let id = Id::new(
+            PERSISTENT_VOLUME_CLAIM.kind,
+            namespace(*claim),
+            name(*claim),
+        );
+        !named.contains(&id.to_string())
+            && !o.accepts(&id)
+            && !doubt::is_accepted(&o.vrg.metadata, Kind::UnselectedPvc, &path(*claim))
+    };
+    let open = (o.claims.iter().filter(is_unprotected))
+        .filter(keeps_data)
+        .filter(is_open);
+    let mut all = Vec::from_iter(open.map(path));
+    all.sort();
+    all.truncate(MOST_PVCS);
+    all
+}
