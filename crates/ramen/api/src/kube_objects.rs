@@ -6,9 +6,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Annotation of a DRPC or VRG: "true" turns on a `kubeObjectProtection` that release 0.1.0 has ignored.
-pub const ENABLE: &str = "ramendr.openshift.io/enable-kube-object-protection";
-
 /// Captures the resources of an application with Velero, and restores them after a failover or relocation.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -46,9 +43,6 @@ pub struct Progress {
     /// Whether anything has been created for kubeObjectProtection.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub started: bool,
-    /// Checksum of the kubeObjectProtection that release 0.1.0 has ignored.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub ignored_spec: String,
     /// Checksum of the workflows with which this cluster made the last capture.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub captured_plan: String,

@@ -94,8 +94,6 @@ pub mod annotations {
     pub const IGNORE_NEEDS: &str = "ramendr.openshift.io/ignore-needs";
     /// On a secondary VRG: the epoch and the DRPC's generation for which a relocation has checked that the cluster responds.
     pub const RELOCATION_CHECK: &str = "ramendr.openshift.io/relocation-check";
-    /// On a DRPC: its `spec.kubeObjectProtection` as release 0.1.0 saw it. The field is inactive while it equals this.
-    pub const INACTIVE_KUBE_OBJECTS: &str = "ramendr.openshift.io/inactive-kube-object-protection";
     /// On a VRG: the cluster that was promoted in that epoch.
     pub const PRIMARY_CLUSTER: &str = "ramendr.openshift.io/primary-cluster";
     /// "true" on a VRG that a move is promoting, until the application is placed there. It may yet prove to lack PVCs.
@@ -131,8 +129,6 @@ pub mod annotations {
     pub const FENCED_FROM: &str = "ramendr.openshift.io/fenced-from";
     /// On a DRCluster: the networks from which the storage last saw its nodes, with commas between them.
     pub const DETECTED_CIDRS: &str = "ramendr.openshift.io/detected-cidrs";
-    /// "true" on a DRCluster: carries out a `clusterFence: Fenced` that was set under release 0.1.0.
-    pub const ENABLE_FENCING: &str = "ramendr.openshift.io/enable-fencing";
     /// On a DRCluster, followed by `driver`, `secret-name`, `secret-namespace` and `clusterid`: storage without a NetworkFenceClass.
     pub const STORAGE_PREFIX: &str = "drcluster.ramendr.openshift.io/storage-";
     /// On a NetworkFence and its ManifestWork: the cluster that it fences.

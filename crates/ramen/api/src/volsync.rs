@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Opaque;
 
-/// "true" on a VRG: it may use VolSync. The hub sets it for a new DRPC, and for an older one that has it too.
+/// "true" on a VRG: it may use VolSync. The hub sets it, which tells its VRGs from RamenDR's.
 pub const ENABLE: &str = "ramendr.openshift.io/enable-volsync";
 /// "true" on a DRPC and its VRGs: VolSync also takes the PVCs that the storage could mirror, unless it already does.
 pub const FOR_ALL_PVCS: &str =

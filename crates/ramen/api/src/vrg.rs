@@ -47,7 +47,7 @@ pub struct VolumeReplicationGroupSpec {
     /// For storage that both clusters share.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync: Option<PeerClasses>,
-    /// For the PVCs that VolSync replicates. It needs the annotation ramendr.openshift.io/enable-volsync.
+    /// For the PVCs that VolSync replicates. It needs the annotation ramendr.openshift.io/enable-volsync, which the hub sets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "upstream_fields::vol_sync")]
     pub vol_sync: Option<Opaque>,

@@ -6,7 +6,6 @@ use farshore_common::Seen;
 use farshore_common::inventory::ACCEPT;
 use farshore_common::meta::{self, annotation, label};
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::kube_objects::ENABLE;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
 use farshore_ramen_api::vrg::{AsyncSpec, VolumeReplicationGroupSpec};
@@ -85,7 +84,6 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
     let repeated = repeated(o, site, want);
     let marks = (marks.into_iter())
         .chain(repeated.iter().map(|(key, value)| (*key, value.as_str())))
-        .chain(captures.then_some((ENABLE, "true")))
         .chain((!want.check.is_empty()).then_some((annotations::RELOCATION_CHECK, &*want.check)));
     // The secondary has no PVC to learn its group from.
     let own = [(labels::CREATED_BY_RAMEN, "true")]

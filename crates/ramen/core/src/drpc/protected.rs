@@ -21,8 +21,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::vrg_namespace::NO_PVCS;
 use super::{
-    Observed, Pass, Site, checks, converge, gaps, ignored, left_out, objects, recoverable, removed,
-    syncing, unreplicated,
+    Observed, Pass, Site, checks, converge, gaps, left_out, objects, recoverable, removed, syncing,
+    unreplicated,
 };
 
 /// The conditions of a primary that must hold, and what each is about.
@@ -152,7 +152,7 @@ fn fault(o: &Observed, home: &Site, peer: &Site) -> Option<Problem> {
         return Some(o.invalid(fact, why));
     }
     let cause = (home.fault().or_else(|| peer.fault())).or_else(|| o.failure().cloned());
-    (cause.map(|cause| Problem::new(fact, cause))).or_else(|| ignored::inactive(o))
+    cause.map(|cause| Problem::new(fact, cause))
 }
 
 /// Keeps what a failover needs to know of a running primary, which may be gone by then.

@@ -28,12 +28,13 @@ fn is_enabled_on(vrg: &VolumeReplicationGroup) -> bool {
     annotation(&vrg.metadata, ENABLE) == "true"
 }
 
-/// An upgrade alone must not begin to copy. So VolSync is on from an application's first VRG, or on request.
+/// VolSync waits only while an unread VRG could be one for which RamenDR has set it up.
 fn is_enabled(o: &Observed) -> bool {
     let vrgs = Vec::from_iter(o.sites.iter().filter_map(Site::vrg));
     let home = o.primary().and_then(|primary| o.site(&primary.cluster));
     let is_new = vrgs.is_empty() && home.is_none_or(|home| home.sent.is_absent());
-    is_new || vrgs.into_iter().any(is_enabled_on) || annotation(&o.drpc.metadata, ENABLE) == "true"
+    let is_free = |site: &Site| site.view.unknown().is_none() && !is_ramendrs(site);
+    is_new || vrgs.into_iter().any(is_enabled_on) || o.sites.iter().all(is_free)
 }
 
 /// Whether RamenDR has set VolSync up for a VRG. Our spec in its place would end that replication.
@@ -50,22 +51,6 @@ pub(super) fn is_ramendrs(site: &Site) -> bool {
 pub(super) fn invalid_settings(o: &Observed) -> Option<String> {
     let why = VolSyncSpec::read(o.drpc.spec.vol_sync_spec.as_ref()).err()?;
     (!o.sites.is_empty() && is_enabled(o)).then_some(why)
-}
-
-/// The settings of a DRPC that wait for VolSync to be turned on.
-pub(super) fn inactive_settings(o: &Observed) -> Vec<String> {
-    if is_enabled(o) {
-        return Vec::new();
-    }
-    let is_set = |key| annotation(&o.drpc.metadata, key) == "true";
-    let all = [
-        ("spec.volSyncSpec", o.drpc.spec.vol_sync_spec.is_some()),
-        (FOR_ALL_PVCS, is_set(FOR_ALL_PVCS)),
-        (SUBMARINER, is_set(SUBMARINER)),
-    ];
-    let set = all.into_iter().filter(|(_, is_set)| *is_set);
-    set.map(|(name, _)| format!("{name} (it needs the annotation {ENABLE}=true)"))
-        .collect()
 }
 
 /// The annotations of both VRGs.

@@ -16,7 +16,7 @@ use farshore_common::object::{is_deleted, name};
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Problem, Seen, meta};
 use farshore_ramen_api::cluster::Fence;
-use farshore_ramen_api::meta::annotations::{ENABLE_FENCING, FENCED_FROM};
+use farshore_ramen_api::meta::annotations::FENCED_FROM;
 use farshore_ramen_api::{DRCluster, DRPolicy};
 use plan::Plan;
 pub use plan::peer;
@@ -126,9 +126,9 @@ pub fn decide(o: &Observed) -> Decision {
 fn inactive(name: &str) -> String {
     let cause = "spec.clusterFence was set to Fenced under release 0.1.0, where it had no effect";
     Problem::new(format!("Cluster {name} is not fenced"), cause)
-        .advise("Turning it on cuts the cluster off from the shared storage")
+        .advise("Remove the field. Setting it again cuts the cluster off from the shared storage")
         .run(format!(
-            "kubectl annotate drcluster {} {ENABLE_FENCING}=true",
+            r#"kubectl patch drcluster {} --type=merge -p '{{"spec":{{"clusterFence":null}}}}'"#,
             shell(name)
         ))
         .into()

@@ -6,7 +6,7 @@ use farshore_common::{Problem, meta};
 use farshore_ramen_api::DRCluster;
 use farshore_ramen_api::cluster::{DRClusterStatus, Fence};
 use farshore_ramen_api::conditions::{CLEAN, FENCED};
-use farshore_ramen_api::meta::annotations::{ENABLE_FENCING, FENCED_FROM};
+use farshore_ramen_api::meta::annotations::FENCED_FROM;
 use jiff::Timestamp;
 
 use crate::report::{Report, current};
@@ -85,10 +85,10 @@ pub(super) fn carrier(cluster: &DRCluster) -> Option<&str> {
     Some(meta::annotation(&cluster.metadata, FENCED_FROM)).filter(|name| !name.is_empty())
 }
 
-/// Whether release 0.1.0 has seen `Fenced` here, and it has not been turned on since. No other status has these two reasons.
+/// Whether release 0.1.0 has seen `Fenced` here, and the field has not changed since. No other status has these two reasons.
+/// To carry it out would cut off a cluster that has been in use ever since.
 pub(super) fn is_inactive(cluster: &DRCluster) -> bool {
     [FENCED, CLEAN].map(|type_| reason(cluster, type_)) == ["FenceError", "Clean"]
-        && meta::annotation(&cluster.metadata, ENABLE_FENCING) != "true"
 }
 
 /// Whether its status shows a fence that has not been lifted and removed. RamenDR's has the same reasons.

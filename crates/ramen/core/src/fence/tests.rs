@@ -365,19 +365,13 @@ fn an_upgrade_does_not_fence() {
     };
     let mut hub = stored("Clean");
     for _ in 0..2 {
-        hub.reports(
-            State::Inactive,
-            "annotate drcluster east ramendr.openshift.io/enable-fencing=true",
-        );
+        hub.reports(State::Inactive, "patch drcluster east");
         assert!(hub.names().is_empty() && hub.is_a_target());
     }
-    let mut edited = Hub(hub.0.clone());
-    hub.annotate(ENABLE_FENCING, "true");
+    hub.set(None);
+    hub.run();
+    hub.set(Some(Fence::Fenced));
     assert_eq!(hub.run(), State::Fencing);
-    edited.set(None);
-    edited.run();
-    edited.set(Some(Fence::Fenced));
-    assert_eq!(edited.run(), State::Fencing);
     assert_eq!(
         stored("FenceError").run(),
         State::Fencing,

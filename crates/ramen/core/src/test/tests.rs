@@ -5,7 +5,6 @@ use farshore_common::converge::{Decided, Pending, Query, Reads, Write};
 use farshore_common::inventory::Rules;
 use farshore_common::object::{label, name, namespace};
 use farshore_ramen_api::config::RamenConfig;
-use farshore_ramen_api::kube_objects;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::test::{
     FINALIZER, HOLD_PREFIX, LABEL, TestPhase, TestStatus, VolumeReplicationGroupTest, reason,
@@ -301,8 +300,6 @@ fn a_copy_gets_only_what_the_restore_workflow_of_its_recipe_takes() {
     let o = on_standby();
     let mut vrg = o.vrg.clone().unwrap();
     vrg.vrg.spec.kube_object_protection = Some(typed(json!({"recipeRef": {"name": "shop"}})));
-    let marks = vrg.vrg.metadata.annotations.get_or_insert_default();
-    marks.insert(kube_objects::ENABLE.into(), "true".into());
     let mut stored = Stored::default();
     let capture = json!({"captureToRecoverFrom": {"number": 1}});
     stored.added.kube_object_protection = Some(typed(capture));

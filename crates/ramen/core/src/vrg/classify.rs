@@ -155,7 +155,7 @@ pub(super) fn one<'a>(o: &'a Observed, claim: &'a Pvc) -> Result<ClassifiedPvc<'
             _ if o.holds(claim) => "the PVC is not changed to VolSync while it is protected".into(),
             true => "the spec disables VolSync".into(),
             false => format!(
-                "VolSync is off for an application that an earlier release has protected (to turn it on, annotate its DRPC with {}=true)",
+                "the VRG lacks the annotation {}, which Farshore's hub sets once it has read both sites",
                 volsync::ENABLE
             ),
         };

@@ -1,7 +1,6 @@
 //! What makes Protected False, what is named as ignored, and the application's namespaces.
 
 use farshore_ramen_api::conditions::{CRD_MISMATCH, FOREIGN_PVCS, RECOVERABLE, UNSUPPORTED};
-use farshore_ramen_api::kube_objects::ENABLE;
 
 use super::*;
 
@@ -238,32 +237,18 @@ fn everything_without_effect_is_named() {
 }
 
 #[test]
-fn kube_object_protection_of_the_last_release_waits_for_an_edit_or_the_annotation() {
-    type Activate = fn(&mut DrpcEnv);
-    let ways: [Activate; 2] = [
-        |env| env.annotate(ENABLE, "true"),
-        |env| env.o.drpc.spec.kube_object_protection = Some(of(json!({"captureInterval": "1m"}))),
-    ];
-    for activate in ways {
-        let mut env = DrpcEnv::discovered();
-        env.o.drpc.spec.kube_object_protection = Some(Default::default());
-        let mut said = condition(UNSUPPORTED, 1);
-        said["message"] = json!("Ignored fields: spec.kubeObjectProtection. Storage …");
-        let status = env.o.drpc.status.as_mut().unwrap();
-        status.conditions.push(of(said));
-        env.run();
-        env.ask(FAILOVER, "west");
-        env.run();
-        assert!(env.spec_on("west")["kubeObjectProtection"].is_null());
-        env.assert_says(PROTECTED, "False", ENABLE);
-
-        activate(&mut env);
-        env.run();
-        for site in ["east", "west"] {
-            assert!(env.spec_on(site)["kubeObjectProtection"].is_object());
-        }
-        assert_eq!(env.says(UNSUPPORTED), "");
+fn a_kube_object_protection_that_an_earlier_release_ignored_takes_effect() {
+    let mut env = DrpcEnv::discovered();
+    env.o.drpc.spec.kube_object_protection = Some(Default::default());
+    let mut said = condition(UNSUPPORTED, 1);
+    said["message"] = json!("Ignored fields: spec.kubeObjectProtection. Storage …");
+    let status = env.o.drpc.status.as_mut().unwrap();
+    status.conditions.push(of(said));
+    env.run();
+    for site in ["east", "west"] {
+        assert!(env.spec_on(site)["kubeObjectProtection"].is_object());
     }
+    assert_eq!(env.says(UNSUPPORTED), "");
 }
 
 #[test]

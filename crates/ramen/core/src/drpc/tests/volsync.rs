@@ -107,7 +107,7 @@ fn the_key_is_sent_only_while_the_sites_do_not_share_one() {
 }
 
 #[test]
-fn an_application_of_an_earlier_release_uses_volsync_only_on_request() {
+fn an_application_of_an_earlier_release_uses_volsync_once_both_sites_are_read() {
     let mut env = DrpcEnv::deployed();
     let is_on = |env: &mut DrpcEnv| {
         ["east", "west"].map(|it| sent(env, it)["metadata"]["annotations"][ENABLE] == "true")
@@ -119,12 +119,10 @@ fn an_application_of_an_earlier_release_uses_volsync_only_on_request() {
         vrg.spec.vol_sync = Some(of(json!({"disabled": true})));
         site.sent = Seen::Present(vrg);
     }
-    let before = sent(&mut env, "east");
+    let mut unread = env.o.clone();
+    unread.sites[1].view = Seen::Unknown("no answer".into());
+    assert!(super::super::volsync::annotations(&unread).is_empty());
     env.annotate(FOR_ALL_PVCS, "true");
-    env.run();
-    assert_eq!(sent(&mut env, "east"), before);
-    env.assert_says(UNSUPPORTED, "True", ENABLE);
-    env.annotate(ENABLE, "true");
     env.run();
     assert_eq!(is_on(&mut env), [true; 2]);
     assert_eq!(env.says(UNSUPPORTED), "");

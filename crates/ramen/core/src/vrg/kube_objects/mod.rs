@@ -23,15 +23,14 @@ mod workflow;
 use std::time::Duration;
 
 pub use super::accounts::Account;
+use farshore_common::Problem;
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::{Problem, meta};
 use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, HOOKS_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY,
     RECIPE_SUPPORTED,
 };
 use farshore_ramen_api::extension::VrgStatusExtension;
-use farshore_ramen_api::kube_objects::ENABLE;
 use jiff::{SignedDuration, Timestamp};
 pub use jobs::exclude_jobs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -56,8 +55,6 @@ use crate::recipe::hook::{Operation, Purpose};
 
 /// Time between two checks that Velero is alive.
 const RECHECK: Duration = Duration::from_mins(2);
-/// Reason of a field that release 0.1.0 has ignored.
-const NOT_ENABLED: &str = "NotEnabled";
 const CAPTURE_ERROR: &str = "KubeObjectsCaptureError";
 const RESTORED: &str = "KubeObjectsRestored";
 const SKIPPED: &str = "k8s resource restore skipped as Secondary";
@@ -200,9 +197,7 @@ pub(super) fn run(pass: &mut Pass) {
     else {
         return inactive(pass);
     };
-    let progress = &mut pass.captures().progress;
-    progress.started = true;
-    progress.ignored_spec.clear();
+    pass.captures().progress.started = true;
     pass.look_again(RECHECK);
     match &k.plan {
         Some(Ok(plan)) if !plan.ignored.is_empty() => {
@@ -277,34 +272,24 @@ fn inactive(pass: &mut Pass) {
         pass.captures().progress.not_reverted.clear();
         pass.report.unused(HOOKS_READY, "No hook has run");
     }
-    let (namespace, name) = meta::namespace_and_name(&o.vrg.metadata);
-    let no_effect = |cause: &str| Problem::new("kubeObjectProtection has no effect", cause);
-    let (reason, problem) = match &o.vrg.spec.kube_object_protection {
-        None => return pass.report.remove(KUBE_OBJECTS_PROTECTED),
-        Some(spec) if o.is_dormant() => {
-            pass.captures().progress.ignored_spec = digest(spec);
-            let problem = no_effect("release 0.1.0 ignored it, and an upgrade does not turn it on");
-            let enable = o.kubectl(&format!("-n {namespace} annotate vrg {name} {ENABLE}=true"));
-            (
-                NOT_ENABLED,
-                problem
-                    .advise("It needs Velero, and runs the hooks of its Recipe")
-                    .run(enable),
-            )
-        }
-        Some(_) => {
-            let problem =
-                no_effect("kubeObjectProtection.disabled is set in the operator's ConfigMap");
-            let edit = format!(
-                "-n {} edit configmap {}",
-                o.operator_namespace,
-                farshore_ramen_api::config::CLUSTER
-            );
-            ("Disabled", problem.run(o.kubectl(&edit)))
-        }
-    };
-    pass.report
-        .set(KUBE_OBJECTS_PROTECTED, false, reason, problem);
+    if o.vrg.spec.kube_object_protection.is_none() {
+        return pass.report.remove(KUBE_OBJECTS_PROTECTED);
+    }
+    let problem = Problem::new(
+        "kubeObjectProtection has no effect",
+        "kubeObjectProtection.disabled is set in the operator's ConfigMap",
+    );
+    let edit = format!(
+        "-n {} edit configmap {}",
+        o.operator_namespace,
+        farshore_ramen_api::config::CLUSTER
+    );
+    pass.report.set(
+        KUBE_OBJECTS_PROTECTED,
+        false,
+        "Disabled",
+        problem.run(o.kubectl(&edit)),
+    );
 }
 
 /// A secondary reports whether it could restore, while there is time to fix that.

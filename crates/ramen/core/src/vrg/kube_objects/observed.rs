@@ -6,16 +6,16 @@ use farshore_common::Seen;
 use farshore_common::meta::{self, annotation};
 use farshore_common::object::{label, matches, name, namespace, phase};
 use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY, UNSUPPORTED,
+    CLUSTER_DATA_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY,
 };
-use farshore_ramen_api::kube_objects::{Config, ENABLE, KubeObjectProtection, Progress, Run};
+use farshore_ramen_api::kube_objects::{Config, KubeObjectProtection, Progress, Run};
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_velero::stored::{backup_file, restore_file};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::{Value, json};
 
 use super::super::{Observed, invalid_requirement, pvc};
-use super::{NOT_ENABLED, digest, last_capture, velero};
+use super::{digest, last_capture, velero};
 use crate::recipe::hook::is_name;
 use crate::recipe::{Plan, Recipe, Scope, VM_RECIPE, Volumes};
 use crate::stored::Pvc;
@@ -253,14 +253,9 @@ impl Observed {
         }
     }
 
-    /// The field, unless it is absent or has no effect.
+    /// The field, unless it is absent.
     pub(super) fn kube_object_protection(&self) -> Option<Result<KubeObjectProtection, String>> {
-        let spec = self
-            .vrg
-            .spec
-            .kube_object_protection
-            .as_ref()
-            .filter(|_| !self.is_dormant())?;
+        let spec = self.vrg.spec.kube_object_protection.as_ref()?;
         Some(
             serde_json::from_value(json!(spec))
                 .map_err(|why| format!("spec.kubeObjectProtection is invalid: {why}")),
@@ -345,28 +340,12 @@ impl Observed {
 
     /// Whether the CRD has dropped what the last decision recorded. No hook could then be run only once.
     pub(super) fn status_is_pruned(&self) -> bool {
+        // Earlier releases stored NotEnabled for a field that they left off.
         let active = self
             .vrg
             .condition(KUBE_OBJECTS_PROTECTED)
-            .is_some_and(|old| ![NOT_ENABLED, "Disabled"].contains(&&*old.reason));
+            .is_some_and(|old| !["NotEnabled", "Disabled"].contains(&&*old.reason));
         active && !self.has_started()
-    }
-
-    /// Whether release 0.1.0 has ignored the field, and nobody has edited or enabled it since.
-    pub(super) fn is_dormant(&self) -> bool {
-        let ignored = match self.vrg.condition(KUBE_OBJECTS_PROTECTED) {
-            Some(old) => old.reason == NOT_ENABLED,
-            None => self
-                .vrg
-                .condition(UNSUPPORTED)
-                .is_some_and(|old| old.observed_generation == self.vrg.metadata.generation),
-        };
-        let recorded = self
-            .progress()
-            .map_or("", |progress| &progress.ignored_spec);
-        let unchanged =
-            recorded.is_empty() || recorded == digest(&self.vrg.spec.kube_object_protection);
-        ignored && unchanged && annotation(&self.vrg.metadata, ENABLE) != "true"
     }
 
     pub(super) fn has_restored_volumes(&self) -> bool {

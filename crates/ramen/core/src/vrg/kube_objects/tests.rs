@@ -343,37 +343,14 @@ fn a_pvc_that_was_deleted_before_a_relocation_does_not_cancel_its_last_capture()
 }
 
 #[test]
-fn an_upgrade_turns_nothing_on_but_an_edit_or_the_annotation_does() {
-    let changes: [fn(&mut VolumeReplicationGroup); 2] = [
-        |vrg| vrg.metadata.annotations = Some([(ENABLE.into(), "true".into())].into()),
-        |vrg| {
-            drop(
-                vrg.spec
-                    .kube_object_protection
-                    .as_mut()
-                    .unwrap()
-                    .0
-                    .insert("captureInterval".into(), json!("1h")),
-            )
-        },
-    ];
-    for change in changes {
+fn a_field_that_an_earlier_release_left_off_takes_effect() {
+    for (type_, is_true, reason) in [
+        (UNSUPPORTED, true, "FieldsIgnored"),
+        (KUBE_OBJECTS_PROTECTED, false, "NotEnabled"),
+    ] {
         let mut world = World::new(recipe("any-error"));
         let old = &mut world.o.vrg.status.get_or_insert_default().conditions;
-        conditions::set(
-            old,
-            UNSUPPORTED,
-            true.into(),
-            "FieldsIgnored",
-            "",
-            Some(1),
-            world.now,
-        );
-        assert_eq!(world.after(0), "");
-        world.o.vrg.metadata.generation = Some(2);
-        assert_eq!(world.after(600), "");
-        world.reports(KUBE_OBJECTS_PROTECTED, "False/NotEnabled", ENABLE);
-        change(&mut world.o.vrg);
+        conditions::set(old, type_, is_true.into(), reason, "", Some(1), world.now);
         assert_eq!(world.after(0), "1/ db/lock db/unlock");
     }
 }

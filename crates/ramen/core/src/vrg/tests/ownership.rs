@@ -122,7 +122,7 @@ fn a_pvc_that_nothing_replicates_is_named_and_the_others_are_stored() {
     for (class, why) in [
         (
             "fs",
-            "annotate its DRPC with ramendr.openshift.io/enable-volsync=true",
+            "lacks the annotation ramendr.openshift.io/enable-volsync",
         ),
         ("bare", "lacks the label ramendr.openshift.io/storageid"),
         ("local", "no peerClass has StorageClass local"),

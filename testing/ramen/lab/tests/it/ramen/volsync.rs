@@ -454,7 +454,7 @@ async fn protected_names_what_is_missing_for_a_pvc_that_is_forced_to_volsync() -
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_application_from_before_volsync_copies_nothing_until_it_is_asked_to() -> Result<()> {
+async fn an_application_from_before_volsync_uses_it_for_a_new_pvc() -> Result<()> {
     let (user, app) = protected(VOLUME).await?;
     user.set_operator("hub", false).await?;
     for site in SITES {
@@ -466,15 +466,13 @@ async fn an_application_from_before_volsync_copies_nothing_until_it_is_asked_to(
     user.set_operator("hub", true).await?;
     let grown = app.clone().and_claim(SNAPSHOTS);
     user.apply("hub", &grown.placement(true)).await?;
-    user.hears(&app, "Protected", "False", &["shop-1", ENABLE])
-        .await?;
-    pass(45).await;
-    assert_eq!(user.names("east", SOURCE, &app).await?, [""; 0]);
-    assert_eq!(user.names("west", PVC, &app).await?, [""; 0]);
+    user.until_drpc(&app, |drpc| {
+        drpc["status"]["volSyncPVCs"] == json!(["shop-1"])
+    })
+    .await?;
 
     // A PVC that is mirrored stays so.
     user.annotate(&app, FORCE, "true").await?;
-    user.annotate(&app, ENABLE, "true").await?;
     user.settled(from_ref(&app), "Deployed").await?;
     assert_eq!(user.names("east", SOURCE, &app).await?, ["shop-1"]);
     assert_eq!(user.names("east", VR, &app).await?, ["shop-0"]);
