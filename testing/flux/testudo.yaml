@@ -2,7 +2,7 @@
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterConfig
 metadata: {name: east-west}
-spec: {sourceCluster: east, targetCluster: west, storageRepository: lab}
+spec: {sourceCluster: east, targetCluster: west, storageRepository: lab, dataSyncPolicy: data, resourceSyncPolicy: resources}
 ---
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterPolicy

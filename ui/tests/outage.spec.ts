@@ -44,7 +44,9 @@ test("a namespace is protected with Testudo", async ({ page }) => {
   await go(page, "Instances and drills");
   await page.getByRole("button", { name: "Protect namespaces" }).click();
   await page.getByLabel("Namespaces", { exact: true }).fill("shop");
-  await expect(page.getByLabel("Data schedule")).toHaveValue("data-every-minute");
+  await expect(page.getByLabel("Data schedule")).toHaveValue("");
+  await page.getByLabel("Data schedule").selectOption("data-every-minute");
+  await page.getByLabel("Resource schedule").selectOption("resources-every-minute");
   await look(page, "protect-namespaces");
   await confirm(page, "Protect");
   await expect(state(page)).toHaveText("Protected");

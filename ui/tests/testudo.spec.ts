@@ -48,17 +48,6 @@ test("a read-only user sees it all the same", async ({ page }) => {
   await isReadOnly(page, 4);
 });
 
-test("the overview cautions about an instance without a schedule", async ({ page }) => {
-  await logIn(page, lab, token);
-  await lab.run(
-    `kubectl -n disaster-system patch disasterinstance shop --type merge -p '{"spec":{"dataSyncPolicy":null}}'`,
-  );
-  await expect(row(page, "protected workloads", "shop")).toContainText("No schedule syncs its data.");
-  await look(page, "no-schedule");
-  await lab.run("kubectl apply -f examples/testudo/3-instance.yaml");
-  await expect(row(page, "protected workloads", "shop")).not.toContainText("No schedule");
-});
-
 test("it is failed over and reprotected", async ({ page }) => {
   await logIn(page, lab, token);
   await page.getByRole("button", { name: "Fail over: shop" }).click();

@@ -53,7 +53,7 @@ rules:
     resources: ["testfailovers"]
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: ["testudo.softcdata.com"]
-    resources: ["disasterinstances", "disastergroups", "disasterconfigs"]
+    resources: ["disasterinstances", "disastergroups"]
     verbs: ["get", "list", "watch"]
   - apiGroups: ["testudo.softcdata.com"]
     resources: ["disasteroperations"]

@@ -56,7 +56,7 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: {{`"The standby of DisasterInstance {{ $labels.name }} is {{ $value | humanizeDuration }} old"`}}
-            description: "Its syncs fail, take too long, or have no schedule."
+            description: "Its syncs fail, take too long, or are not scheduled often enough."
             runbook_url: "{{ $docs }}/testudo/troubleshooting.md#a-sync-fails"
         - alert: TestudoRoleDrift
           expr: max by (namespace, name) (testudo_instance_role_drift) == 1

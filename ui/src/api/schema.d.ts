@@ -4708,13 +4708,13 @@ export interface components {
         NewInstance: {
             /** @description Name of the DisasterConfig. The application runs on its source cluster. */
             config: string;
-            /** @description Name of a DisasterPolicy of the type DataSync. */
-            dataSyncPolicy: string;
+            /** @description Name of a DisasterPolicy of the type DataSync. Without it, the config's applies, or one sync in 15 minutes. */
+            dataSyncPolicy?: string | null;
             name: string;
             /** @description The namespaces to protect. */
             namespaces: string[];
-            /** @description Name of a DisasterPolicy of the type ResourceSync. */
-            resourceSyncPolicy: string;
+            /** @description Name of a DisasterPolicy of the type ResourceSync, with the same default. */
+            resourceSyncPolicy?: string | null;
         };
         /** @description A recovery point on demand. */
         NewPoint: {

@@ -13,6 +13,9 @@ import { Dialog, Opener } from "./Dialog";
 
 /** The chart's documented namespace, for a user who may not read the operator's Lease. */
 const DEFAULT_NAMESPACE = "disaster-system";
+const DEFAULT_SCHEDULE: [string, string] = ["", "The config's, or every 15 minutes"];
+
+const optionOf = ({ name, schedule }: Schema["Schedule"]): [string, string] => [name, `${name} (${schedule})`];
 
 export function ProtectNamespacesButton() {
   const { pairs, components, instances } = useBoard();
@@ -48,27 +51,26 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
   const schedule = (type: Schema["PolicyType"]) => {
     const all = data?.filter((policy) => policy.type === type) ?? [];
     return {
-      value: picked[type] ?? all[0]?.name ?? "",
-      options: all.map((policy): [string, string] => [policy.name, `${policy.name} (${policy.schedule})`]),
+      value: picked[type] ?? "",
+      options: [DEFAULT_SCHEDULE, ...all.map(optionOf)],
       onChange: (policy: string) => setPicked({ ...picked, [type]: policy }),
     };
   };
   const [ofData, ofResources] = [schedule("DataSync"), schedule("ResourceSync")];
-  const hasSchedules = !!ofData.value && !!ofResources.value;
   const [source, target] = configs.find((pair) => pair.name === config)?.sites.map((site) => site.name) ?? [];
   const body = {
     name: name.trim() || (namespaces[0] ?? ""),
     config,
     namespaces,
-    dataSyncPolicy: ofData.value,
-    resourceSyncPolicy: ofResources.value,
+    dataSyncPolicy: ofData.value || null,
+    resourceSyncPolicy: ofResources.value || null,
   };
   return (
     <Dialog
       isWide
       title="Protect namespaces"
       verb="Protect"
-      isReady={namespaces.length > 0 && hasSchedules}
+      isReady={namespaces.length > 0}
       submit={() =>
         answer(api.POST("/testudo/instances/{namespace}", { params, body })).then(({ id }) => pageOf(id) ?? "/testudo")
       }
@@ -87,17 +89,10 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
         <Field label="Instance name" value={name} onChange={setName} help="The default is the first namespace." />
       </div>
       <Failure error={error} />
-      {data && !hasSchedules && (
-        <Alert isInline role="alert" variant="danger" component="p" title="A schedule is missing">
-          Create an enabled DisasterPolicy of the type DataSync, and one of the type ResourceSync, in {namespace}.
-        </Alert>
-      )}
-      {hasSchedules && (
-        <div className="pair">
-          <Select label="Data schedule" {...ofData} />
-          <Select label="Resource schedule" {...ofResources} />
-        </div>
-      )}
+      <div className="pair">
+        <Select label="Data schedule" {...ofData} />
+        <Select label="Resource schedule" {...ofResources} />
+      </div>
       <Alert isInline variant="warning" component="p" title={`Each sync overwrites these namespaces on ${target}`}>
         The application keeps running on {source}. A database needs backup hooks in the instance's spec.
       </Alert>

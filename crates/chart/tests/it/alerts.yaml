@@ -116,7 +116,7 @@ tests:
           - exp_labels: { name: shop, namespace: disaster-system, severity: critical }
             exp_annotations:
               summary: The standby of DisasterInstance shop is 3h 0m 0s old
-              description: Its syncs fail, take too long, or have no schedule.
+              description: Its syncs fail, take too long, or are not scheduled often enough.
               runbook_url: docs/testudo/troubleshooting.md#a-sync-fails
 
   - name: a relocation that rolled back alerts until its action is removed, unless it is old

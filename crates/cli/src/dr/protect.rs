@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_api::VmRef;
 use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::{self as testudo_api, DisasterPolicy};
+use farshore_api::testudo::{self as testudo_api, DisasterPolicy, StorageRepository};
 use farshore_common::spelling;
 use farshore_common::words;
 use farshore_workloads::fleet::check_group_name;
@@ -60,10 +60,10 @@ pub struct Protect {
     /// DisasterConfig, which names the two clusters [default: the only one]
     #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
     disaster_config: Option<String>,
-    /// DisasterPolicy that schedules the data sync [default: the config's, or the only one]
+    /// DisasterPolicy that schedules the data sync [default: the config's, or every 15 minutes]
     #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
     data_sync_policy: Option<String>,
-    /// DisasterPolicy that schedules the resource sync [default: the config's, or the only one]
+    /// DisasterPolicy that schedules the resource sync [default: the config's, or every 15 minutes]
     #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
     resource_sync_policy: Option<String>,
     /// Copy each volume from a CSI snapshot, from which a database can recover
@@ -327,11 +327,16 @@ impl Protect {
                 let hub_namespace = cx.scope.namespace().unwrap_or(testudo_api::meta::NAMESPACE);
                 let path = rest::collection::<DisasterPolicy>(hub_namespace);
                 let policies = served(rest::list_as(client, &path).await, "Testudo")?;
-                if policies.is_empty() && hub_namespace != testudo_api::meta::NAMESPACE {
-                    return Err(Exit::Usage.because(format!(
-                        "the hub's namespace {hub_namespace} has no DisasterPolicy. Here -n names the namespace for the instance on the hub; leave it out for {}",
-                        testudo_api::meta::NAMESPACE
-                    )));
+                if hub_namespace != testudo_api::meta::NAMESPACE {
+                    let path = rest::collection::<StorageRepository>(hub_namespace);
+                    let stores: Vec<StorageRepository> =
+                        served(rest::list_as(client, &path).await, "Testudo")?;
+                    if stores.is_empty() {
+                        return Err(Exit::Usage.because(format!(
+                            "the hub's namespace {hub_namespace} has no StorageRepository. Here -n names the namespace for the instance on the hub; leave it out for {}",
+                            testudo_api::meta::NAMESPACE
+                        )));
+                    }
                 }
                 let new = testudo::NewInstance {
                     hub_namespace,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_api::testudo::drill::DrillState;
+use farshore_api::testudo::instance::DEFAULT_SCHEDULE;
 use farshore_api::testudo::operation::{NetworkIsolation, OperationType};
 use farshore_api::testudo::points::name_point;
 use farshore_api::testudo::policy::PolicyType;
@@ -203,9 +204,7 @@ pub fn protect(
     let (source, target) = (&config.source_cluster, &config.target_cluster);
     let title = format!("Protect namespace {namespace} of {source} with Testudo");
     let mut proposal = Proposal::new(&format!("namespace/{namespace}"), title);
-    // Without it, a failback would bring back what was deleted after the failover.
-    let mut spec =
-        json!({ "config": chosen, "namespaces": [namespace], "propagateDeletions": true });
+    let mut spec = json!({ "config": chosen, "namespaces": [namespace] });
     if new.from_snapshots {
         spec["syncFromSnapshots"] = json!(true);
     }
@@ -227,19 +226,17 @@ pub fn protect(
         let own = policies.iter().filter(|policy| policy.spec.type_ == type_);
         let own = BTreeMap::from_iter(own.map(|p| (meta::name(&p.metadata), &p.spec.schedule)));
         let (names, default) = (Vec::from_iter(own.keys().copied()), text::given(default));
-        // Without a policy an instance syncs once, and never again.
-        let policy = choose(
-            given.or(default),
-            &names,
-            &format!("DisasterPolicy of type {type_}"),
-            flag,
-        )?;
-        if given.is_some() || default.is_none() {
-            spec[field] = json!(policy);
+        let mut schedule = format!("{DEFAULT_SCHEDULE:?}");
+        if let Some(named) = given.or(default) {
+            let what = format!("DisasterPolicy of type {type_}");
+            let policy = choose(Some(named), &names, &what, flag)?;
+            schedule = format!("{:?} ({policy})", own[policy]);
+        }
+        if let Some(given) = given {
+            spec[field] = json!(given);
         }
         proposal.steps.push(format!(
-            "Run a {type_} to {target} now, and then at {:?} ({policy}).",
-            own[policy]
+            "Run a {type_} to {target} now, and then at {schedule}."
         ));
     }
     proposal.steps.push(format!(
@@ -405,8 +402,8 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_is_not_protected_without_schedules() {
-        let new = NewInstance {
+    fn a_new_instance_has_only_what_was_asked_for() {
+        let mut new = NewInstance {
             hub_namespace: "disaster-system",
             namespace: "shop",
             config: None,
@@ -421,9 +418,11 @@ mod tests {
             inventory(&[config()]),
             ["DataSync", "ResourceSync"].map(policy),
         );
+        let mut expected = json!({ "config": "pair", "namespaces": ["shop"] });
+        assert_eq!(*spec(&protect(&inventory, &both, &new).unwrap()), expected);
+        new.policies[1] = Some("ResourceSync");
         assert!(protect(&inventory, &both[..1], &new).is_err());
-        let proposal = protect(&inventory, &both, &new).unwrap();
-        assert_eq!(spec(&proposal)["resourceSyncPolicy"], "ResourceSync");
-        assert_eq!(spec(&proposal)["propagateDeletions"], true);
+        expected["resourceSyncPolicy"] = json!("ResourceSync");
+        assert_eq!(*spec(&protect(&inventory, &both, &new).unwrap()), expected);
     }
 }

@@ -5,7 +5,7 @@ use farshore_common::text::shell;
 use super::access::{Grant, VELERO_NAMESPACE};
 use crate::install::release::Change;
 
-/// A shell script, from Velero to the policies. `sites` are the primary and the standby.
+/// A shell script, from Velero to the bucket. `sites` are the primary and the standby.
 pub fn next_commands(release: &Change, sites: [&Grant<'_>; 2]) -> String {
     let (hub, home) = (&release.target.site.place, &release.release.namespace);
     let kubectl = format!("kubectl{}", hub.context_flag);
@@ -61,16 +61,6 @@ spec:
 kind: DisasterConfig
 metadata: {{name: {primary}-{standby}}}
 spec: {{sourceCluster: "{primary}", targetCluster: "{standby}", storageRepository: default}}
----
-apiVersion: testudo.softcdata.com/v1
-kind: DisasterPolicy
-metadata: {{name: data}}
-spec: {{type: DataSync, schedule: "*/15 * * * *", state: Enabled}}
----
-apiVersion: testudo.softcdata.com/v1
-kind: DisasterPolicy
-metadata: {{name: resources}}
-spec: {{type: ResourceSync, schedule: "*/15 * * * *", state: Enabled}}
 END
 {kubectl} -n {home} apply -f - <<END
 apiVersion: testudo.softcdata.com/v1

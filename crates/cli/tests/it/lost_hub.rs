@@ -66,11 +66,15 @@ fn a_failover_from_a_site_that_is_only_cut_off_ends_in_a_reported_split_brain() 
 fn testudos_hub_and_east_are_lost_and_west_alone_starts_the_application() {
     let terminal = Terminal::open_with(&["--testudo"]);
     Reader::of(&terminal, &["docs/quickstart/testudo.md"]).follow("1-config.yaml", &[]);
-    // Without schedules, so that the hub is lost at the same point in every run.
+    // No scheduled sync, so that the hub is lost at the same point in every run.
+    terminal.does(&crate::night::NO_SCHEDULED_SYNCS.replace(
+        "shop-data shop-resources",
+        "data-every-minute resources-every-minute",
+    ));
     terminal.does(
         "kubectl --context east apply -f examples/testudo/2-shop.yaml
         kubectl --context east -n shop wait sts/db --for=jsonpath='{.status.readyReplicas}'=2 --timeout=2m
-        sed /SyncPolicy/d examples/testudo/3-instance.yaml | kubectl apply -f -
+        kubectl apply -f examples/testudo/3-instance.yaml
         kubectl wait di/shop --for=condition=Protected --timeout=5m",
     );
     until(&terminal, BOTH_SYNCS_ARE_COPIED);

@@ -49,6 +49,9 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
         "shop-data shop-resources",
         "data-every-minute resources-every-minute",
     ));
+    terminal.does(
+        r#"kubectl patch dc/east-west --type merge -p '{"spec":{"dataSyncPolicy":"data-every-minute","resourceSyncPolicy":"resources-every-minute"}}'"#,
+    );
     pages.confirm("protect namespace/shop", &[]);
     let spec = || terminal.does("kubectl -n disaster-system get di shop -o jsonpath='{.spec}'");
     let created = spec();

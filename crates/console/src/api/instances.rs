@@ -25,10 +25,10 @@ pub struct NewInstance {
     config: String,
     /// The namespaces to protect.
     namespaces: Vec<String>,
-    /// Name of a DisasterPolicy of the type DataSync.
-    data_sync_policy: String,
-    /// Name of a DisasterPolicy of the type ResourceSync.
-    resource_sync_policy: String,
+    /// Name of a DisasterPolicy of the type DataSync. Without it, the config's applies, or one sync in 15 minutes.
+    data_sync_policy: Option<String>,
+    /// Name of a DisasterPolicy of the type ResourceSync, with the same default.
+    resource_sync_policy: Option<String>,
 }
 
 response_types! {
@@ -65,10 +65,21 @@ pub async fn create(call: Call, asked: NewInstance) -> Result<Written> {
     }
     hub.get_global::<DisasterConfig>(&asked.config).await?;
     let schedules = schedules(call.clone()).await?;
-    for (name, type_) in [
-        (&asked.data_sync_policy, PolicyType::DataSync),
-        (&asked.resource_sync_policy, PolicyType::ResourceSync),
+    let mut spec = json!({"config": asked.config, "namespaces": asked.namespaces});
+    for (field, name, type_) in [
+        (
+            "dataSyncPolicy",
+            &asked.data_sync_policy,
+            PolicyType::DataSync,
+        ),
+        (
+            "resourceSyncPolicy",
+            &asked.resource_sync_policy,
+            PolicyType::ResourceSync,
+        ),
     ] {
+        let Some(name) = name else { continue };
+        spec[field] = json!(name);
         if !(schedules.iter()).any(|known| known.name == *name && known.type_ == type_) {
             return Err(ApiError::invalid(format!(
                 "Namespace {place} has no enabled DisasterPolicy {name} of the type {type_}."
@@ -86,9 +97,5 @@ pub async fn create(call: Call, asked: NewInstance) -> Result<Written> {
         }
     }
     let metadata = json!({"name": asked.name});
-    let spec = json!({
-        "config": asked.config, "namespaces": asked.namespaces,
-        "dataSyncPolicy": asked.data_sync_policy, "resourceSyncPolicy": asked.resource_sync_policy,
-    });
     call.create::<DisasterInstance>(metadata, spec).await
 }

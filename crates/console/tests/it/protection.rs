@@ -72,7 +72,7 @@ async fn a_namespace_is_protected_once_and_only_with_what_exists() {
             "already protects namespace shop",
         ),
     ] {
-        let mut asked = json!({"name": "new", "config": "pair", "namespaces": ["shop"], "dataSyncPolicy": "data", "resourceSyncPolicy": "resources"});
+        let mut asked = json!({"name": "new", "config": "pair", "namespaces": ["shop"]});
         asked[field] = value;
         let path = "/api/v1/testudo/instances/default";
         let answer = setting.ask(&root, "POST", path, asked).await;

@@ -19,7 +19,6 @@ kinds! {
     FAILOVER = "siterecovery.trilio.io/v1alpha1" "FailoverRequest" "failoverrequests";
     TEST = "siterecovery.trilio.io/v1alpha1" "TestFailover" "testfailovers";
     CLUSTER = "testudo.softcdata.com/v1" "Cluster" "clusters";
-    CONFIG = "testudo.softcdata.com/v1" "DisasterConfig" "disasterconfigs";
     INSTANCE = "testudo.softcdata.com/v1" "DisasterInstance" "disasterinstances";
     LEVELS = "testudo.softcdata.com/v1" "DisasterGroup" "disastergroups";
     OPERATION = "testudo.softcdata.com/v1" "DisasterOperation" "disasteroperations";

@@ -44,9 +44,10 @@ impl Extensible for crate::DisasterInstance {
 #[non_exhaustive]
 pub struct InstanceSpecExtension {
     /// Deletes an object on the standby when it is deleted on the primary. Only objects that a sync has created are
-    /// deleted and, after a failover, their originals. A PVC or a namespace never is.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub propagate_deletions: bool,
+    /// deleted and, after a failover, their originals. A PVC or a namespace never is. The default is true. With false, a
+    /// failover brings deleted objects back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub propagate_deletions: Option<bool>,
     /// Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a
     /// failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -64,8 +65,7 @@ pub struct InstanceSpecExtension {
     /// ends. Without this field, `all` is `0s`. A change also applies to the points that exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point_thinning: Option<Thinning>,
-    /// Whether a sync mounts the PVCs that no pod mounts, to copy them, and updates the labels of the standby's PVCs. The
-    /// default is true, except for an instance that release 0.2.0 or an earlier one has created.
+    /// Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_unmounted_volumes: Option<bool>,
     /// Runs the command in a pod's annotation `post.hook.restore.velero.io/command` once, when a failover or drill has
@@ -106,16 +106,18 @@ pub struct InstanceStatusExtension {
     /// The same for its restore, without waiting for those of other instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expected_restore_seconds: Option<i64>,
-    /// The default of spec.copyUnmountedVolumes for this instance.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub copies_unmounted_volumes_by_default: bool,
 }
 
-/// Whether an instance's syncs copy the PVCs that no pod mounts.
-pub fn copies_unmounted_volumes(instance: &Extended<crate::DisasterInstance>) -> bool {
-    let later = &instance.extension;
-    let by_default = later.status.copies_unmounted_volumes_by_default || instance.status.is_none();
-    later.spec.copy_unmounted_volumes.unwrap_or(by_default)
+impl InstanceSpecExtension {
+    /// Whether deletions on the primary reach the standby.
+    pub fn propagates_deletions(&self) -> bool {
+        self.propagate_deletions.unwrap_or(true)
+    }
+
+    /// Whether syncs copy the PVCs that no pod mounts.
+    pub fn copies_unmounted_volumes(&self) -> bool {
+        self.copy_unmounted_volumes.unwrap_or(true)
+    }
 }
 
 /// The released view has the rules for which points can be tested and restored.

@@ -65,10 +65,10 @@ pub struct DisasterInstanceSpec {
     /// Limits what is synced, stopped and started to the objects with these labels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
-    /// DisasterPolicy of the data sync. Overrides the config's.
+    /// DisasterPolicy of the data sync. Overrides the config's. Without either, it runs every 15 minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_policy: Option<String>,
-    /// DisasterPolicy of the resource sync. Overrides the config's.
+    /// DisasterPolicy of the resource sync. Overrides the config's. Without either, it runs every 15 minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_policy: Option<String>,
     /// Timeout of one operation step, backup or restore, in minutes. Default 60, or as set in the OperatorRuntimeConfig.
@@ -281,30 +281,14 @@ impl DisasterInstance {
         names.into_iter().find_map(given)
     }
 
-    /// The warning for syncs that have no DisasterPolicy, neither its own nor the config's. Testudo has no RPO target: it
-    /// reports an instance as Protected at any age, until a sync fails or is paused.
-    pub fn unscheduled(&self, config: &DisasterConfig) -> Option<String> {
-        let lacks = |part| self.policy(config, part).is_none();
-        let (what, fields) = match (lacks(Part::Data), lacks(Part::Resources)) {
-            (true, true) => (
-                "data and resources",
-                "dataSyncPolicy and spec.resourceSyncPolicy",
-            ),
-            (true, false) => ("data", "dataSyncPolicy"),
-            (false, true) => ("resources", "resourceSyncPolicy"),
-            (false, false) => return None,
-        };
-        Some(format!(
-            "No schedule syncs its {what}. It stays Protected however old the standby is. Set spec.{fields}."
-        ))
-    }
-
     /// The operation whose turn it is.
     pub fn current_operation(&self) -> Option<&CurrentOperation> {
         self.status.as_ref()?.current_operation.as_ref()
     }
 }
 
+/// The schedule of a sync for which neither the instance nor its DisasterConfig names a DisasterPolicy.
+pub const DEFAULT_SCHEDULE: &str = "*/15 * * * *";
 /// Annotation "true" on an instance: an autoscaler adds the nodes that its pods need, so the standby's are not checked.
 pub const NODES_ON_DEMAND: &str = "testudo.softcdata.com/nodes-on-demand";
 /// Annotation of an instance: the folders that Velero may skip, as `namespace/pvc/folder` with commas. `*` matches any text.
@@ -322,8 +306,6 @@ pub mod condition {
     pub const OVERLAP: &str = "Overlap";
     /// Present while syncs copy volumes in use file by file, without snapshots or backup hooks.
     pub const LIVE_COPY: &str = "LiveCopy";
-    /// Present while `spec.copyUnmountedVolumes` is off only because an earlier release created the instance.
-    pub const UNMOUNTED_VOLUMES_SKIPPED: &str = "UnmountedVolumesSkipped";
 }
 
 /// Reasons of its status and conditions. That of a failed sync is copied.

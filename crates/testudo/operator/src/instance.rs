@@ -85,14 +85,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     if let Some(orphans) = &orphans {
         orphans.hand_over(&mut later, cx.now());
     }
-    later.copies_unmounted_volumes_by_default |= seen.instance.status.is_none();
-    notices::set(
-        &seen,
-        &read.extension.spec,
-        later.copies_unmounted_volumes_by_default,
-        &mut decision.status,
-        cx.now(),
-    );
+    notices::set(&seen, &read.extension.spec, &mut decision.status, cx.now());
     if let Some(listing) = &listing {
         decision
             .notes

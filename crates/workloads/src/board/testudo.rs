@@ -5,6 +5,7 @@ use farshore_api::testudo::cluster::ClusterPhase;
 use farshore_api::testudo::config::ConfigPhase;
 use farshore_api::testudo::instance::{FsmState, StandbyLock, condition, reason};
 use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
+use farshore_common::doubt::{self, is_doubt};
 use farshore_common::text::shell;
 use farshore_common::{conditions, words};
 use kube::ResourceExt;
@@ -80,8 +81,6 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
             return Health::Critical.is(state).by(drift);
         }
         (FsmState::Protected, ..) => {
-            let config = objects.find::<DisasterConfig>("", &instance.spec.config);
-            let unscheduled = config.and_then(|config| instance.unscheduled(config));
             let incomplete = instance.incomplete_standby();
             return match (met(conditions, &[PODS_MAY_BE_FROZEN]), incomplete) {
                 (Some(frozen), _) => Health::Warning.is("Pods may be frozen").by(frozen),
@@ -90,10 +89,13 @@ fn verdict(objects: &HubObjects, instance: &DisasterInstance) -> Verdict {
                     Some(it) if it.reason == reason::PARTLY_PROTECTED => {
                         Health::Warning.is("Not fully protected").by(it)
                     }
-                    Some(it) if it.status == "False" && unscheduled.is_none() => {
+                    Some(it) if it.reason == doubt::Kind::MissedSyncs.as_str() => {
+                        Health::Warning.is("Syncs missed").by(it)
+                    }
+                    Some(it) if it.status == "False" || is_doubt(&it.reason) => {
                         Health::Ok.is(state).because(it.message.clone())
                     }
-                    _ => Health::Ok.is(state).because(unscheduled),
+                    _ => Health::Ok.is(state),
                 },
             };
         }

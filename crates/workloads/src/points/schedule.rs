@@ -2,6 +2,7 @@
 
 use farshore_api::recovery_points::PointSettings;
 use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::instance::DEFAULT_SCHEDULE;
 use farshore_api::testudo::points::retention;
 use farshore_api::testudo::policy::{PolicyState, PolicyType};
 use farshore_api::testudo::{DisasterConfig, DisasterPolicy};
@@ -195,10 +196,16 @@ impl PointSchedule {
             .config
             .as_ref()
             .and_then(|it| own.object.policy(it, Part::Data));
-        let name = name
-            .or(own.object.spec.data_sync_policy.as_deref())
-            .unwrap_or_default();
-        let present = meta::named(&around.policies, name).and_then(data_schedule);
+        let (present, origin) = match name.or(own.object.spec.data_sync_policy.as_deref()) {
+            Some(name) => (
+                meta::named(&around.policies, name).and_then(data_schedule),
+                format!("DisasterPolicy {name}"),
+            ),
+            None => (
+                Schedule::parse(DEFAULT_SCHEDULE, None).ok(),
+                "The default schedule".to_owned(),
+            ),
+        };
         let wanted = self
             .every
             .as_deref()
@@ -208,11 +215,11 @@ impl PointSchedule {
             && wanted.is_none_or(|it| gap <= it)
         {
             change.steps.push(format!(
-                "Each data sync makes a point. DisasterPolicy {name} starts one every {}.",
+                "Each data sync makes a point. {origin} starts one every {}.",
                 short(gap)
             ));
             if wanted.is_some_and(|it| gap < it) {
-                change.warnings.push(format!("The syncs stay more frequent than you asked, because a failover would lose more otherwise. To slow them, edit DisasterPolicy {name}."));
+                change.warnings.push("The syncs stay more frequent than you asked, because a failover would lose more otherwise. To slow them, use a DisasterPolicy with a longer interval.".into());
             }
             return Ok(present);
         }

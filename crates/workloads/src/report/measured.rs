@@ -7,6 +7,7 @@ use farshore_api::ramen::meta::UNSCHEDULED;
 use farshore_api::replication_group_status::RpoStatus;
 use farshore_api::rpo_event::RPOEventSpec;
 use farshore_api::testudo::app_restore::Part;
+use farshore_api::testudo::instance::DEFAULT_SCHEDULE;
 use farshore_api::testudo::{DataSync, DisasterConfig, DisasterInstance, DisasterPolicy};
 use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
 use jiff::Timestamp;
@@ -42,7 +43,9 @@ pub(super) fn targets(objects: &HubObjects, subject: &Subject, now: Timestamp) -
 fn schedule_of_instance(objects: &HubObjects, subject: &Subject, now: Timestamp) -> Option<String> {
     let instance = by_id::<DisasterInstance>(objects, &subject.id)?;
     let config = by_id::<DisasterConfig>(objects, &subject.pair)?;
-    let name = instance.policy(config, Part::Data)?;
+    let Some(name) = instance.policy(config, Part::Data) else {
+        return Some(DEFAULT_SCHEDULE.into());
+    };
     let policy = objects.find::<DisasterPolicy>(&subject.namespace, name)?;
     policy.spec.schedule_at(now).map(String::from)
 }

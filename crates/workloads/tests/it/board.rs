@@ -730,27 +730,20 @@ fn an_application_is_not_protected_until_its_peer_is_ready() {
 }
 
 #[test]
-fn an_instance_without_a_schedule_is_healthy_and_says_that_its_standby_ages() {
-    for (data, resources, lacks) in [
-        (None, None, Some("data and resources")),
-        (None, Some("p"), Some("data")),
-        (Some("p"), None, Some("resources")),
-        (Some("p"), Some("p"), None),
+fn an_instance_shows_its_doubt_and_missed_syncs_are_a_warning() {
+    for (reason, health, state) in [
+        ("MissedSyncs", Health::Warning, "Syncs missed"),
+        ("LiveCopy", Health::Ok, "Protected"),
     ] {
         let mut objects = HubObjects::default();
-        let config = json!({"sourceCluster": "east", "targetCluster": "west", "resourceSyncPolicy": resources});
-        add::<DisasterConfig>(&mut objects, "/c", config, Value::Null);
-        let spec = json!({"config": "c", "namespaces": ["n"], "dataSyncPolicy": data});
-        let status = json!({"fsmState": "Protected", "rpo": {"recoveryPoint": THEN}});
+        let doubt = json!({"type": "Recoverable", "status": "Unknown", "reason": reason, "message": "Why.", "lastTransitionTime": THEN});
+        let spec = json!({"config": "c", "namespaces": ["n"]});
+        let status =
+            json!({"fsmState": "Protected", "rpo": {"recoveryPoint": THEN}, "conditions": [doubt]});
         add::<DisasterInstance>(&mut objects, "t/shop", spec, status);
         let verdict = board(&objects).instances.remove(0).subject.verdict;
-        assert_eq!((verdict.health, &*verdict.state), (Health::Ok, "Protected"));
-        let fact = verdict
-            .message
-            .as_deref()
-            .and_then(|text| text.split('.').next());
-        let expected = lacks.map(|what| format!("No schedule syncs its {what}"));
-        assert_eq!(fact, expected.as_deref());
+        assert_eq!((verdict.health, &*verdict.state), (health, state));
+        assert_eq!(verdict.message.as_deref(), Some("Why."));
     }
 }
 

@@ -39,10 +39,11 @@ pub(crate) async fn protect_in_group(lab: &CombinedLab, vm: Vm) -> Result<Vm> {
     Ok(vm)
 }
 
-/// Registers the sites with Testudo, and protects the namespace [`SHOP`] without a schedule.
+/// Registers the sites with Testudo, and protects the namespace [`SHOP`], which syncs only on request.
 pub async fn protect_shop(lab: &CombinedLab) -> Result<()> {
     let user = lab.testudo_user()?;
     user.register().await?;
+    user.sync_only_on_request().await?;
     let service = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": { "name": "web" },
         "spec": { "selector": { "app": "web" }, "ports": [{ "port": 80 }] },

@@ -184,6 +184,26 @@ impl User {
             .await
     }
 
+    /// Gives the instances of `east-west` that name no policy a yearly one, for a story that starts each sync itself.
+    pub async fn sync_only_on_request(&self) -> Result<()> {
+        for (name, type_) in [
+            ("data-yearly", "DataSync"),
+            ("resources-yearly", "ResourceSync"),
+        ] {
+            let policy = json!({
+                "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterPolicy",
+                "metadata": { "name": name, "namespace": NAMESPACE },
+                "spec": { "type": type_, "schedule": "@yearly", "state": "Enabled" },
+            });
+            self.apply("hub", &policy).await?;
+        }
+        let policies =
+            json!({ "dataSyncPolicy": "data-yearly", "resourceSyncPolicy": "resources-yearly" });
+        self.change("DisasterConfig", "east-west", policies)
+            .await
+            .map(drop)
+    }
+
     /// Lets an instance's lossless failovers mount the lab's volumes before the stop.
     pub async fn share_mounts(&self, instance: &str) -> Result<Value> {
         let annotations = json!({ "testudo.softcdata.com/shared-mount-drivers": PROVISIONER });

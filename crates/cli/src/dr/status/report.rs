@@ -497,14 +497,6 @@ pub mod tests {
     }
 
     #[test]
-    fn an_instance_without_a_schedule_is_protected_with_a_warning() {
-        let mut shop = instance("shop");
-        shop["spec"]["dataSyncPolicy"].take();
-        let report = report(&[config(), shop]);
-        assert!(report.healthy && report.problems[0].message.contains("spec.dataSyncPolicy"));
-    }
-
-    #[test]
     fn a_hub_that_was_taken_over_reports_that_once_and_no_lost_site() {
         let (mut all, mut config) = (group("db", 1), config_without("east"));
         all[0]["status"]["conditions"] =

@@ -14,7 +14,7 @@ use farshore_testudo_api::operation::{
     self, DisasterOperationStatus, OperationState, OperationType, StepName, StepState,
 };
 use farshore_testudo_api::points::{self, InstancePoints};
-use farshore_testudo_api::{DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use jiff::SignedDuration;
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ use super::request::{
     with_command,
 };
 use super::restore::Stop;
-use crate::facts::{CONFIG, DRILL, Facts, INSTANCE, Key, OPERATION};
+use crate::facts::{DRILL, Facts, INSTANCE, Key, OPERATION};
 use crate::timeout;
 
 /// How long the later steps of a restore wait for the undo point of an application that already runs.
@@ -80,11 +80,6 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         condition(&key, all, instance::condition::PROTECTED, if_unprotected),
         recoverable,
     ]);
-    // A run would work without a schedule, so this check passes with a note.
-    let config = Key::new(CONFIG, "", &instance.spec.config);
-    let config = scope.facts.get_named::<DisasterConfig>(&config);
-    let unscheduled = config.present().and_then(|it| instance.unscheduled(it));
-    findings.extend(unscheduled.map(|note| ("Schedule", CheckResult::Passed, note)));
     findings
 }
 

@@ -556,29 +556,6 @@ fn the_needs_of_the_hubs_jobs_are_named() {
 }
 
 #[test]
-fn an_instance_without_a_schedule_is_noted_and_leaves_the_plan_ready() {
-    let mut world = World::new(one(web()));
-    let is_noted = |world: &World| {
-        let status = decide(world).status;
-        let ready = conditions::get(&status.conditions, "Ready").unwrap();
-        assert_eq!(ready.status, "True", "{}", ready.message);
-        ready.message.contains("SyncPolicy")
-    };
-    let pair =
-        json!({ "sourceCluster": "east", "targetCluster": "west", "resourceSyncPolicy": "daily" });
-    world.put("hub DisasterConfig /c", json!({ "spec": pair }));
-    assert!(is_noted(&world));
-
-    world.forbidden.insert("DisasterConfig");
-    assert!(!is_noted(&world));
-
-    world.forbidden.clear();
-    let own = json!({ "spec": { "dataSyncPolicy": "hourly" } });
-    world.put("hub DisasterInstance dr/web", own);
-    assert!(!is_noted(&world));
-}
-
-#[test]
 fn a_credential_is_reported_before_it_expires_and_when_it_is_denied() {
     let reason = |world: &World| {
         let all = decide(world).status.conditions;

@@ -8,6 +8,7 @@
 //! first two through their own status. The state is not remembered but follows from these and from the syncs, so an
 //! instance leaves `Failed` and `ConfigError` by itself when the cause is gone.
 
+mod doubts;
 mod drift;
 pub mod lost_points;
 pub mod notices;
@@ -29,7 +30,8 @@ use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::config::DisasterConfig;
 use farshore_testudo_api::instance::{
-    DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock, condition, reason,
+    DEFAULT_SCHEDULE, DisasterInstance, DisasterInstanceStatus, FsmState, StandbyLock, condition,
+    reason,
 };
 use farshore_testudo_api::operation::condition::LOSSLESS;
 use farshore_testudo_api::operation::{
@@ -45,6 +47,9 @@ pub use syncs::{SyncView, Syncs};
 use super::application::{Application, TrafficlessPod};
 use super::recoverable::Report;
 use super::settings::Settings;
+
+/// Conditions that stored instances may have, and that nothing else would remove.
+const RETIRED_CONDITIONS: [&str; 1] = ["UnmountedVolumesSkipped"];
 
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]
@@ -152,6 +157,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut report = readiness::Report::new(&mut status.conditions, metadata, now);
     report.set(condition::PROTECTED, protected, why, &message);
     let checked = recoverable::evaluate(seen, &mut status, now);
+    for retired in RETIRED_CONDITIONS {
+        conditions::remove(&mut status.conditions, retired);
+    }
     repeat_syncs(seen, &mut status, now);
     conditions::observed(&mut status.conditions, metadata.generation);
     let mut notes = Vec::from_iter(checked);
@@ -377,10 +385,12 @@ impl Observed {
     }
 }
 
-/// Gives a sync the schedule of its policy.
+/// Gives a sync the schedule of its policy, or the default.
 fn align(seen: &Observed, sync: &SyncView, now: Timestamp) -> Option<Action> {
     let policy = seen.policy(sync.part).ok()?;
-    let schedule = policy.and_then(|policy| policy.spec.schedule_at(now));
+    let schedule = policy.map_or(Some(DEFAULT_SCHEDULE), |policy| {
+        policy.spec.schedule_at(now)
+    });
     let zone = policy.and_then(|policy| policy.spec.time_zone.as_deref());
     let trigger = json!({"schedule": schedule, "timeZone": zone});
     if !sync.exists {

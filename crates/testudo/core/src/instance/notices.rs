@@ -1,10 +1,10 @@
 //! The conditions about how an instance copies its volumes. They change neither its state nor Recoverable.
 
-use farshore_common::{meta, words};
-use farshore_testudo_api::app_restore::{Volume, VolumeState};
+use farshore_common::words;
+use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::extension::InstanceSpecExtension;
 use farshore_testudo_api::instance::DisasterInstanceStatus;
-use farshore_testudo_api::instance::condition::{LIVE_COPY, UNMOUNTED_VOLUMES_SKIPPED};
+use farshore_testudo_api::instance::condition::LIVE_COPY;
 use jiff::Timestamp;
 
 use super::Observed;
@@ -12,11 +12,9 @@ use crate::readiness::Report;
 use crate::sync::last::was_live;
 use crate::volumes::{claim_name, have_run};
 
-/// `by_default` is `status.copiesUnmountedVolumesByDefault`.
 pub fn set(
     seen: &Observed,
     spec: &InstanceSpecExtension,
-    by_default: bool,
     status: &mut DisasterInstanceStatus,
     now: Timestamp,
 ) {
@@ -30,13 +28,6 @@ pub fn set(
     let live = claims(&|it| is_live && was_live(it)).map(|claims| format!(
         "Syncs copy {claims} file by file while the application writes. A database there can be corrupt on the standby, although every sync succeeds. Set spec.syncFromSnapshots, or add backup hooks."
     ));
-    let is_off = spec.copy_unmounted_volumes.is_none() && !by_default && !spec.sync_from_snapshots;
-    let skipped = claims(&|it| is_off && it.state == VolumeState::NotMounted).map(|claims| format!(
-        r#"Syncs do not copy {claims}, which no pod mounts. New instances do that by default. Run: kubectl -n {} patch disasterinstance {} --type merge -p '{{"spec":{{"copyUnmountedVolumes":true}}}}'"#,
-        meta::namespace(metadata),
-        meta::name(metadata)
-    ));
     let mut report = Report::new(&mut status.conditions, metadata, now);
     report.warn(LIVE_COPY, live);
-    report.warn(UNMOUNTED_VOLUMES_SKIPPED, skipped);
 }

@@ -1,7 +1,7 @@
 //! The condition Recoverable: whether a failover now would bring the application up.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Note, meta};
+use farshore_common::{Note, doubt, meta};
 use farshore_testudo_api::instance::{
     DisasterInstance, DisasterInstanceStatus, StandbyLock, condition, reason,
 };
@@ -9,8 +9,12 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::sync::Cause;
 use jiff::Timestamp;
 
-use super::{Observed, Syncs};
+use super::{Observed, Syncs, doubts};
 use crate::readiness;
+use crate::recoverable::Report;
+
+/// The status, reason and message of the condition.
+type Verdict = (Truth, &'static str, String);
 
 /// Whether to check the standby. `periodic`: the instance's interval has passed.
 pub fn is_due(
@@ -75,7 +79,7 @@ fn is_rewriting(syncs: &Syncs) -> bool {
 }
 
 /// What the condition reports instead of True while the standby's volumes hold no complete backup.
-fn incomplete_volumes(syncs: &Syncs, standby: &str) -> Option<(Truth, &'static str, String)> {
+fn incomplete_volumes(syncs: &Syncs, standby: &str) -> Option<Verdict> {
     let sync = &syncs.data;
     if sync.is_torn_on(standby) {
         let message = format!(
@@ -90,6 +94,29 @@ fn incomplete_volumes(syncs: &Syncs, standby: &str) -> Option<(Truth, &'static s
         return Some((Truth::Unknown, reason::STANDBY_UPDATING, message));
     }
     None
+}
+
+/// The gravest input gives the status and the reason. A doubt outranks the rewriting of the volumes, which every sync does.
+fn verdict(
+    report: &Report,
+    incomplete: Option<Verdict>,
+    doubted: Option<doubt::Unsettled>,
+    would_start: String,
+) -> Verdict {
+    let (truth, why) = report.verdict();
+    let lines = |first: Option<String>, last: Option<String>| {
+        let all = first.into_iter().chain(report.lines(|_| true)).chain(last);
+        Vec::from_iter(all).join("\n")
+    };
+    if why != reason::CHECKS_PASSED {
+        return (truth, why, lines(None, doubted.map(|it| it.message)));
+    }
+    match (incomplete, doubted) {
+        (Some(torn @ (Truth::False, ..)), _) => torn,
+        (_, Some(open)) => (Truth::Unknown, open.reason, lines(Some(open.message), None)),
+        (Some(rewriting), None) => rewriting,
+        (None, None) => (truth, why, lines(Some(would_start), None)),
+    }
 }
 
 /// Sets the condition. Returns an event if it names a new problem, or no longer any.
@@ -115,14 +142,9 @@ pub(super) fn evaluate(
             ),
         ),
         (None, Some(report)) if !(report.is_inconclusive() && has_verdict) => {
-            match (report.verdict(), incomplete) {
-                ((_, reason::CHECKS_PASSED), Some(incomplete)) => incomplete,
-                ((truth, why), _) => {
-                    let fine = (why == reason::CHECKS_PASSED).then_some(would_start);
-                    let lines = Vec::from_iter(fine.into_iter().chain(report.lines(|_| true)));
-                    (truth, why, lines.join("\n"))
-                }
-            }
+            let doubts = doubts::of(seen, now);
+            let doubted = doubt::unsettled(&doubts, "disasterinstance", &instance.metadata);
+            verdict(report, incomplete, doubted, would_start)
         }
         // The last check stands, but the volumes change between two checks.
         _ if was_true => incomplete?,
@@ -148,4 +170,39 @@ pub(super) fn evaluate(
 /// Whether a reason is the result of a complete check.
 fn is_verdict(why: &str) -> bool {
     ![reason::NO_STANDBY, reason::NOT_SYNCED, reason::CHECK_FAILED].contains(&why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recoverable::Severity;
+
+    #[test]
+    fn a_doubt_decides_unless_something_graver_was_found() {
+        let mut lacking = Report::default();
+        lacking.add(Severity::Missing, "No class.");
+        let torn = (Truth::False, reason::NOT_SYNCED, String::new());
+        let rewriting = (Truth::Unknown, reason::STANDBY_UPDATING, String::new());
+        for (report, incomplete, expected) in [
+            (Report::default(), None, (Truth::Unknown, "MissedSyncs")),
+            (
+                Report::default(),
+                Some(rewriting),
+                (Truth::Unknown, "MissedSyncs"),
+            ),
+            (
+                Report::default(),
+                Some(torn),
+                (Truth::False, reason::NOT_SYNCED),
+            ),
+            (lacking, None, (Truth::False, reason::STANDBY_INCOMPLETE)),
+        ] {
+            let doubted = doubt::Unsettled {
+                reason: "MissedSyncs",
+                message: "It is old.".into(),
+            };
+            let (truth, why, _) = verdict(&report, incomplete, Some(doubted), String::new());
+            assert_eq!((truth, why), expected);
+        }
+    }
 }

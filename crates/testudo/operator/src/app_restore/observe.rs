@@ -9,7 +9,7 @@ use farshore_common::storage::Volume;
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
-use farshore_testudo_api::extension::{RestoreStatusExtension, copies_unmounted_volumes};
+use farshore_testudo_api::extension::RestoreStatusExtension;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
 use farshore_testudo_api::{
@@ -157,7 +157,8 @@ async fn target(
                     .await?;
             }
             if spec.standby == Some(Part::Data) {
-                (*record, target.labels_follow) = read_sync(&cx.unwatched(), restore).await?;
+                *record = read_sync(&cx.unwatched(), restore).await?;
+                target.labels_follow = record.is_some();
             }
             if spec.standby == Some(Part::Resources) {
                 Box::pin(read_controllers(cx, cluster, spec, plan, &mut target)).await;
@@ -288,26 +289,25 @@ async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) ->
     Ok(())
 }
 
-/// The record of the restore's DataSync, and whether labels follow. They go with `copyUnmountedVolumes`, so that an upgrade
-/// alone changes no label of a PVC: other tools select PVCs by them.
-async fn read_sync(cx: &Context, restore: &AppRestore) -> Result<(Option<Record>, bool)> {
+/// The record of the restore's DataSync.
+async fn read_sync(cx: &Context, restore: &AppRestore) -> Result<Option<Record>> {
     let mut owners = restore.owner_references().iter();
     let Some(owner) = owners.find(|it| it.kind == kinds::sync(Part::Data).kind) else {
-        return Ok((None, false));
+        return Ok(None);
     };
     let Some(sync) = cx.hub::<DataSync>().get(&owner.name).await? else {
-        return Ok((None, false));
+        return Ok(None);
     };
     let instances = cx.hub::<Extended<DisasterInstance>>();
     let Some(instance) = instances.get(&sync.spec.instance).await? else {
-        return Ok((None, false));
+        return Ok(None);
     };
     let config = cx
         .hub::<DisasterConfig>()
         .get(&instance.spec.config)
         .await?;
     let record = Record::new(&sync, &instance, config.as_ref(), &restore.spec.cluster);
-    Ok((Some(record), copies_unmounted_volumes(&instance)))
+    Ok(Some(record))
 }
 
 /// Whether this is the restore of a DataSync whose instance has priority.

@@ -141,7 +141,7 @@ async fn follow(
         selector: sync::templates::own_selector(&backup.spec.template).cloned(),
         is_point,
         instance: (settings.as_ref().map(|it| it.meta().clone())).unwrap_or_default(),
-        deletes: settings.is_some_and(|settings| settings.extension.spec.propagate_deletions),
+        deletes: settings.is_some_and(|settings| settings.extension.spec.propagates_deletions()),
         ..Observed::default()
     };
     let (primary, standby) = (cx.cluster(source).await, cx.cluster(&spec.cluster).await);

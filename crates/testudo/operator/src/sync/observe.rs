@@ -6,7 +6,7 @@ use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
-use farshore_testudo_api::extension::{SyncStatusExtension, copies_unmounted_volumes};
+use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::{Cause, DataSync, reason};
@@ -34,7 +34,8 @@ pub(super) async fn observe(
         .get(&sync.instance)
         .await?;
     let kept = found.as_ref().map(InstancePoints::from).unwrap_or_default();
-    let copies_unmounted = found.as_ref().is_some_and(copies_unmounted_volumes);
+    let copies_unmounted =
+        (found.as_ref()).is_some_and(|it| it.extension.spec.copies_unmounted_volumes());
     let runs_restore_hooks = (found.as_ref()).is_some_and(|it| it.extension.spec.run_restore_hooks);
     let (instance, lost) = found
         .map(|it| (it.object, it.extension.status.lost_recovery_points))

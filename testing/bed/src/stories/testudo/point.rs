@@ -13,16 +13,27 @@ use crate::stories::database::ledger::{self, Ledger};
 
 const IN_DB: &str = "-n shop exec db-0 -c postgres --";
 
-/// The first sync yields the point. The instance has no schedule, so no other sync runs.
+/// The first sync yields the point. The schedules are so rare that no other sync runs.
 pub async fn take_first() -> anyhow::Result<()> {
     let shop = application::serving(East, SHOP).await?;
     shop.query("CREATE TABLE IF NOT EXISTS customers AS SELECT 1 AS id")
         .await?;
     manual::install_without_instance().await?;
+    for (name, type_) in [("data", "DataSync"), ("resources", "ResourceSync")] {
+        let policy = json!({
+            "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterPolicy",
+            "metadata": {"name": name, "namespace": "disaster-system"},
+            "spec": {"type": type_, "schedule": "@yearly", "state": "Enabled"},
+        });
+        command(&format!("kubectl apply -f - <<<'{policy}'")).await?;
+    }
     let instance = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance",
         "metadata": {"name": SHOP, "namespace": "disaster-system"},
-        "spec": {"config": "east-west", "namespaces": [SHOP], "recoveryPoints": {}},
+        "spec": {
+            "config": "east-west", "namespaces": [SHOP], "recoveryPoints": {},
+            "dataSyncPolicy": "data", "resourceSyncPolicy": "resources",
+        },
     });
     command(&format!("kubectl apply -f - <<<'{instance}'")).await?;
     protected_on(East).await

@@ -67,8 +67,7 @@ impl TestudoRun {
     }
 
     pub(super) async fn protect(&self) -> Result<Value, Broken> {
-        let mut spec =
-            json!({ "operationTimeoutMinutes": TIMEOUT_MINUTES, "propagateDeletions": true });
+        let mut spec = json!({ "operationTimeoutMinutes": TIMEOUT_MINUTES });
         if self.checkpoint.cluster_resources {
             spec["restorePolicy"] =
                 json!({ "resourceSelection": { "includeClusterResources": true } });
@@ -76,6 +75,7 @@ impl TestudoRun {
         if self.checkpoint.scheduled {
             spec["dataSyncPolicy"] = json!("data-every-minute");
         }
+        retry(|| self.user.sync_only_on_request()).await?;
         retry(|| self.user.create_instance(SHOP, spec.clone())).await?;
         retry(|| self.user.share_mounts(SHOP)).await?;
         self.until("a status of the instance", || !self.instance().is_null())

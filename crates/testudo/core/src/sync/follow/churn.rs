@@ -1,5 +1,5 @@
 //! Objects that leave the backup in normal operation. Their deletion is no accident, and a leftover changes nothing for
-//! the application. So they follow without `propagateDeletions`, and raise no condition.
+//! the application. So they follow even if `propagateDeletions` is false, and raise no condition.
 
 use farshore_common::object::{controller, items, name, namespace, uid};
 use farshore_common::once::has_ended;

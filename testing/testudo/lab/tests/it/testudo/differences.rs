@@ -39,7 +39,8 @@ async fn a_failover_names_deleted_objects_and_missing_crds_and_finds_its_pvc_gro
         .with(custom("Gadget"))
         .with(service);
     app.manifest("PersistentVolumeClaim", "web")["spec"]["storageClassName"] = json!("elastic");
-    user.protect(&app, json!({})).await?;
+    user.protect(&app, json!({"propagateDeletions": false}))
+        .await?;
 
     let east = |kind| user.objects("east", kind, "shop");
     east("Service").delete("db").await?;

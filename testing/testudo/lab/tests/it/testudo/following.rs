@@ -147,7 +147,8 @@ async fn hand_written_endpoints_follow_and_no_address_or_node_port_that_kubernet
 }
 
 #[tokio::test(start_paused = true)]
-async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_created() -> Result<()> {
+async fn deletions_follow_only_for_what_a_restore_created_and_after_an_opt_out_are_named()
+-> Result<()> {
     let user = lab().await?;
     user.install("west", &App::new("shop").with(settings("theirs")))
         .await?;
@@ -164,7 +165,8 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
         .with(object("v1", "ServiceAccount", "app", account));
     app.manifest("StatefulSet", "db")["spec"]["persistentVolumeClaimRetentionPolicy"] =
         json!({"whenDeleted": "Delete"});
-    user.protect(&app, json!({})).await?;
+    user.protect(&app, json!({"propagateDeletions": false}))
+        .await?;
 
     let (east, west) = (
         |kind| user.objects("east", kind, "shop"),
@@ -203,7 +205,7 @@ async fn deletions_are_named_and_on_opt_in_follow_only_for_what_a_restore_create
     user.change(
         "DisasterInstance",
         "shop",
-        json!({"propagateDeletions": true}),
+        json!({"propagateDeletions": null}),
     )
     .await?;
     let synced = sync(&user).await?;
@@ -248,8 +250,7 @@ async fn what_is_deleted_after_a_failover_leaves_the_former_primary_in_one_sync(
         .with(object("v1", "Service", "old", spec))
         .with(object("v1", "Secret", "key", json!({})))
         .with(settings("early"));
-    user.protect(&app, json!({"propagateDeletions": true}))
-        .await?;
+    user.protect(&app, json!({})).await?;
     user.operate("shop", "failover", json!({})).await?;
     let objects = |site, kind| user.objects(site, kind, "shop");
     objects("west", "ConfigMap").delete("early").await?;
@@ -268,8 +269,7 @@ async fn what_is_deleted_after_a_failover_leaves_the_former_primary_in_one_sync(
 async fn a_credential_of_the_first_release_syncs_and_names_what_it_may_not_follow() -> Result<()> {
     let user = lab().await?;
     let app = App::new("shop").stateful_set("db", 1).with(settings("old"));
-    user.protect(&app, json!({"propagateDeletions": true}))
-        .await?;
+    user.protect(&app, json!({})).await?;
     user.testudo.allow_forbidden(true);
     let roles = user.objects("west", "ClusterRole", "");
     let mut rules = roles.get("testudo").await?["rules"].take();

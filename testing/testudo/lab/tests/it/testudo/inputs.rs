@@ -141,3 +141,31 @@ async fn retentions(user: &User) -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_smallest_instance_syncs_every_15_minutes_and_a_disabled_policy_is_a_doubt()
+-> Result<()> {
+    let user = lab().await?;
+    user.protect(&small_shop(), json!({})).await?;
+    for (kind, name) in [("DataSync", "dr-ds-shop"), ("ResourceSync", "dr-rs-shop")] {
+        let sync = user.hub(kind).get(name).await?;
+        assert_eq!(sync["spec"]["trigger"]["schedule"], "*/15 * * * *");
+    }
+    let policy = "data-every-minute";
+    user.change("DisasterPolicy", policy, json!({"state": "Disabled"}))
+        .await?;
+    user.change(
+        "DisasterInstance",
+        "shop",
+        json!({"dataSyncPolicy": policy}),
+    )
+    .await?;
+    let is_doubted =
+        |it: &serde_json::Value| condition(it, "Recoverable")["reason"] == "MissedSyncs";
+    user.until_object(user.hub("DisasterInstance"), "shop", &is_doubted)
+        .await?;
+    user.fault("east down").await?;
+    user.operate("shop", "failover", json!({"force": true}))
+        .await
+        .map(drop)
+}

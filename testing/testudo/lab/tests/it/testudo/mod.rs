@@ -89,7 +89,7 @@ fn small_shop() -> App {
     App::new("shop").deployment("web")
 }
 
-/// A lab in which [`App::shop`] runs on east and its instance `shop` is Protected, without a schedule.
+/// A lab in which [`App::shop`] runs on east and its instance `shop` is Protected.
 async fn protected_shop() -> Result<CheckedUser> {
     let user = lab().await?;
     user.protect(&App::shop(), json!({})).await?;

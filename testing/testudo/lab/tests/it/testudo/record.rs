@@ -20,7 +20,7 @@ pub(super) use Chapter::*;
 /// The parts of the story, in order.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Chapter {
-    /// `shop` is deployed on east and protected, without a schedule or a restore policy.
+    /// `shop` is deployed on east and protected, without a restore policy.
     Initial,
     /// The file `order` is written, and nobody asks for a sync.
     Idle,

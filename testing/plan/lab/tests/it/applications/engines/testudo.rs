@@ -43,7 +43,8 @@ impl Engine for Testudo {
     }
 
     async fn protect(&self, app: &Application) -> Result<()> {
-        let spec = json!({ "namespaces": app.namespaces, "propagateDeletions": true });
+        let spec = json!({ "namespaces": app.namespaces });
+        self.0.testudo_user()?.sync_only_on_request().await?;
         self.0
             .testudo_user()?
             .create_instance(&app.name, spec)

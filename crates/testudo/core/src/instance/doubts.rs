@@ -1,0 +1,101 @@
+//! What may be wrong with a standby although its last syncs have succeeded.
+
+use farshore_common::doubt::{Doubt, Kind};
+use farshore_common::{Problem, meta};
+use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
+use farshore_testudo_api::policy::DisasterPolicy;
+use jiff::Timestamp;
+
+use super::{Observed, SyncView};
+use crate::schedule::Schedule;
+
+/// How many scheduled runs may pass before the standby counts as outdated.
+const MISSED_RUNS: usize = 3;
+
+pub(super) fn of(seen: &Observed, now: Timestamp) -> Vec<Doubt> {
+    let missed = |sync: &SyncView| missed_syncs(sync, seen.policy(sync.part).ok()?, now);
+    // One consent covers both syncs, and the data matters more.
+    Vec::from_iter(missed(&seen.syncs.data).or_else(|| missed(&seen.syncs.resources)))
+}
+
+/// The schedule of a disabled policy counts too. The runs that fall due during a run are skipped by design, and do not.
+fn missed_syncs(sync: &SyncView, policy: Option<&DisasterPolicy>, now: Timestamp) -> Option<Doubt> {
+    let schedule = match policy {
+        Some(policy) => Schedule::parse(&policy.spec.schedule, policy.spec.time_zone.as_deref()),
+        None => Schedule::parse(DEFAULT_SCHEDULE, None),
+    };
+    let schedule = schedule.ok()?;
+    let synced = sync
+        .status
+        .last_success
+        .as_ref()?
+        .completion_time
+        .as_ref()?;
+    let limit = (0..MISSED_RUNS).try_fold(synced.0, |after, _| schedule.next(after))?;
+    let until = sync.status.run.as_ref().map_or(now, |run| run.start_time.0);
+    if until < limit {
+        return None;
+    }
+    let (cause, advice) = match policy.filter(|it| it.spec.schedule_at(now).is_none()) {
+        Some(policy) => (
+            format!(
+                "DisasterPolicy {} is disabled",
+                meta::name(&policy.metadata)
+            ),
+            "Enable it",
+        ),
+        None if sync.paused => ("it is paused".into(), "Create a resume operation"),
+        None => ("no run has succeeded since".into(), "Check its status"),
+    };
+    let fact = format!(
+        "{sync} has missed at least {MISSED_RUNS} runs after {}",
+        synced.0
+    );
+    let problem = Problem::new(fact, cause).advise(advice);
+    Some(Doubt::new(Kind::MissedSyncs, "", problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::super::Syncs;
+    use super::*;
+    use crate::typed;
+
+    fn minute(n: i64) -> Timestamp {
+        Timestamp::from_second(n * 60).unwrap()
+    }
+
+    /// A DataSync whose last success ended in the first minute.
+    fn synced() -> SyncView {
+        let mut sync = Syncs::of("shop", None, None).data;
+        sync.status.last_success = typed(json!({
+            "trigger": "Initial", "sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3",
+            "startTime": minute(0), "backupTime": minute(0), "completionTime": minute(1),
+        }));
+        sync
+    }
+
+    #[test]
+    fn three_missed_runs_are_a_doubt_unless_a_long_run_has_skipped_them() {
+        let mut sync = synced();
+        assert_eq!(missed_syncs(&sync, None, minute(44)), None);
+        assert!(missed_syncs(&sync, None, minute(45)).is_some());
+        for (started, is_doubted) in [(15, false), (50, true)] {
+            let mut run = sync.status.last_success.clone().unwrap();
+            run.start_time.0 = minute(started);
+            sync.status.run = Some(run);
+            assert_eq!(missed_syncs(&sync, None, minute(90)).is_some(), is_doubted);
+        }
+    }
+
+    #[test]
+    fn a_disabled_policy_misses_its_runs() {
+        let spec = json!({"type": "DataSync", "schedule": "@hourly", "state": "Disabled"});
+        let policy = DisasterPolicy::new("hourly", typed(spec));
+        assert_eq!(missed_syncs(&synced(), Some(&policy), minute(179)), None);
+        let doubt = missed_syncs(&synced(), Some(&policy), minute(180)).unwrap();
+        assert!(doubt.problem.to_string().contains("hourly is disabled"));
+    }
+}
