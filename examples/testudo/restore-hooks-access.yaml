@@ -1,4 +1,4 @@
-# For an instance's spec.runRestoreHooks. Apply it on both clusters. It lets Testudo run commands in any pod.
+# For the restore hooks in pod annotations. Apply it on both clusters. It lets Testudo run commands in any pod.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -68,10 +68,11 @@ pub struct InstanceSpecExtension {
     /// Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_unmounted_volumes: Option<bool>,
-    /// Runs the command in a pod's annotation `post.hook.restore.velero.io/command` once, when a failover or drill has
-    /// started the pod from a backup whose backup hooks ran. It needs the permission for `pods/exec` on both clusters.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub run_restore_hooks: bool,
+    /// Whether the command in a pod's annotation `post.hook.restore.velero.io/command` runs once, when a failover or drill has
+    /// started the pod from a backup whose backup hooks ran. By default it does, if the credential has the permission for
+    /// `pods/exec`. With true, a planned failover that needs the hooks is refused without that permission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_restore_hooks: Option<bool>,
 }
 
 /// The later fields of a DisasterInstance's status.
@@ -282,7 +283,7 @@ pub struct OperationStatusExtension {
     /// While the application is stopped: when the current step times out, whatever its progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback_deadline: Option<Time>,
-    /// The restore hooks of the pods that it has started, with the instance's spec.runRestoreHooks.
+    /// The restore hooks of the pods that it has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restore_hooks: Vec<RestoreHook>,
 }

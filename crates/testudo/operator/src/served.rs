@@ -1,6 +1,7 @@
 //! Reads which kinds a cluster serves, and what the credential may do with them. Asking first keeps refusals out of the
 //! cluster's audit log.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,6 +63,23 @@ pub(crate) fn kinds<'a>(
         lock(&cx.served).insert(cluster.name.clone(), (Instant::now(), served.clone()));
         Ok(served)
     })
+}
+
+/// Whether the credential may run commands in the pods of all these namespaces.
+pub(crate) async fn may_exec(
+    cluster: &ClusterClient,
+    namespaces: BTreeSet<&str>,
+) -> Result<bool, Cause> {
+    for namespace in namespaces {
+        // A WebSocket begins with a GET, for which API servers ask for the one verb, or for both.
+        for verb in ["get", "create"] {
+            let request = json!({"verb": verb, "resource": "pods", "subresource": "exec", "namespace": namespace});
+            if !may(cluster, request).await? {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
 }
 
 /// Whether the credential may make a request with these `resourceAttributes`.

@@ -50,7 +50,7 @@ impl Pass<'_> {
                 RESTORE_HOOKS_IGNORED,
                 &hooks,
                 "does not run the post.hook.restore.velero.io annotations of these pods",
-                "To run them once after a failover or drill, set spec.runRestoreHooks in the instance. They also need backup hooks that succeed",
+                "They run after a failover or drill only if backup hooks have succeeded, and the instance's spec.runRestoreHooks is not false",
             ),
             (
                 CLAIMS_MISSING,

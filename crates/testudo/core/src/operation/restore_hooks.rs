@@ -33,8 +33,10 @@ const SKEW: Duration = Duration::from_mins(1);
 /// What only restore hooks go by.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// The instance's `spec.runRestoreHooks`.
+    /// Whether the instance's `spec.runRestoreHooks` is not false.
     pub wanted: bool,
+    /// Whether the credential may run commands in the target's pods that have a hook.
+    pub is_permitted: bool,
     /// The DataSync's AppBackup, which knows the hooks of older backups.
     pub backup: Option<AppBackup>,
     /// The hooks that this process has started, by pod. None while one runs.
@@ -247,9 +249,14 @@ impl<'a> Step<'a> {
             .map(|(it, drill)| drill_steps::mapping(it, drill));
         let mapped = mapping.iter().flatten().find(|it| *it.1 == namespace(pod));
         let home = mapped.map_or(namespace(pod), |it| it.0.as_str());
-        (!has_backup_hook(pod, home, hooks.unwrap_or(&Value::Null))).then(|| {
-            "this pod has no backup hook, so a dump in it may be older than its data".into()
-        })
+        if !has_backup_hook(pod, home, hooks.unwrap_or(&Value::Null)) {
+            return Some(
+                "this pod has no backup hook, so a dump in it may be older than its data".into(),
+            );
+        }
+        // Not a failure: with `on-error: Fail`, that would keep the application down in a disaster.
+        (!seen.hooks.is_permitted)
+            .then(|| "Testudo's credential may not create pods/exec; run the hook yourself".into())
     }
 }
 

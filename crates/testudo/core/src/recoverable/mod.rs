@@ -76,9 +76,15 @@ pub struct Standby {
     pub bindings: Option<Vec<Value>>,
     /// Those of [`BackupNeeds::apis`] that it does not serve.
     pub unserved: Vec<Api>,
-    /// Whether it has restore hooks to run, and the credential may not run them.
-    pub lacks_exec: bool,
+    pub lacks_exec: Option<UnpermittedHooks>,
     pub denied: Denied,
+}
+
+/// A standby has restore hooks to run, and the credential may not run them.
+#[derive(Clone, Copy, Debug)]
+pub struct UnpermittedHooks {
+    /// Whether the instance has `runRestoreHooks: true`.
+    pub are_required: bool,
 }
 
 const CANNOT_RUN_HOOKS: &str = "Testudo cannot run the restore hooks on cluster";
@@ -94,7 +100,8 @@ pub(crate) fn without_hooks(report: &Report) -> Report {
 pub(crate) fn cannot_run_hooks(cluster: &str) -> String {
     let fact = format!("{CANNOT_RUN_HOOKS} {cluster}");
     let command = grant_resource(cluster, "testudo-exec", "get,create", "pods/exec");
-    let problem = Problem::new(fact, "its credential may not create pods/exec");
+    let problem = Problem::new(fact, "its credential may not create pods/exec")
+        .advise("Grant that, or set spec.runRestoreHooks: false in the instance");
     problem.run(command).into()
 }
 
@@ -183,8 +190,13 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
         }
         return;
     }
-    if standby.lacks_exec {
-        report.add(Severity::Missing, cannot_run_hooks(seen.target));
+    if let Some(hooks) = standby.lacks_exec {
+        let severity = if hooks.are_required {
+            Severity::Missing
+        } else {
+            Severity::Denied
+        };
+        report.add(severity, cannot_run_hooks(seen.target));
     }
     lost(seen, standby, report);
     references::judge(seen, standby, report);

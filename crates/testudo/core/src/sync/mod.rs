@@ -181,7 +181,7 @@ pub struct Observed {
     pub source: Option<Result<snapshots::Source, farshore_common::Cause>>,
     /// Whether its instance copies the PVCs that no pod mounts.
     pub copies_unmounted: bool,
-    /// Its instance's `spec.runRestoreHooks`.
+    /// Whether its instance's `spec.runRestoreHooks` is not false.
     pub runs_restore_hooks: bool,
     /// The source, or why it could not be read. Read only if [`Self::needs_live_source`].
     pub live: Option<Result<live::Source, farshore_common::Cause>>,

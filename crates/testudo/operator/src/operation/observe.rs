@@ -158,7 +158,8 @@ pub(super) async fn instance(
             seen.deleted = read_record(cx, &seen.syncs.resources.name).await?.deleted();
         }
         Some(StepName::CheckReplicas | StepName::ScaleUp) => {
-            seen.hooks = restore_hooks::observe(cx, operation, &instance.name_any()).await?;
+            let (name, target) = (instance.name_any(), seen.target.present());
+            seen.hooks = restore_hooks::observe(cx, operation, &name, target).await?;
         }
         _ => {}
     }

@@ -1,15 +1,19 @@
 //! Runs restore hooks outside any reconcile, and keeps their results until the operation has ended.
 
+use std::collections::BTreeSet;
+
 use farshore_common::extension::Extended;
+use farshore_common::object::namespace;
 use farshore_runtime::exec::Exec;
 use farshore_runtime::frame::lock;
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::{DisasterInstance, names};
+use farshore_testudo_core::application::Application;
 use farshore_testudo_core::operation::restore_hooks::{Command, Observed};
 use kube::ResourceExt;
 use tokio::time::timeout;
 
-use crate::{Context, Result};
+use crate::{Context, Result, served};
 
 fn key(operation: &DisasterOperation) -> String {
     operation.uid().unwrap_or_default()
@@ -19,11 +23,17 @@ pub(super) async fn observe(
     cx: &Context,
     operation: &DisasterOperation,
     instance: &str,
+    target: Option<&Application>,
 ) -> Result<Observed> {
     let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
-    if !settings.is_some_and(|it| it.extension.spec.run_restore_hooks) {
+    if settings.is_none_or(|it| it.extension.spec.run_restore_hooks == Some(false)) {
         return Ok(Observed::default());
     }
+    let hooked = target.map_or(&[][..], |it| &it.hooked_pods);
+    let namespaces = BTreeSet::from_iter(hooked.iter().map(|it| namespace(&it.pod)));
+    let cluster = (operation.status.as_ref()).and_then(|it| it.target_cluster.as_deref());
+    let remote = cx.cluster(cluster.unwrap_or_default()).await;
+    let is_permitted = served::may_exec(&remote, namespaces).await?;
     let backup = cx
         .hub()
         .get(&names::data_backup(&names::data_sync(instance)))
@@ -31,6 +41,7 @@ pub(super) async fn observe(
     let results = lock(&cx.hooks).get(&key(operation)).cloned();
     Ok(Observed {
         wanted: true,
+        is_permitted,
         backup,
         results: results.unwrap_or_default(),
     })

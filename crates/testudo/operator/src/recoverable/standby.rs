@@ -10,7 +10,7 @@ use farshore_runtime::needs::unserved;
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::recoverable::{
-    Admission, Launch, Needs, Observed, Standby, Trial, kinds,
+    Admission, Launch, Needs, Observed, Standby, Trial, UnpermittedHooks, kinds,
 };
 use futures::try_join;
 use serde_json::{Value, json};
@@ -87,29 +87,23 @@ async fn lacks_exec(
     cluster: &ClusterClient,
     instance: &DisasterInstance,
     held: &Application,
-) -> Result<bool, Cause> {
+) -> Result<Option<UnpermittedHooks>, Cause> {
     let hooked = held.workloads.iter().filter(|it| it.has_restore_hook());
-    let namespaces = BTreeSet::from_iter(hooked.map(|it| &it.namespace));
+    let namespaces = BTreeSet::from_iter(hooked.map(|it| it.namespace.as_str()));
     if namespaces.is_empty() {
-        return Ok(false);
+        return Ok(None);
     }
     let settings = cx
         .hub::<Extended<DisasterInstance>>()
         .get(name(&instance.metadata))
         .await?;
-    if !settings.is_some_and(|it| it.extension.spec.run_restore_hooks) {
-        return Ok(false);
+    let chosen = settings.and_then(|it| it.extension.spec.run_restore_hooks);
+    if chosen == Some(false) || served::may_exec(cluster, namespaces).await? {
+        return Ok(None);
     }
-    for namespace in namespaces {
-        // A WebSocket begins with a GET, for which API servers ask for the one verb, or for both.
-        for verb in ["get", "create"] {
-            let request = json!({"verb": verb, "resource": "pods", "subresource": "exec", "namespace": namespace});
-            if !served::may(cluster, request).await? {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
+    Ok(Some(UnpermittedHooks {
+        are_required: chosen.is_some(),
+    }))
 }
 
 /// A cluster-scoped object.

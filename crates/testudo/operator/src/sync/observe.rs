@@ -36,7 +36,8 @@ pub(super) async fn observe(
     let kept = found.as_ref().map(InstancePoints::from).unwrap_or_default();
     let copies_unmounted =
         (found.as_ref()).is_some_and(|it| it.extension.spec.copies_unmounted_volumes());
-    let runs_restore_hooks = (found.as_ref()).is_some_and(|it| it.extension.spec.run_restore_hooks);
+    let runs_restore_hooks =
+        (found.as_ref()).is_some_and(|it| it.extension.spec.run_restore_hooks != Some(false));
     let (instance, lost) = found
         .map(|it| (it.object, it.extension.status.lost_recovery_points))
         .unzip();

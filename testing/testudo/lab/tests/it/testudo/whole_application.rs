@@ -410,8 +410,16 @@ fn with_hooks(mut app: App) -> App {
 async fn a_restore_hook_runs_once_in_a_drill_or_failover_and_never_after_a_last_sync() -> Result<()>
 {
     let user = lab().await?;
-    user.protect(&with_hooks(small_shop()), json!({"runRestoreHooks": true}))
-        .await?;
+    user.protect(&with_hooks(small_shop()), json!({})).await?;
+    let message = recoverable(&user, "PermissionMissing").await?;
+    assert!(message.contains("pods/exec"), "{message}");
+    let drill = json!({"drillConfig": {"namespaceMapping": {"shop": "denied"}}});
+    let status = user.operate("shop", "drill", drill).await?;
+    assert_eq!(status["restoreHooks"][0]["state"], "Skipped", "{status}");
+
+    let choose =
+        |run: Value| user.change("DisasterInstance", "shop", json!({"runRestoreHooks": run}));
+    choose(json!(true)).await?;
     assert!(
         recoverable(&user, "StandbyIncomplete")
             .await?
@@ -420,6 +428,7 @@ async fn a_restore_hook_runs_once_in_a_drill_or_failover_and_never_after_a_last_
     for site in SITES {
         user.apply_all(site, HOOKS_ACCESS).await?;
     }
+    choose(Value::Null).await?;
     recoverable(&user, "ChecksPassed").await?;
     let commands = |site| {
         user.testudo
@@ -431,9 +440,7 @@ async fn a_restore_hook_runs_once_in_a_drill_or_failover_and_never_after_a_last_
     assert_eq!(status["restoreHooks"][0]["state"], "Succeeded", "{status}");
     assert_eq!(commands("west"), ["load a dump"]);
 
-    let status = user
-        .operate("shop", "failover", json!({"lossless": true}))
-        .await?;
+    let status = user.operate("shop", "failover", json!({})).await?;
     assert_eq!(status["restoreHooks"][0]["state"], "Skipped", "{status}");
     assert_eq!(commands("west").len(), 1);
 
@@ -458,7 +465,7 @@ async fn a_restore_hook_is_not_repeated_when_the_operator_restarts() -> Result<(
     let annotations =
         &mut app.manifest("Deployment", "web")["spec"]["template"]["metadata"]["annotations"];
     annotations["post.hook.restore.velero.io/command"] = json!(r#"["sleep", "25"]"#);
-    user.protect(&app, json!({"runRestoreHooks": true})).await?;
+    user.protect(&app, json!({})).await?;
     let failover = user
         .begin("shop", "failover", json!({"skipFinalSync": true}))
         .await?;
