@@ -113,19 +113,17 @@ pub async fn test(hub: &Hub, object: &Object, options: &TestOptions) -> anyhow::
         None => "Start no workload, because its resources are not captured (volumes only).",
     };
     proposal.steps.push(start.into());
-    let (isolation, warning) = match options.no_isolation {
-        true => (
-            NetworkIsolation::None,
-            "The copy is not isolated, and can reach production.",
-        ),
-        false => (
-            NetworkIsolation::Isolated,
-            "The copy is isolated only if the cluster enforces NetworkPolicies.",
-        ),
+    let mut spec = json!({ "drpcName": object.name });
+    let warning = if options.no_isolation {
+        spec["networkIsolation"] = json!(NetworkIsolation::None);
+        "The copy is not isolated, and can reach production."
+    } else {
+        "The copy is isolated only if the cluster enforces NetworkPolicies."
     };
     proposal.warnings.push(warning.into());
-    let ttl = options.ttl_seconds()?;
-    let spec = json!({ "drpcName": object.name, "networkIsolation": isolation, "ttlSeconds": ttl });
+    if options.ttl.is_some() {
+        spec["ttlSeconds"] = options.ttl_seconds()?.into();
+    }
     let test = manifest::<DRTest>(generated(&object.namespace, &object.name, "test"), spec);
     // So that --dry-run fails where the real request would, as without the permission.
     let warnings = dry_run::warnings(client, &rest::collection_of(&test), &test).await?;

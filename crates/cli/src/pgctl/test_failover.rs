@@ -43,7 +43,7 @@ pub enum Verb {
 pub struct TestOptions {
     /// Lifetime of the test VMs, from 1m to 7d [default: 1h]
     #[arg(long, value_name = "DURATION", value_parser = time::duration)]
-    ttl: Option<Duration>,
+    pub ttl: Option<Duration>,
     /// Test only these VMs, separated by commas
     #[arg(long, alias = "vm", value_delimiter = ',')]
     vms: Vec<String>,

@@ -69,11 +69,7 @@ pub async fn start_test(call: Call, asked: ApplicationTest) -> Result<Written> {
     }
     let mut metadata = call.metadata(&format!("{name}-test"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&drpc.spec).into();
-    let isolation = asked
-        .network_isolation
-        .unwrap_or(NetworkIsolation::Isolated);
-    let spec =
-        json!({"drpcName": name, "ttlSeconds": asked.ttl_seconds, "networkIsolation": isolation});
+    let spec = json!({"drpcName": name, "ttlSeconds": asked.ttl_seconds, "networkIsolation": asked.network_isolation});
     call.create::<DRTest>(metadata, spec).await
 }
 

@@ -78,11 +78,10 @@ pub(super) fn run(cx: &mut Context, task: &mut Task) -> Outcome {
     for (at, key) in step.dr_placement_controls.iter().zip(requests(cx)) {
         // The step counts as requested only when each of its tests exists.
         let found = cx.request::<DRTest>(&mut task.clone(), &key, |cx, task| {
-            let isolation = match step.test_without_isolation {
-                true => "None",
-                false => "Isolated",
-            };
-            let mut spec = json!({"drpcName": at.name, "networkIsolation": isolation});
+            let mut spec = json!({"drpcName": at.name});
+            if step.test_without_isolation {
+                spec["networkIsolation"] = "None".into();
+            }
             if let Some(seconds) = timeout::chosen(step) {
                 spec["timeoutSeconds"] = seconds.into();
             }
