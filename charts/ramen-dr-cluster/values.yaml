@@ -1,7 +1,7 @@
 # The image is <registry>/ramen-dr-cluster:<tag>. No image is published, so set your own registry. The tag is the chart's
 # appVersion unless set here.
 image:
-  registry: farshore
+  registry: ""
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

@@ -1,6 +1,6 @@
 # The image is <registry>/console:<tag>. None is published, so name your own registry.
 image:
-  registry: farshore
+  registry: ""
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

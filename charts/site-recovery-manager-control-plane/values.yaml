@@ -3,7 +3,7 @@ zone:
   name: ""
 # Image of the manager; the tag is the chart's appVersion unless set here.
 image:
-  repository: farshore/tsr-manager
+  repository: ""
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []

@@ -1,7 +1,7 @@
 # All images, also those that the controller installs: <registry>/<name>:<tag>. None is published, so name your own
 # registry. The tag is the chart's appVersion unless set here.
 image:
-  registry: farshore
+  registry: ""
   tag: ""
   pullPolicy: IfNotPresent
 # Set on the pods of all control planes. The Secrets themselves are not copied.

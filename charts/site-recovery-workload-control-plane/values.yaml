@@ -7,13 +7,13 @@ cluster:
 openshift: false
 # Image of the control plane; the tag is the chart's appVersion unless set here.
 image:
-  repository: farshore/workload-manager
+  repository: ""
   tag: ""
   pullPolicy: IfNotPresent
 # The pods that keep volumes attached, in the namespaces of the VMs.
 anchor:
   image:
-    repository: farshore/anchor
+    repository: ""
     tag: ""
   # Their PriorityClass, and whether this chart creates it.
   priorityClassName: ""
@@ -86,7 +86,7 @@ tolerations:
     tolerationSeconds: 30
 agent:
   image:
-    repository: farshore/drbd-node-agent
+    repository: ""
     tag: ""
   resources:
     requests:

@@ -26,7 +26,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: plan-operator
-          image: "{{ .Values.image.registry }}/plan-operator:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "image.registry: name the registry that holds the images" .Values.image.registry }}/plan-operator:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: POD_NAME

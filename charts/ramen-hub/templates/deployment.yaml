@@ -26,7 +26,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: ramen-hub
-          image: "{{ .Values.image.registry }}/ramen-hub:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "image.registry: name the registry that holds the images" .Values.image.registry }}/ramen-hub:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: POD_NAME

@@ -31,7 +31,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: site-recovery-backend
-          image: "{{ .Values.image.registry }}/console:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "image.registry: name the registry that holds the images" .Values.image.registry }}/console:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           envFrom:
             - secretRef:

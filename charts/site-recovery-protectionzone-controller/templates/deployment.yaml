@@ -29,7 +29,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: protectionzone
-          image: "{{ .Values.image.registry }}/protectionzone:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "image.registry: name the registry that holds the images" .Values.image.registry }}/protectionzone:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: POD_NAME

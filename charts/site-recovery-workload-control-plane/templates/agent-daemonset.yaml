@@ -85,7 +85,7 @@ spec:
       {{- end }}
       containers:
         - name: agent
-          image: "{{ .Values.agent.image.repository }}:{{ .Values.agent.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "agent.image.repository: name the image, with its registry" .Values.agent.image.repository }}:{{ .Values.agent.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: POD_NAME
@@ -168,7 +168,7 @@ spec:
               mountPath: /run/liveness
         {{- if .Values.tls.enabled }}
         - name: tlshd
-          image: "{{ .Values.agent.image.repository }}:{{ .Values.agent.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "agent.image.repository: name the image, with its registry" .Values.agent.image.repository }}:{{ .Values.agent.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           # The container never fails, so that a node without TLS holds up no rollout. Its agent reports it.
           command:

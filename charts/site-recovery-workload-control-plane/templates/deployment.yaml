@@ -28,7 +28,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: workload-manager
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ required "image.repository: name the image, with its registry" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - name: POD_NAME
@@ -47,7 +47,7 @@ spec:
             - name: WATCH_NAMESPACE
               value: {{ .Release.Namespace | quote }}
             - name: ANCHOR_IMAGE
-              value: "{{ .Values.anchor.image.repository }}:{{ .Values.anchor.image.tag | default .Chart.AppVersion }}"
+              value: "{{ required "anchor.image.repository: name the image, with its registry" .Values.anchor.image.repository }}:{{ .Values.anchor.image.tag | default .Chart.AppVersion }}"
             {{- with .Values.anchor.priorityClassName }}
             - name: ANCHOR_PRIORITY_CLASS
               value: {{ . | quote }}

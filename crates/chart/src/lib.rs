@@ -12,7 +12,7 @@ mod render;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub use render::{merged, overlay};
 
@@ -127,6 +127,23 @@ impl Chart {
             values,
             metadata,
         })
+    }
+
+    /// The same chart for a lab or a test, with a default registry for all of its images.
+    #[must_use]
+    pub fn with_registry(mut self, registry: &str) -> Self {
+        let image = |name: &str| json!({ "repository": format!("{registry}/{name}") });
+        let images = match self.name.as_str() {
+            MANAGER_CONTROL_PLANE => json!({ "image": image("tsr-manager") }),
+            WORKLOAD_CONTROL_PLANE => json!({
+                "image": image("workload-manager"),
+                "agent": { "image": image("drbd-node-agent") },
+                "anchor": { "image": image("anchor") },
+            }),
+            _ => json!({ "image": { "registry": registry } }),
+        };
+        overlay(&mut self.values, &images);
+        self
     }
 
     /// The JSON schema of its values, if it has one.

@@ -61,6 +61,7 @@ fn each_container_of_the_charts_has_an_image_that_starts_its_process_as_the_righ
     for chart in Chart::names() {
         let objects = Chart::embedded(&chart)
             .unwrap()
+            .with_registry("farshore")
             .render(&release, &values)
             .unwrap();
         let pods = objects

@@ -18,6 +18,7 @@ fn agent_pod(loader: &Value) -> Value {
         json!({"zone": {"name": "metro1"}, "cluster": {"name": "east"}, "moduleLoader": loader});
     let manifests = Chart::embedded(WORKLOAD_CONTROL_PLANE)
         .unwrap()
+        .with_registry("farshore")
         .render(&release, &values)
         .unwrap();
     let agents = manifests.iter().find(|m| m["kind"] == "DaemonSet").unwrap();

@@ -37,7 +37,7 @@ fn render_in(chart: &str, namespace: &str, values: &Value) -> Vec<Value> {
         name: "dr".into(),
         namespace: namespace.into(),
     };
-    let chart = Chart::embedded(chart).unwrap();
+    let chart = Chart::embedded(chart).unwrap().with_registry("farshore");
     chart.render(&release, values).unwrap()
 }
 
@@ -65,7 +65,11 @@ fn run(command: &mut Command) -> Result<String, String> {
 
 fn helm(arguments: &[&str], chart: &str, values: &Value) -> Result<String, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, values.to_string()).unwrap();
+    let mut all = Chart::embedded(chart).unwrap();
+    all.values = json!({});
+    let mut all = all.with_registry("farshore").values;
+    farshore_chart::overlay(&mut all, values);
+    fs::write(&file, all.to_string()).unwrap();
     let assets = std::env::var_os("KUBEBUILDER_ASSETS").map(|at| Path::new(&at).join("helm"));
     let mut helm = Command::new(
         assets
@@ -103,6 +107,17 @@ fn every_process_has_both_probes_and_is_restarted_only_after_five_minutes() {
             };
             assert!(items(&container["env"]).any(|v| *v == variable), "{name}");
         }
+    }
+}
+
+#[test]
+fn no_chart_has_a_default_image() {
+    for name in Chart::names() {
+        let chart = Chart::embedded(&name).unwrap();
+        let error = chart.render(&Release::new("system", "dr"), &required());
+        let error = error.unwrap_err().to_string();
+        let names_it = error.contains("image.registry") || error.contains("image.repository");
+        assert!(names_it, "{error}");
     }
 }
 
@@ -431,7 +446,7 @@ fn monitoring_works_with_the_defaults_of_release_0_1_0() {
         .iter()
         .filter(|name| *name != "plan-operator")
     {
-        let mut chart = Chart::embedded(name).unwrap();
+        let mut chart = Chart::embedded(name).unwrap().with_registry("farshore");
         let values = chart.values.as_object_mut().unwrap();
         values.retain(|key, _| !["monitoring", "dashboard"].contains(&key.as_str()));
         if name == "ramen-dr-cluster" {

@@ -16,7 +16,9 @@ fn first(zone: &str) -> Record {
         namespace: "dr-metro".into(),
     };
     let values = json!({ "zone": { "name": zone } });
-    let chart = Chart::embedded(MANAGER_CONTROL_PLANE).unwrap();
+    let chart = Chart::embedded(MANAGER_CONTROL_PLANE)
+        .unwrap()
+        .with_registry("farshore");
     let manifests = chart.render(&release, &values).unwrap();
     Record::first(&chart, &release, &values, &manifests, AT)
 }
@@ -89,7 +91,9 @@ fn what_is_written_is_what_is_read_again() {
         name: "site-recovery-manager".into(),
         namespace: "dr-metro".into(),
     };
-    let chart = Chart::embedded(MANAGER_CONTROL_PLANE).unwrap();
+    let chart = Chart::embedded(MANAGER_CONTROL_PLANE)
+        .unwrap()
+        .with_registry("farshore");
     let rendered = chart
         .render(&release, &json!({ "zone": { "name": "metro" } }))
         .unwrap();

@@ -13,6 +13,7 @@ fn render(chart: &str, release: &str, namespace: &str, values: Value) -> Vec<Val
     };
     Chart::embedded(chart)
         .unwrap()
+        .with_registry("farshore")
         .render(&release, &values)
         .unwrap()
 }
@@ -183,6 +184,7 @@ fn a_missing_required_value_is_named() {
     };
     let error = Chart::embedded(MANAGER_CONTROL_PLANE)
         .unwrap()
+        .with_registry("farshore")
         .render(&release, &json!({}))
         .unwrap_err()
         .to_string();

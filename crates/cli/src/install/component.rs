@@ -147,7 +147,9 @@ mod tests {
                 name: package.release.into(),
                 namespace: package.namespace.into(),
             };
-            let chart = Chart::embedded(package.chart).unwrap();
+            let chart = Chart::embedded(package.chart)
+                .unwrap()
+                .with_registry("farshore");
             let manifests = chart.render(&release, &json!({})).unwrap();
             let deployment = manifests.iter().find(|m| m["kind"] == "Deployment");
             let deployment = deployment.unwrap();

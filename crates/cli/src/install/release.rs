@@ -187,8 +187,7 @@ impl Change {
         let own = earlier.map(Record::values).filter(|it| it.is_object());
         let own = values(own.cloned().unwrap_or_else(|| json!({})));
         let all = merged(&chart.values, &own);
-        // The charts' default is a name on Docker Hub that is not ours.
-        let registry = &(if earlier.is_some() { &all } else { &own })["image"]["registry"];
+        let registry = &all["image"]["registry"];
         if registry.is_null() || registry == "" {
             return Err(match are_values_unknown {
                 true => target.without_record(&release, flux.as_deref()),

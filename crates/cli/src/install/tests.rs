@@ -280,7 +280,9 @@ async fn the_second_of_ramens_charts_on_a_cluster_gets_its_own_name() {
 async fn both_charts_under_one_name_are_separated_once_the_deployment_is_deleted() {
     let cluster = cluster();
     install(&cluster, hub(), direct(), false).await.unwrap();
-    let site = Chart::embedded(RAMEN_SITE.chart).unwrap();
+    let site = Chart::embedded(RAMEN_SITE.chart)
+        .unwrap()
+        .with_registry("farshore");
     let release = Release::new("ramen-system", "ramen");
     for manifest in site.render(&release, &direct()).unwrap() {
         let path = rest::path_of(&manifest) + "?fieldManager=helm";

@@ -71,6 +71,7 @@ pub fn chart(values: Value) -> Vec<Value> {
     };
     Chart::embedded(CONSOLE)
         .unwrap()
+        .with_registry("farshore")
         .render(&release, &values)
         .unwrap()
 }

@@ -33,7 +33,7 @@ struct Images {
 }
 
 impl StackValues {
-    /// Reads the environment. Without the variable, the charts' defaults hold.
+    /// Reads the environment. Without the variable, no chart renders: they have no default images.
     pub fn read(process: &Process) -> Result<Self, ProcessError> {
         let text = process.optional(VARIABLE).unwrap_or("{}");
         let unreadable = |error: serde_saphyr::Error| {

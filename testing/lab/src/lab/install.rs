@@ -52,7 +52,9 @@ impl Lab {
             name: name.into(),
             namespace: within.into(),
         };
-        let manifests = Chart::embedded(chart)?.render(&release, values)?;
+        let manifests = Chart::embedded(chart)?
+            .with_registry("farshore")
+            .render(&release, values)?;
         self.apply(cluster, &namespace(within)).await?;
         self.apply_each(cluster, &manifests).await
     }

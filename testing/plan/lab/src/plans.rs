@@ -67,7 +67,8 @@ pub async fn install(lab: &Lab, zone: &Zone) -> Result<()> {
 
 /// Without it, `kubectl dr install plans` would not know the release's values, and would refuse to change it.
 fn helm_record(lab: &Lab) -> Result<Value> {
-    let (chart, values) = (Chart::embedded(OPERATOR)?, json!({}));
+    let chart = Chart::embedded(OPERATOR)?;
+    let values = json!({ "image": { "registry": "farshore" } });
     let release = Release {
         name: "plans".into(),
         namespace: NAMESPACE.into(),

@@ -63,7 +63,9 @@ async fn asking() -> World {
         name: "site-recovery-manager".into(),
         namespace: ZONE_NAMESPACE.into(),
     };
-    let chart = Chart::embedded(MANAGER_CONTROL_PLANE).unwrap();
+    let chart = Chart::embedded(MANAGER_CONTROL_PLANE)
+        .unwrap()
+        .with_registry("farshore");
     let all: Api<ValidatingWebhookConfiguration> = Api::all(admin(&world.hub));
     for manifest in chart.render(&release, &values).unwrap() {
         if manifest["kind"] == "ValidatingWebhookConfiguration" {

@@ -41,7 +41,9 @@ async fn asking(manager: &str) -> Cluster {
         name: "site-recovery".into(),
         namespace: "trilio-site-recovery-system".into(),
     };
-    let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE).unwrap();
+    let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE)
+        .unwrap()
+        .with_registry("farshore");
     let all: Api<ValidatingWebhookConfiguration> = Api::all(cluster.client.clone());
     for manifest in chart.render(&release, &values).unwrap() {
         if manifest["kind"] == "ValidatingWebhookConfiguration" {

@@ -24,6 +24,7 @@ async fn install_chart(world: &World, without: Option<&str>) {
     };
     for mut manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)
         .unwrap()
+        .with_registry("farshore")
         .render(&release, &json!({"restrictForce": false}))
         .unwrap()
     {
@@ -58,7 +59,9 @@ fn the_published_role_holds_all_that_the_workload_chart_grants() {
         namespace: "trilio-site-recovery-system".into(),
     };
     let values = json!({"zone": {"name": "metro1"}, "cluster": {"name": "east"}});
-    let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE).unwrap();
+    let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE)
+        .unwrap()
+        .with_registry("farshore");
     let mut manifests = chart.render(&release, &values).unwrap();
     let in_namespace = Access::new("metro1", "shop", &[], &[]).manifests();
     manifests.extend(in_namespace.into_iter().map(|(_, manifest)| manifest));

@@ -117,7 +117,13 @@ impl World {
             identity: "protectionzone-controller-0".into(),
             namespace: "site-recovery-system".into(),
             node: None,
-            env: BTreeMap::new(),
+            env: BTreeMap::from([(
+                "STACK_VALUES".into(),
+                format!(
+                    "image: {{registry: farshore, tag: \"{}\", pullPolicy: IfNotPresent}}",
+                    env!("CARGO_PKG_VERSION")
+                ),
+            )]),
             args: Vec::new(),
             client: Client::new(
                 self.servers["hub"].service(Some(token)),

@@ -209,7 +209,10 @@ fn monitoring_objects() -> Result<Vec<(&'static str, Value)>> {
             name: name.into(),
             namespace: namespace.into(),
         };
-        for manifest in Chart::embedded(chart)?.render(&release, &values)? {
+        for manifest in Chart::embedded(chart)?
+            .with_registry("farshore")
+            .render(&release, &values)?
+        {
             all.extend(clusters.iter().map(|cluster| (*cluster, manifest.clone())));
         }
     }

@@ -75,7 +75,9 @@ impl Cluster {
                 .await;
         }
         let (chart, release) = (
-            crate::reach::chart(chart).unwrap(),
+            crate::reach::chart(chart)
+                .unwrap()
+                .with_registry("farshore"),
             Release::new(RELEASE, "r"),
         );
         for manifest in chart.render(&release, &json!({})).unwrap() {

@@ -33,7 +33,10 @@ async fn uninstall(user: &CheckedUser, cluster: &str, chart: &str, values: Value
         name: chart.into(),
         namespace: NAMESPACE.into(),
     };
-    for manifest in Chart::embedded(chart)?.render(&release, &values)? {
+    for manifest in Chart::embedded(chart)?
+        .with_registry("farshore")
+        .render(&release, &values)?
+    {
         // Helm leaves these.
         if manifest["kind"] != "CustomResourceDefinition" {
             let objects = user.objects(cluster, text(&manifest["kind"]), NAMESPACE);

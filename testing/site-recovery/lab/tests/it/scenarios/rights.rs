@@ -250,7 +250,9 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
         namespace: "trilio-site-recovery-system".into(),
     };
     let values = json!({ "zone": { "name": ZONE }, "cluster": { "name": "east" } });
-    let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE).unwrap();
+    let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE)
+        .unwrap()
+        .with_registry("farshore");
     let mut given_on = chart.render(&release, &values).unwrap();
     let in_namespace = Access::new(ZONE, "shop", &[], &[]).manifests();
     given_on.extend(in_namespace.into_iter().map(|(_, manifest)| manifest));

@@ -115,7 +115,10 @@ pub(super) async fn upgrade_chart(user: &User<'_>, before: &Recording) -> Result
     };
     // A tag of its own replaces every pod, even while today's version number is still that of the release.
     let values = json!({ "image": { "tag": "today" }, "restrictForce": false });
-    for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)?.render(&release, &values)? {
+    for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)?
+        .with_registry("farshore")
+        .render(&release, &values)?
+    {
         user.apply("hub", &manifest).await?;
     }
     rolled_out(user.lab, before, &CLUSTERS).await?;
