@@ -33,6 +33,8 @@ pub mod reasons {
     pub const STILL_REPLICATED: &str = "StillReplicated";
     /// A VM or a claim has a name that the restore needs.
     pub const NAME_TAKEN: &str = "NameTaken";
+    /// A NetworkPolicy of its namespace would open a copy to other pods.
+    pub const NOT_ISOLATED: &str = "NotIsolated";
     /// The spec cannot be carried out.
     pub const INVALID: &str = "InvalidRequest";
     /// The site does not have the point.

@@ -94,6 +94,7 @@ pub(super) fn all(seen: &Observed) -> Result<Plan, Stop> {
             return Err(Stop::Wait(format!("VM {vm} was not read")));
         };
         is_free(seen, vm, found)?;
+        is_isolated(&manifests, found)?;
         let mut own = dependencies(seen, &manifests, found)?;
         let mut entry = RestoredVm::default();
         (entry.vm, entry.node) = (vm.clone(), node);
@@ -129,7 +130,7 @@ pub(super) fn all(seen: &Observed) -> Result<Plan, Stop> {
     if let (Some(_), [vm]) = (&seen.request.spec.copy, &selected[..]) {
         let copy = target(&seen.request.spec, vm);
         plan.warnings.push(format!(
-            "The copy is not protected, has only the pod network, and has none of the original's labels. A NetworkPolicy allows it no outgoing connection but DNS. Deleting it deletes its disks. Run: {}",
+            "The copy is not protected, has only the pod network, and has none of the original's labels. A NetworkPolicy allows it only DNS, and connections through the API server. Deleting it deletes its disks. Run: {}",
             words::kubectl(seen.site(), &copy.namespace, &format!("delete vm {}", copy.name))
         ));
     } else {
@@ -317,6 +318,21 @@ fn in_place(seen: &Observed, vm: &VmRef) -> Result<(), Stop> {
 
 fn replicated(vm: &VmRef) -> Problem {
     cannot(format!("VM {vm} still has a replica")).advise("A FailoverRequest with the annotation siterecovery.trilio.io/point restores it in place, and kubectl dr restore creates one")
+}
+
+/// Whether a copy's own NetworkPolicy would be the only one that allows it anything.
+fn is_isolated(manifests: &Manifests, found: &VmSeen) -> Result<(), Stop> {
+    if found.opening_policies.is_empty() {
+        return Ok(());
+    }
+    let copy = manifests.target();
+    let problem = cannot(format!(
+        "NetworkPolicy {} of namespace {} would allow connections to or from the copy",
+        words::list(&found.opening_policies),
+        copy.namespace
+    ));
+    let advice = format!("Name a new namespace, as in --as rescue/{}", copy.name);
+    refuse(reasons::NOT_ISOLATED, problem.advise(advice))
 }
 
 /// Whether nothing has the VM's name on either site, nor that of a claim on the point's.

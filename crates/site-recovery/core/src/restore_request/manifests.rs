@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::inventory::Inventory;
 use farshore_common::kind::{NAMESPACE, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::kubevirt::{Vm, Volume};
 use farshore_common::object::name;
-use farshore_common::{isolation, meta};
+use farshore_common::{isolation, meta, object};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::restore_request::{RESTORED_BY, RestoreRequestSpec, StateRestore};
 use farshore_site_recovery_api::{RestoreRequest, VmRef, names};
@@ -213,7 +214,7 @@ impl Manifests<'_> {
         copy
     }
 
-    /// Keeps a copy from connecting to production. Connections to it stay possible, for fetching files.
+    /// Cuts a copy off in both directions. Files are fetched through the API server, which checks the user's permissions.
     pub(super) fn policy(&self) -> Value {
         let own = json!({"matchLabels": {RESTORED_BY: self.uid()}});
         let mut policy = isolation::policy("", &json!({}), &json!({"podSelector": own}));
@@ -222,7 +223,30 @@ impl Manifests<'_> {
             self.target().name,
             names::test_mark(self.uid())
         ));
-        policy["spec"] = json!({"podSelector": own, "policyTypes": ["Egress"], "egress": policy["spec"]["egress"]});
+        let kubevirt = json!({"key": "kubernetes.io/metadata.name", "operator": "In", "values": KUBEVIRT_NAMESPACES});
+        policy["spec"]["ingress"] = json!([{"from": [{
+            "namespaceSelector": {"matchExpressions": [kubevirt]},
+            "podSelector": {"matchLabels": {"kubevirt.io": "virt-api"}},
+        }]}]);
+        policy["spec"]["podSelector"] = own;
         self.place(policy)
     }
+
+    /// Whether this NetworkPolicy of a copy's namespace would allow it more connections. Policies add up.
+    pub fn is_opened_by(&self, policy: &Value) -> bool {
+        let allows = |direction: &str| !policy["spec"][direction][0].is_null();
+        let selects_all = policy["spec"]["podSelector"].is_null();
+        self.is_copy()
+            && object::label(policy, RESTORED_BY) != self.uid()
+            && (allows("ingress") || allows("egress"))
+            && (selects_all || Inventory::selects(policy, VM.kind, &self.machine()))
+    }
 }
+
+/// Where KubeVirt and its distributions run virt-api, which connects to the guest for `virtctl ssh` and `scp`.
+const KUBEVIRT_NAMESPACES: [&str; 4] = [
+    "kubevirt",
+    "kubevirt-hyperconverged",
+    "openshift-cnv",
+    "harvester-system",
+];

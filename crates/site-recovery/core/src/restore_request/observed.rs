@@ -53,6 +53,8 @@ pub struct VmSeen {
     pub existing: BTreeSet<String>,
     /// The same for the point.
     pub recorded: BTreeSet<String>,
+    /// The NetworkPolicies that would end the isolation of a copy; read for the checks.
+    pub opening_policies: Vec<String>,
     /// Why a dry run of the VM or of a claim was refused.
     pub refusal: Option<Cause>,
 }
@@ -65,6 +67,7 @@ impl VmSeen {
             there,
             existing: BTreeSet::new(),
             recorded: BTreeSet::new(),
+            opening_policies: Vec::new(),
             refusal: None,
         }
     }

@@ -309,6 +309,32 @@ fn a_copy_shares_no_claim_address_or_service_with_production() {
 }
 
 #[test]
+fn a_copy_is_isolated_in_both_directions_or_refused() {
+    let mut seen = gone();
+    seen.copy_as("shop", "old");
+    let manifests = seen.manifests(&db()).unwrap();
+    let own = manifests.policy();
+    assert_eq!(own["spec"]["policyTypes"], json!(["Ingress", "Egress"]));
+    let peer = &own["spec"]["ingress"][0]["from"][0]["podSelector"];
+    assert_eq!(peer["matchLabels"], json!({"kubevirt.io": "virt-api"}));
+    let opens = |spec: Value| manifests.is_opened_by(&json!({"spec": spec}));
+    assert!(opens(json!({"podSelector": {}, "ingress": [{}]})));
+    assert!(!opens(
+        json!({"podSelector": {}, "policyTypes": ["Ingress"]})
+    ));
+    assert!(!opens(
+        json!({"podSelector": {"matchLabels": {"app": "db"}}, "ingress": [{}]})
+    ));
+    assert!(!manifests.is_opened_by(&own));
+
+    seen.db().opening_policies = vec!["same-namespace".into()];
+    assert_eq!(
+        seen.checked().reason.as_deref(),
+        Some(reasons::NOT_ISOLATED)
+    );
+}
+
+#[test]
 fn the_tpm_state_is_lost_only_with_consent() {
     let mut seen = gone();
     assert_eq!(seen.checked().vms[0].state, Some(StateRestore::Claim));

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::isolation::POLICY;
 use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM};
 use farshore_common::object::{is_deleted, labels, name};
 use farshore_common::text::is_name;
@@ -294,6 +295,12 @@ async fn add_needs(
         found
             .recorded
             .insert(ObjectRef::new(kind.kind, &namespace, name(&object)).to_string());
+    }
+    if seen.request.spec.copy.is_some() && here.has_namespace {
+        let policies = cluster.unwatched().live().json(POLICY, &namespace);
+        let all = policies.look_all("").await.known()?.unwrap_or_default();
+        let opening = all.iter().filter(|it| manifests.is_opened_by(it));
+        found.opening_policies = opening.map(|it| name(it).to_owned()).collect();
     }
     let needed = needs::of(&machine);
     for need in &needed {
