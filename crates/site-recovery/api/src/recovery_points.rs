@@ -41,8 +41,8 @@ pub struct GroupAdditionsSpec {
     /// in a third place. If the hub and the standby are both lost, the guests are paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<crate::witness::Witness>,
-    /// Restarts a VM on another node of its site, once its node has the taint node.kubernetes.io/out-of-service. Its
-    /// storage must be attachable there.
+    /// A VM restarts on another node of its site once its node has the taint node.kubernetes.io/out-of-service, if its
+    /// storage can be attached there. This turns that off, or makes a witness wait for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_failover: Option<crate::witness::NodeFailover>,
 }

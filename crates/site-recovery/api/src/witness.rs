@@ -74,6 +74,8 @@ string_enum! {
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct NodeFailover {
+    /// With false, a VM stays down until its node returns or you fail it over.
+    pub enabled: bool,
     /// For how long a witness waits for that, before a failover of the whole group is due.
     #[schemars(range(min = 0, max = 3600))]
     pub wait_seconds: i32,
@@ -81,7 +83,10 @@ pub struct NodeFailover {
 
 impl Default for NodeFailover {
     fn default() -> Self {
-        Self { wait_seconds: 300 }
+        Self {
+            enabled: true,
+            wait_seconds: 300,
+        }
     }
 }
 

@@ -308,11 +308,17 @@ impl Hub {
 
     /// Whether a node exists and is Ready. None if that cannot be read.
     pub async fn is_node_ready(&self, cluster: &ClusterClient, name: &str) -> Option<bool> {
+        let node = self.node(cluster, name).await.known().ok()?;
+        Some(node.is_some_and(|it| it.ready))
+    }
+
+    /// A node, as it was a moment ago.
+    pub async fn node(&self, cluster: &ClusterClient, name: &str) -> Seen<placement::Node> {
         let nodes = cluster.unwatched().objects::<Node>("").max_age(NODE_VALID);
         match nodes.shared().look(name).await {
-            Seen::Unknown(_) => None,
-            Seen::Absent => Some(false),
-            Seen::Present(node) => Some(placement::Node::of(&node).ready),
+            Seen::Unknown(cause) => Seen::Unknown(cause),
+            Seen::Absent => Seen::Absent,
+            Seen::Present(node) => Seen::Present(placement::Node::of(&node)),
         }
     }
 

@@ -98,6 +98,24 @@ pub async fn groups_of(
     groups_near(hub, [request]).filter_map("", has_it).await
 }
 
+/// Whether it is known that no group of this request has turned `nodeFailover` off.
+pub async fn allows_node_failover(hub: &Hub, request: &ProtectionRequest) -> bool {
+    let all = hub
+        .cached()
+        .own::<Extended<ProtectionGroup>>(&hub.namespace)
+        .shared();
+    let names = [meta::name(&request.metadata), &request.spec.vm_name];
+    let near = all
+        .wake_on(&["/spec/nodeFailover"])
+        .by(GROUP_BY_MEMBER, names);
+    let forbids = |it: Arc<Extended<ProtectionGroup>>| {
+        let settings = it.extension.spec.node_failover.as_ref();
+        (settings.is_some_and(|own| !own.enabled) && contains(&it, request)).then_some(())
+    };
+    let found = near.filter_map("", forbids).await;
+    found.is_ok_and(|all| all.is_empty())
+}
+
 /// Whether a group with a witness has this request as a member.
 pub async fn has_witness(hub: &Hub, request: &ProtectionRequest) -> Result<bool, ReconcileError> {
     let all = hub

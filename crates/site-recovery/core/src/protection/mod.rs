@@ -162,6 +162,11 @@ pub enum Step {
     AddFinalizer,
     /// Lets the request go.
     RemoveFinalizer,
+    /// Sets `replace-node` on the request.
+    RequestMove {
+        /// The annotation's value.
+        value: String,
+    },
     /// Removes a user's annotation from the request, because it was carried out or does not apply.
     Forget {
         /// The annotation.

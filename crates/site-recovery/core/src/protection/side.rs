@@ -50,6 +50,9 @@ pub struct Side {
     /// for the roles.
     #[serde(default)]
     pub node_lost: bool,
+    /// Whether that node is out of service, and the VM's group lets it restart on another; looked at on the source.
+    #[serde(default)]
+    pub may_leave_node: bool,
     /// Whether its API server responds much later than the other side's.
     #[serde(default)]
     pub slow: bool,
@@ -96,6 +99,7 @@ impl Side {
             secret: Seen::Absent,
             site: None,
             node_lost: false,
+            may_leave_node: false,
             slow: false,
             mirrored: Seen::Present(false),
             needs: BTreeMap::new(),

@@ -10,12 +10,12 @@ mod report;
 use std::time::Duration;
 
 use farshore_common::{Note, meta};
+use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::witness::{self as api, Witness, WitnessFailover, WitnessStatus};
-use farshore_site_recovery_api::{FailoverRequest, VmRef};
 use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Which};
 use farshore_site_recovery_witness::{Holder, Order, Record, State, Term};
 use jiff::{SignedDuration, Timestamp};
@@ -74,7 +74,6 @@ impl Memory {
     pub fn done(&mut self, step: &Step) {
         match step {
             Step::FailOver { term, .. } => self.requested = *term,
-            Step::Move { vm, .. } => self.lost_nodes.move_requested(vm),
             Step::Order { .. } | Step::EndSingleSite { .. } => {}
         }
     }
@@ -102,13 +101,6 @@ pub enum Step {
     FailOver { term: Term, request: Value },
     /// Removes `allow-single-site` from a ProtectionRequest.
     EndSingleSite { request: String },
-    /// Sets `replace-node` on a ProtectionRequest.
-    Move {
-        request: String,
-        vm: VmRef,
-        annotation: String,
-        note: Note,
-    },
 }
 
 /// What to write. The status comes first, and is conditional.
@@ -184,9 +176,6 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
             steps.extend(orders.into_iter().filter_map(step));
             steps.extend(fail_over(seen, &facts, &pairs, memory));
         }
-    }
-    if holder.is_none() {
-        steps.extend(memory.lost_nodes.moves(seen, &pairs));
     }
     if facts.is_calm {
         // Strict mode withdraws the permission by itself, when it has been used.
@@ -308,8 +297,6 @@ fn requeue(
     if let Some(since) = memory.calm_since.filter(|_| !facts.is_calm) {
         return Some((since + CALM).duration_since(now).unsigned_abs());
     }
-    let group = seen.group.as_ref();
-    let is_wanted = seen.settings().is_some()
-        || group.is_some_and(|it| it.extension.spec.node_failover.is_some());
+    let is_wanted = seen.settings().is_some();
     (is_wanted || decision.status.is_some() || !report::is_over(seen, facts)).then_some(LATER)
 }

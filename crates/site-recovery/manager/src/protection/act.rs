@@ -9,6 +9,7 @@ use farshore_runtime::converge;
 use farshore_runtime::frame::Objects;
 use farshore_runtime::reconcile::{During, ReconcileError};
 use farshore_runtime::secret;
+use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::meta::{finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, DRBDVolume, names};
 use farshore_site_recovery_core::kinds::VM;
@@ -86,6 +87,10 @@ impl Actor<'_> {
                 requests
                     .set_finalizer(request, finalizers::UNPROTECT, wanted)
                     .await
+            }
+            Step::RequestMove { value } => {
+                let patch = json!({"metadata": {"annotations": {REPLACE_NODE: value}}});
+                requests.patch(request, patch).await
             }
             Step::Forget { annotation } => {
                 requests

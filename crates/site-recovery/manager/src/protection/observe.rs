@@ -490,7 +490,11 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         .present()
         .and_then(|r| r.spec.node_name.as_ref());
     if let Some(node) = node.filter(|_| needs.nodes) {
-        side.node_lost = hub.is_node_ready(cluster, node).await == Some(false);
+        let found = hub.node(cluster, node).await;
+        side.node_lost = found.is_absent() || found.present().is_some_and(|it| !it.ready);
+        side.may_leave_node = cluster.name == seen.request.spec.source_cluster
+            && found.present().is_some_and(|it| it.is_off())
+            && Box::pin(reads::allows_node_failover(hub, &seen.request)).await;
     }
     // A VM that runs where its role is not has to be stopped, by its group or without one.
     let strays = side.vmi.present().is_some() && cluster.name != seen.request.spec.source_cluster;

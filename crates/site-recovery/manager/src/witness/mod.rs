@@ -9,13 +9,13 @@ use std::time::Duration;
 use farshore_common::extension::Extended;
 use farshore_common::meta;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, REPLACE_NODE};
+use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 use farshore_site_recovery_core::group::is_mirror;
-use farshore_site_recovery_core::witness::{Memory, Observed, Step, decide};
+use farshore_site_recovery_core::witness::{Memory, Step, decide};
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
@@ -59,16 +59,15 @@ pub(crate) async fn follow(hub: &Hub) {
     }
 }
 
-/// The groups that ask for a witness or a node failover, or have something left of one.
+/// The groups that ask for a witness, or have something left of one.
 async fn wanted(hub: &Hub) -> BTreeSet<String> {
     let asks = |group: Arc<Extended<ProtectionGroup>>| {
         let (spec, status) = (&group.extension.spec, &group.extension.status);
-        let asks =
-            spec.witness.is_some() || spec.node_failover.is_some() || status.witness.is_some();
+        let asks = spec.witness.is_some() || status.witness.is_some();
         (asks && !is_mirror(&group)).then(|| meta::name(&group.metadata).to_owned())
     };
     let groups = hub.objects::<Extended<ProtectionGroup>>().shared();
-    let groups = groups.wake_on(&["/spec/witness", "/spec/nodeFailover"]);
+    let groups = groups.wake_on(&["/spec/witness"]);
     let mut names = BTreeSet::from_iter(groups.filter_map("", asks).await.unwrap_or_default());
     if let Ok(Some(zone)) = hub.read_zone().await {
         for cluster in &zone.spec.clusters {
@@ -126,7 +125,7 @@ async fn round(
     }
     let (steps, hub) = (&decision.steps, &hub.with(|frame| frame.needing_only("")));
     // By index: a closure over references would keep the future from being Send.
-    let runs = stream::iter(0..steps.len()).map(|at| run(hub, &zone, &seen, &steps[at]));
+    let runs = stream::iter(0..steps.len()).map(|at| run(hub, &zone, &steps[at]));
     let mut results = runs.buffered(AT_ONCE).enumerate();
     let mut outcome = Ok(decision.requeue);
     // A site that has just been lost must not hold up the next decision.
@@ -139,12 +138,7 @@ async fn round(
     outcome
 }
 
-async fn run(
-    hub: &Hub,
-    zone: &ProtectionZone,
-    seen: &Observed,
-    step: &Step,
-) -> Result<(), ReconcileError> {
+async fn run(hub: &Hub, zone: &ProtectionZone, step: &Step) -> Result<(), ReconcileError> {
     let requests = hub.objects::<ProtectionRequest>();
     match step {
         Step::Order {
@@ -171,19 +165,6 @@ async fn run(
         Step::EndSingleSite { request } => {
             let patch = json!({"metadata": {"annotations": {ALLOW_SINGLE_SITE: null}}});
             requests.merge(request, &patch).await
-        }
-        Step::Move {
-            request,
-            annotation,
-            note,
-            ..
-        } => {
-            let patch = json!({"metadata": {"annotations": {REPLACE_NODE: annotation}}});
-            requests.merge(request, &patch).await?;
-            if let Some(group) = &seen.group {
-                hub.publish(&group.object, std::slice::from_ref(note)).await;
-            }
-            Ok(())
         }
     }
 }

@@ -66,7 +66,9 @@ pub fn is_due(seen: &Observed) -> bool {
         .sides
         .values()
         .filter_map(|side| side.resource.present());
-    requested(&seen.request).is_some() || resources.any(|it| NodeMove::of(it).is_some())
+    requested(&seen.request).is_some()
+        || seen.sides.values().any(|side| side.may_leave_node)
+        || resources.any(|it| NodeMove::of(it).is_some())
 }
 
 /// The claims that a side's node attaches.
@@ -165,6 +167,9 @@ pub(super) fn decide(
         Some(Err(Obstacle::Refuse(problem))) => refuse(decision, &problem),
         _ => {}
     }
+    if running.is_none() && requested(&ctx.seen.request).is_none() {
+        leave_dead_node(ctx, decision, health, epoch);
+    }
     // An unreachable side may hold the record, but that of the stage Starting is the primary's.
     let was_starting = conditions::get(&decision.status.conditions, MOVING_NODE)
         .is_some_and(|it| it.reason == format!("{:?}", Stage::Starting));
@@ -172,6 +177,28 @@ pub(super) fn decide(
     if running.is_none() && is_known(ctx.s) && (was_starting || is_known(ctx.t)) {
         conditions::remove(&mut decision.status.conditions, MOVING_NODE);
     }
+}
+
+/// Requests the move of a VM whose node is out of service, as Kubernetes would restart an unprotected one. It uses the
+/// annotation, so that a witness sees the move coming. A move that would be refused is not requested.
+fn leave_dead_node(ctx: &RequestContext, decision: &mut Decision, health: &Health, epoch: i64) {
+    let should_run = ctx.s.vm.present().is_some_and(|it| !vm::is_halted(it));
+    if !ctx.s.may_leave_node || !should_run {
+        return;
+    }
+    let Some(node) = health::node(ctx.s) else {
+        return;
+    };
+    let value = format!("{PRIMARY}{node}");
+    if plan::of(ctx, &value, health, epoch).is_err() {
+        return;
+    }
+    let message = format!(
+        "Node {node} is out of service. Restarting VM {} on another node of {}.",
+        ctx.vm, ctx.source
+    );
+    decision.notes.push(Note::warning("NodeFailover", message));
+    decision.steps.push(Step::RequestMove { value });
 }
 
 /// Drops a request that comes before the end of the first sync. Earlier releases kept it until then, without effect.

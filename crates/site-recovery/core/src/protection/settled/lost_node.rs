@@ -34,7 +34,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
     let problem = if cluster == ctx.source {
         conditions::remove(&mut decision.status.conditions, STANDBY_NODE_LOST);
         Problem::new("The VM has lost its node", cause).advise(format!(
-            "Bring the node back, or use an unplanned failover to {}. If the node is off and another can attach its volumes, you can also replace the node",
+            "Bring the node back, or use an unplanned failover to {}. If the node is off and another can attach its volumes, the taint node.kubernetes.io/out-of-service lets the VM move there",
             ctx.target
         ))
     } else {

@@ -301,6 +301,23 @@ fn a_primary_leaves_a_failed_node_only_if_that_is_off_and_its_volumes_can_follow
 }
 
 #[test]
+fn a_vm_leaves_a_node_that_is_out_of_service_unasked_if_another_can_take_it() {
+    let (mut world, _) = settled();
+    let dead = &mut site(&mut world, EAST).nodes[0];
+    let taint = from_value(json!({"key": OUT_OF_SERVICE, "effect": "NoExecute"})).unwrap();
+    dead.ready = false;
+    dead.taints.push(taint);
+    let value = format!("primary/{}", dead.name);
+    let step = Step::RequestMove { value };
+    let leaves = |world: &World| decide(&world.seen, world.now).steps.contains(&step);
+    assert!(!leaves(&world), "its group has turned that off");
+    world.side(EAST).may_leave_node = true;
+    assert!(leaves(&world));
+    site(&mut world, EAST).nodes.truncate(1);
+    assert!(!leaves(&world));
+}
+
+#[test]
 fn a_replica_that_may_have_writes_of_its_own_is_replaced_only_when_they_are_discarded() {
     use farshore_site_recovery_api::drbd::Role::{Primary, Secondary};
     // Its mark, the role that it has last reported, a bypass, and whether it may have such writes. It has reported none.

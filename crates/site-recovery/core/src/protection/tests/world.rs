@@ -295,6 +295,16 @@ impl World {
                 list.push(farshore_site_recovery_api::meta::finalizers::UNPROTECT.into());
             }
             Step::RemoveFinalizer => self.gone = true,
+            Step::RequestMove { value } => {
+                let notes = self
+                    .seen
+                    .request
+                    .metadata
+                    .annotations
+                    .get_or_insert_default();
+                let key = farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+                notes.insert(key.into(), value.clone());
+            }
             Step::Forget { annotation } => {
                 let notes = self.seen.request.metadata.annotations.as_mut();
                 notes.and_then(|n| n.remove(*annotation));

@@ -177,6 +177,9 @@ async fn a_primary_moves_with_its_tpm_state_although_its_standby_is_lost_meanwhi
 #[tokio::test(start_paused = true)]
 async fn a_primary_leaves_a_node_that_is_out_of_service() {
     let (lab, vms) = lab_with_vm(2).await;
+    let by_hand = json!({"spec": {"nodeFailover": {"enabled": false}}});
+    let groups = user(&lab).hub("ProtectionGroup");
+    groups.patch("shop", by_hand).await.unwrap();
     let old = node(&lab, "east").await;
     pass(5).await;
     lab.set_node("east", &old, false).await.unwrap();
@@ -186,7 +189,8 @@ async fn a_primary_leaves_a_node_that_is_out_of_service() {
         .patch(&old, json!({"spec": {"taints": [taint]}}))
         .await
         .unwrap();
-    pass(5).await;
+    pass(60).await;
+    assert_eq!(node(&lab, "east").await, old);
     replace(&lab, &format!("primary/{old}")).await;
     ended(&lab).await;
     assert_ne!(node(&lab, "east").await, old);

@@ -33,7 +33,9 @@ async fn a_vm_restarts_on_its_own_site_when_its_node_is_out_of_service() {
             true => automatic().await,
             false => lab_with_vm(2).await,
         };
-        change_group(&lab, json!({"nodeFailover": {}})).await;
+        if has_witness {
+            change_group(&lab, json!({"nodeFailover": {}})).await;
+        }
         let instance = instance_uid(&lab, "east", &vms[0]).await;
         let old = lose_node(&lab).await;
         pass(120).await;
