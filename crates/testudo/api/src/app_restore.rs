@@ -243,6 +243,9 @@ pub struct Volume {
     /// Name of the volume in that pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<String>,
+    /// Whether the backup has a hook that runs in that pod before its files are read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub backup_hook: bool,
     /// Velero's snapshot; absent when the volume was empty.
     #[serde(rename = "snapshotID")]
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -304,8 +304,6 @@ pub mod condition {
     pub const ROLE_DRIFT: &str = "RoleDrift";
     /// Names an earlier instance that protects some of the same things. No sync starts while it is there.
     pub const OVERLAP: &str = "Overlap";
-    /// Present while syncs copy volumes in use file by file, without snapshots or backup hooks.
-    pub const LIVE_COPY: &str = "LiveCopy";
 }
 
 /// Reasons of its status and conditions. That of a failed sync is copied.

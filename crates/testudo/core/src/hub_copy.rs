@@ -166,8 +166,10 @@ fn for_site(all: &[Value], cluster: &str) -> SiteCopy {
 /// An object as a new hub gets it: without credentials, and with the status that cannot be observed again.
 fn manifest(object: &Value) -> Value {
     // Other tools' annotations can repeat the spec with its credentials, as kubectl's does.
-    let is_own =
-        |key: &str| key.split_once('/').is_some_and(|(group, _)| group == GROUP) && key != EPOCH;
+    let is_own = |key: &str| {
+        let is_testudos = key.split_once('/').is_some_and(|(group, _)| group == GROUP);
+        (is_testudos && key != EPOCH) || key == farshore_common::inventory::ACCEPT
+    };
     let mut copy = portable(object, is_own, |_| false);
     let status = &object["status"];
     let mut by_reference = |inline: &[&str], reference: &str, suffix: &str| {

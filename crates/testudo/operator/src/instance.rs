@@ -18,7 +18,7 @@ use farshore_testudo_api::{DisasterDrill, DisasterPolicy};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
-use farshore_testudo_core::instance::{Action, Observed, decide, lost_points, notices};
+use farshore_testudo_core::instance::{Action, Observed, decide, lost_points};
 use farshore_testudo_core::sync::downtime::Contention;
 use farshore_testudo_core::{kinds, queue};
 use jiff::Timestamp;
@@ -85,7 +85,6 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     if let Some(orphans) = &orphans {
         orphans.hand_over(&mut later, cx.now());
     }
-    notices::set(&seen, &read.extension.spec, &mut decision.status, cx.now());
     if let Some(listing) = &listing {
         decision
             .notes

@@ -177,11 +177,15 @@ impl User {
         Ok(())
     }
 
-    /// Creates the DisasterInstance of a namespace, under its name, with further fields of the spec.
+    /// Creates the DisasterInstance of a namespace, under its name, with further fields of the spec. The lab's writers keep
+    /// no database, so their owner accepts live copies.
     pub async fn create_instance(&self, namespace: &str, more: Value) -> Result<Value> {
         let spec = json!({ "config": "east-west", "namespaces": [namespace] });
-        self.create("DisasterInstance", namespace, merged(&spec, &more))
-            .await
+        let metadata =
+            json!({ "name": namespace, "annotations": { "farshore.io/accept": "LiveCopy" } });
+        let object = json!({ "metadata": metadata, "spec": merged(&spec, &more) });
+        let created = self.hub("DisasterInstance").create(object).await;
+        created.with_context(|| format!("creating DisasterInstance {namespace}"))
     }
 
     /// Gives the instances of `east-west` that name no policy a yearly one, for a story that starts each sync itself.

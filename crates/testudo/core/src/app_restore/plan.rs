@@ -20,7 +20,7 @@ use sha2::{Digest, Sha256};
 
 use super::other_engines::OtherEngines;
 use super::skeleton::{self, WORKLOADS};
-use crate::application::excludes;
+use crate::application::{excludes, has_backup_hook};
 use crate::kinds::{self, Kind, group_resource};
 use crate::modifiers::value_at;
 use crate::selectors;
@@ -157,6 +157,22 @@ impl Plan {
     pub(super) fn volumes_through(&self, pod: &Value, there: &str) -> Vec<&Volume> {
         let is_its = |v: &&Volume| v.namespace == there && v.pod.as_deref() == Some(name(pod));
         self.volumes.iter().filter(is_its).collect()
+    }
+
+    /// [`Self::volumes`], each marked if its own pod has a hook. `backup` is the Velero Backup.
+    pub(super) fn volumes_with_hooks(&self, template: &RestoreSpec, backup: &Value) -> Vec<Volume> {
+        let mut volumes = self.volumes.clone();
+        for pod in self.contents.of(kinds::POD) {
+            if !has_backup_hook(pod, namespace(pod), &backup["spec"]["hooks"]) {
+                continue;
+            }
+            let there = mapped(template, namespace(pod));
+            for volume in &mut volumes {
+                volume.backup_hook |=
+                    volume.namespace == there && volume.pod.as_deref() == Some(name(pod));
+            }
+        }
+        volumes
     }
 
     /// What this restore takes from this backup.
@@ -393,6 +409,7 @@ fn volume(template: &RestoreSpec, contents: &Contents, claim: &Value) -> Volume 
         state,
         pod: user.map(|(pod, _)| name(pod).into()),
         volume: user.map(|(_, volume)| volume.into()),
+        backup_hook: false,
         snapshot_id: snapshot_id.map(Into::into),
         bytes: snapshot_id
             .and(status["progress"]["totalBytes"].as_i64())

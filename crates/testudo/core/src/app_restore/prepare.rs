@@ -96,7 +96,8 @@ impl Pass<'_> {
         }
         let status = &mut self.out.status;
         status.target_namespaces.clone_from(&plan.namespaces);
-        status.volumes.clone_from(&plan.volumes);
+        let backup = target.backup.as_ref().unwrap_or(&Value::Null);
+        status.volumes = plan.volumes_with_hooks(&observed.restore.spec.template, backup);
         status.replicas.clone_from(&plan.replicas);
         let mut narrowed = observed.restore.spec.clone();
         let left_out = left_out::narrow(

@@ -1,11 +1,14 @@
 //! What matters about a single pod.
 
 use farshore_common::object::{
-    Object, annotation, deletion_time, has_finished, label, name, namespace, uid,
+    Object, annotation, deletion_time, has_finished, items, label, matches, name, namespace, uid,
 };
 use farshore_common::projection::Pod;
 use farshore_testudo_api::meta::labels;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use serde::Deserialize;
+use serde_json::Value;
 
 use crate::volumes::scan_report;
 
@@ -58,6 +61,25 @@ pub struct HookedPod {
 /// One of the annotations of a pod's restore hook, such as `command`.
 pub(crate) fn restore_hook<'a>(pod: &'a dyn Object, key: &str) -> &'a str {
     annotation(pod, &format!("post.hook.restore.velero.io/{key}"))
+}
+
+/// Whether a backup with these hooks runs one in a pod before it copies that. `home` is its namespace on the source.
+pub(crate) fn has_backup_hook(pod: &dyn Object, home: &str, hooks: &Value) -> bool {
+    let has = |list: &Value, name: &str| items(list).any(|it| it == name || it == "*");
+    let selects = |hook: &Value| {
+        let selector = Option::<LabelSelector>::deserialize(&hook["labelSelector"]);
+        let included = &hook["includedNamespaces"];
+        items(&hook["pre"]).next().is_some()
+            && (items(included).next().is_none() || has(included, home))
+            && !has(&hook["excludedNamespaces"], home)
+            && selector.is_ok_and(|it| it.is_none_or(|it| matches(&it, pod)))
+    };
+    let own = [
+        "pre.hook.backup.velero.io/command",
+        "hook.backup.velero.io/command",
+    ];
+    own.iter().any(|key| !annotation(pod, key).is_empty())
+        || items(&hooks["resources"]).any(selects)
 }
 
 /// A PVC as one pod has it.

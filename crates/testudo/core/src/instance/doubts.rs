@@ -4,10 +4,13 @@ use farshore_common::doubt::{Doubt, Kind};
 use farshore_common::{Problem, meta};
 use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
 use farshore_testudo_api::policy::DisasterPolicy;
+use farshore_testudo_api::sync::SyncStatus;
 use jiff::Timestamp;
 
 use super::{Observed, SyncView};
 use crate::schedule::Schedule;
+use crate::sync::last::was_live;
+use crate::volumes::{claim_name, claim_path, have_run};
 
 /// How many scheduled runs may pass before the standby counts as outdated.
 const MISSED_RUNS: usize = 3;
@@ -15,7 +18,27 @@ const MISSED_RUNS: usize = 3;
 pub(super) fn of(seen: &Observed, now: Timestamp) -> Vec<Doubt> {
     let missed = |sync: &SyncView| missed_syncs(sync, seen.policy(sync.part).ok()?, now);
     // One consent covers both syncs, and the data matters more.
-    Vec::from_iter(missed(&seen.syncs.data).or_else(|| missed(&seen.syncs.resources)))
+    let missed = missed(&seen.syncs.data).or_else(|| missed(&seen.syncs.resources));
+    let mut doubts = live_copies(&seen.syncs.data.status);
+    doubts.extend(missed);
+    doubts
+}
+
+/// The PVCs that were read while their pod ran. A hook speaks only for the volumes of its own pod.
+fn live_copies(data: &SyncStatus) -> Vec<Doubt> {
+    let hooks = (data.last_success.as_ref()).and_then(|run| run.backup_hook_status.as_ref());
+    let live = data.volumes.iter().filter(|it| was_live(it));
+    live.filter(|it| !(it.backup_hook && have_run(hooks)))
+        .map(|volume| {
+            let fact = format!(
+                "A database in {} can be corrupt on the standby",
+                claim_name(volume)
+            );
+            let problem = Problem::new(fact, "its files are copied while its pod runs")
+                .advise("Use storage with snapshots, or give that pod a backup hook");
+            Doubt::new(Kind::LiveCopy, claim_path(volume), problem)
+        })
+        .collect()
 }
 
 /// The schedule of a disabled policy counts too. The runs that fall due during a run are skipped by design, and do not.
@@ -88,6 +111,24 @@ mod tests {
             sync.status.run = Some(run);
             assert_eq!(missed_syncs(&sync, None, minute(90)).is_some(), is_doubted);
         }
+    }
+
+    #[test]
+    fn a_live_copy_is_a_doubt_unless_its_own_hook_has_run() {
+        let volume = |pvc: &str, pod: &str, has_hook: bool| json!({"namespace": "shop", "pvc": pvc, "state": "Verified", "pod": pod, "backupHook": has_hook});
+        let mut data = synced().status;
+        data.volumes = typed([
+            volume("uploads", "web-1", true),
+            volume("tables", "db-0", false),
+            volume("cloned", "snapshot-1-cloned", false),
+            volume("idle", "sync-idle-1-idle", false),
+        ]);
+        let doubted =
+            |data: &SyncStatus| Vec::from_iter(live_copies(data).into_iter().map(|it| it.subject));
+        assert_eq!(doubted(&data), ["shop/uploads", "shop/tables"]);
+        data.last_success.as_mut().unwrap().backup_hook_status =
+            typed(json!({"hooksAttempted": 1}));
+        assert_eq!(doubted(&data), ["shop/tables"]);
     }
 
     #[test]

@@ -11,7 +11,6 @@
 mod doubts;
 mod drift;
 pub mod lost_points;
-pub mod notices;
 pub mod orphans;
 pub mod overlap;
 pub mod points;
@@ -49,7 +48,7 @@ use super::recoverable::Report;
 use super::settings::Settings;
 
 /// Conditions that stored instances may have, and that nothing else would remove.
-const RETIRED_CONDITIONS: [&str; 1] = ["UnmountedVolumesSkipped"];
+const RETIRED_CONDITIONS: [&str; 2] = ["LiveCopy", "UnmountedVolumesSkipped"];
 
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::object::{annotation, creation_time, items, matches, name, namespace, path};
+use farshore_common::object::{creation_time, name, namespace, path};
 use farshore_common::projection::Pod;
 use farshore_common::{meta, time, words};
 use farshore_testudo_api::AppBackup;
@@ -15,13 +15,11 @@ use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::extension::{HookState, RestoreHook};
 use farshore_testudo_api::operation::condition::RESTORE_HOOKS;
 use farshore_testudo_api::operation::{OperationType, reason};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::step::{Outcome, Step, fail, wait};
 use super::{Action, drill_steps};
-use crate::application::{HookedPod, restore_hook};
+use crate::application::{HookedPod, has_backup_hook, restore_hook};
 use crate::sync::last::was_live;
 use crate::volumes::{claim_name, entry, have_run};
 
@@ -258,25 +256,6 @@ impl<'a> Step<'a> {
         (!seen.hooks.is_permitted)
             .then(|| "Testudo's credential may not create pods/exec; run the hook yourself".into())
     }
-}
-
-/// Whether a backup with these hooks runs one in a pod before it copies that. `home` is its namespace on the source.
-fn has_backup_hook(pod: &Pod, home: &str, hooks: &Value) -> bool {
-    let has = |list: &Value, name: &str| items(list).any(|it| it == name || it == "*");
-    let selects = |hook: &Value| {
-        let selector = Option::<LabelSelector>::deserialize(&hook["labelSelector"]);
-        let included = &hook["includedNamespaces"];
-        items(&hook["pre"]).next().is_some()
-            && (items(included).next().is_none() || has(included, home))
-            && !has(&hook["excludedNamespaces"], home)
-            && selector.is_ok_and(|it| it.is_none_or(|it| matches(&it, pod)))
-    };
-    let own = [
-        "pre.hook.backup.velero.io/command",
-        "hook.backup.velero.io/command",
-    ];
-    own.iter().any(|key| !annotation(pod, key).is_empty())
-        || items(&hooks["resources"]).any(selects)
 }
 
 #[cfg(test)]

@@ -195,3 +195,35 @@ async fn a_folder_that_kopia_skips_is_named_with_the_pvc_of_the_application() ->
     );
     Ok(())
 }
+
+/// The smallest manifest, without the lab's consent to live copies.
+async fn smallest_instance(user: &User, reason: &str) -> Result<String> {
+    let spec = json!({"config": "east-west", "namespaces": ["shop"]});
+    user.create("DisasterInstance", "shop", spec).await?;
+    recoverable(user, reason).await
+}
+
+async fn recoverable(user: &User, reason: &str) -> Result<String> {
+    let has = |it: &Value| condition(it, "Recoverable")["reason"] == reason;
+    let instances = user.hub("DisasterInstance");
+    let instance = user.until_object(instances, "shop", &has).await?;
+    Ok(text(&condition(&instance, "Recoverable")["message"]).into())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_live_copy_without_its_own_hook_is_a_doubt_until_it_is_accepted() -> Result<()> {
+    let user = lab_with_snapshots().await?;
+    let mut app = App::shop();
+    app.manifest("Deployment", "web")["spec"]["template"]["metadata"]["annotations"] =
+        json!({"pre.hook.backup.velero.io/command": r#"["true"]"#});
+    user.deploy("east", &app).await?;
+    let message = smallest_instance(&user, "LiveCopy").await?;
+    let accepted = "LiveCopy/shop/data-db-0";
+    assert!(
+        message.contains(accepted) && !message.contains("shop/web"),
+        "{message}"
+    );
+    let consent = json!({"metadata": {"annotations": {"farshore.io/accept": accepted}}});
+    user.hub("DisasterInstance").patch("shop", consent).await?;
+    recoverable(&user, "ChecksPassed").await.map(drop)
+}

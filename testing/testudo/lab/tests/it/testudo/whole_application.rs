@@ -205,8 +205,7 @@ async fn what_a_deleted_owner_owned_leaves_the_former_primary_unless_it_has_a_vo
     ] {
         create("Secret", name, owner, Value::Null).await?;
     }
-    user.create_instance("shop", json!({"propagateDeletions": true}))
-        .await?;
+    user.create_instance("shop", json!({})).await?;
     user.in_state("DisasterInstance", "shop", "Protected")
         .await?;
     user.operate("shop", "failover", json!({})).await?;
@@ -268,7 +267,10 @@ async fn a_cluster_object_that_the_standby_lacks_is_named_until_accepted_and_blo
         |patterns: Value| json!({"metadata": {"annotations": {"farshore.io/accept": patterns}}});
     let instances = user.hub("DisasterInstance");
     instances
-        .patch("shop", accept(json!("ValidatingWebhookConfiguration/shop")))
+        .patch(
+            "shop",
+            accept(json!("LiveCopy,ValidatingWebhookConfiguration/shop")),
+        )
         .await?;
     recoverable(&user, "ChecksPassed").await?;
     instances.patch("shop", accept(Value::Null)).await?;
@@ -347,8 +349,7 @@ async fn a_sync_copies_an_unmounted_pvc_and_no_scratch_or_excluded_volume() -> R
     farshore_lab::scenario::pass(60).await;
     user.writing(false);
     user.create_instance("shop", json!({})).await?;
-    let status = user
-        .in_state("DisasterInstance", "shop", "Protected")
+    user.in_state("DisasterInstance", "shop", "Protected")
         .await?;
 
     let mut copied = user.files("east", "shop");
@@ -367,12 +368,6 @@ async fn a_sync_copies_an_unmounted_pvc_and_no_scratch_or_excluded_volume() -> R
         .list("trafficless")
         .await?;
     assert_eq!(ours, Vec::<Value>::new());
-    let instance = json!({"status": status});
-    let live = text(&condition(&instance, "LiveCopy")["message"]);
-    assert!(
-        live.starts_with("Syncs copy PVC shop/web file by file"),
-        "{live}"
-    );
 
     let tier_on_west = async |tier: &str| -> Result<Value> {
         let claims = |site| user.objects(site, "PersistentVolumeClaim", "shop");
@@ -382,20 +377,7 @@ async fn a_sync_copies_an_unmounted_pvc_and_no_scratch_or_excluded_volume() -> R
         Ok(claims("west").get("web").await?["metadata"]["labels"]["tier"].take())
     };
     assert_eq!(tier_on_west("gold").await?, "gold");
-
-    // As an instance of an earlier release.
-    let instances = user.hub("DisasterInstance");
-    let earlier = json!({"copiesUnmountedVolumesByDefault": null});
-    instances
-        .patch_status(&instances.get("shop").await?, earlier)
-        .await?;
-    assert_eq!(tier_on_west("silver").await?, "gold");
-    let is_named = |it: &Value| {
-        text(&condition(it, "UnmountedVolumesSkipped")["message"]).contains("PVC shop/export")
-    };
-    user.until_object(instances, "shop", &is_named)
-        .await
-        .map(drop)
+    Ok(())
 }
 
 fn with_hooks(mut app: App) -> App {
