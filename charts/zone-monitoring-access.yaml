@@ -1,5 +1,5 @@
-# Lets the zones' credentials create the monitoring objects of the workload chart. Apply it on each site before you set
-# workload.monitoring.enabled or workload.dashboard.enabled, and keep it for as long as one of them is set:
+# Lets the zones' credentials create the monitoring objects of the workload chart. Apply it on each site that has the
+# Prometheus Operator, or before you set workload.dashboard.enabled. Keep it for as long as the site has those objects:
 #
 #   kubectl --context east apply -f charts/zone-monitoring-access.yaml
 apiVersion: rbac.authorization.k8s.io/v1

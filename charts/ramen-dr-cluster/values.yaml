@@ -27,10 +27,11 @@ logLevel: info
 # Listen address for Prometheus metrics, over HTTP. The port must stay 9289. Empty disables metrics.
 metrics:
   address: 0.0.0.0:9289
-# For the Prometheus Operator, whose CRDs must be installed.
+# For the Prometheus Operator.
 monitoring:
   # A PodMonitor and alerts.
-  enabled: false
+  # true, false, or auto: where its CRDs exist.
+  enabled: auto
   # Added to these objects, for the selectors of your Prometheus.
   labels: {}
   # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.

@@ -35,10 +35,11 @@ hub:
 env: {}
 # Filter of the log, as in RUST_LOG. The audit trail has the target `audit`.
 logLevel: warn,audit=info
-# For the Prometheus Operator, whose CRDs must be installed.
+# For the Prometheus Operator.
 monitoring:
   # A ServiceMonitor and an alert.
-  enabled: false
+  # true, false, or auto: where its CRDs exist.
+  enabled: auto
   # Added to these objects, for the selectors of your Prometheus.
   labels: {}
   # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.

@@ -56,10 +56,11 @@ webhook:
 # Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080
-# For the Prometheus Operator, whose CRDs must be installed.
+# For the Prometheus Operator.
 monitoring:
   # A PodMonitor and alerts. The site also needs charts/zone-monitoring-access.yaml.
-  enabled: false
+  # true, false, or auto: where its CRDs exist.
+  enabled: auto
   # Added to these objects, for the selectors of your Prometheus.
   labels: {}
   # Where you keep the manual, the folder docs of the repository. Each alert's runbook_url begins with it.

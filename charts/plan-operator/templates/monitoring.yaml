@@ -1,4 +1,4 @@
-{{- if (.Values.monitoring).enabled }}
+{{- if include "plan-operator.monitoring" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

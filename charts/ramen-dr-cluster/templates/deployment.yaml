@@ -45,7 +45,7 @@ spec:
             - name: METRICS_ADDRESS
               value: {{ . | quote }}
             {{- else }}
-            {{- if (.Values.monitoring).enabled }}
+            {{- if include "ramen-dr-cluster.monitoring" . }}
             - name: METRICS_ADDRESS
               value: "0.0.0.0:9289"
             {{- end }}

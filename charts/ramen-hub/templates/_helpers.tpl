@@ -11,3 +11,15 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
+
+{{/* Not empty if the chart has its monitor and alerts. */}}
+{{- define "ramen-hub.monitoring" -}}
+{{- if eq (toJson (.Values.monitoring).enabled) `"auto"` -}}
+{{- $apis := .Capabilities.APIVersions -}}
+{{- if and (.Values.metrics).address (has "monitoring.coreos.com/v1/ServiceMonitor" $apis) (has "monitoring.coreos.com/v1/PrometheusRule" $apis) -}}
+true
+{{- end -}}
+{{- else if (.Values.monitoring).enabled -}}
+true
+{{- end -}}
+{{- end }}

@@ -1,5 +1,5 @@
 {{- /* The file's name sorts last: the zone controller stops at the first object that it cannot apply. */}}
-{{- if (.Values.monitoring).enabled }}
+{{- if include "site-recovery-workload-control-plane.monitoring" . }}
 {{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
 {{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1

@@ -1,4 +1,4 @@
-{{- if (.Values.monitoring).enabled }}
+{{- if include "testudo-operator.monitoring" . }}
 {{- /* helm upgrade --reuse-values keeps the defaults of the older chart. */}}
 {{- $docs := .Values.monitoring.runbookBaseURL | default "docs" }}
 apiVersion: monitoring.coreos.com/v1

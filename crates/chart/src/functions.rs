@@ -5,9 +5,11 @@ use std::sync::Arc;
 use gotmpl::{FuncMap, TemplateError, Value};
 
 /// Their names, and those of Go's own functions that the charts use.
-pub const OFFERED: [&str; 11] = [
+pub const OFFERED: [&str; 13] = [
+    "and",
     "default",
     "eq",
+    "has",
     "include",
     "nindent",
     "not",
@@ -23,6 +25,7 @@ pub const OFFERED: [&str; 11] = [
 pub(crate) fn functions() -> FuncMap {
     let mut map = FuncMap::new();
     map.insert("default".into(), Arc::new(default));
+    map.insert("has".into(), Arc::new(has));
     map.insert("nindent".into(), Arc::new(nindent));
     map.insert("quote".into(), Arc::new(quote));
     map.insert("required".into(), Arc::new(required));
@@ -48,6 +51,15 @@ fn default(values: &[Value]) -> gotmpl::Result<Value> {
     } else {
         fallback.clone()
     })
+}
+
+/// `has TEXT LIST`: whether the list contains the text.
+fn has(values: &[Value]) -> gotmpl::Result<Value> {
+    let [text, list] = args("has", values)?;
+    let (text, list) = (to_json(text)?, to_json(list)?);
+    Ok(Value::Bool(
+        list.as_array().is_some_and(|all| all.contains(&text)),
+    ))
 }
 
 /// `nindent N TEXT`: a line break, then every line behind N spaces.

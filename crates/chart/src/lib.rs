@@ -9,7 +9,7 @@ pub mod order;
 pub mod record;
 mod render;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use serde_json::{Value, json};
@@ -55,6 +55,19 @@ pub struct Chart {
     pub values: Value,
     /// Text of each file under `templates/`, by its path inside the chart.
     pub templates: BTreeMap<String, String>,
+    /// `.Capabilities.APIVersions`: the [`api_versions`] of the cluster that it is rendered for.
+    pub api_versions: Vec<String>,
+}
+
+/// The discovery document of the only API whose presence changes what a chart renders.
+pub const MONITORING_API: &str = "/apis/monitoring.coreos.com/v1";
+
+/// The kinds of a discovery document, as Helm names them: `group/version/Kind`.
+pub fn api_versions(discovery: &Value) -> Vec<String> {
+    let version = discovery["groupVersion"].as_str().unwrap_or_default();
+    let resources = discovery["resources"].as_array().into_iter().flatten();
+    let kinds = BTreeSet::from_iter(resources.filter_map(|it| it["kind"].as_str()));
+    Vec::from_iter(kinds.into_iter().map(|kind| format!("{version}/{kind}")))
 }
 
 /// An installation of a chart.
@@ -124,6 +137,7 @@ impl Chart {
             version: field("version"),
             app_version: field("appVersion"),
             templates,
+            api_versions: Vec::new(),
             values,
             metadata,
         })

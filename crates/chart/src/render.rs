@@ -82,6 +82,7 @@ fn context(chart: &Chart, release: &Release, values: &Value) -> Value {
     json!({
         "Values": merged(&chart.values, values),
         "Chart": { "Name": chart.name, "Version": chart.version, "AppVersion": chart.app_version },
+        "Capabilities": { "APIVersions": chart.api_versions },
         "Release": { "Name": release.name, "Namespace": release.namespace, "Revision": 1, "Service": "Helm" },
     })
 }

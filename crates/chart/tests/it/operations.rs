@@ -110,6 +110,56 @@ fn every_process_has_both_probes_and_is_restarted_only_after_five_minutes() {
     }
 }
 
+/// The monitoring objects of a chart on a cluster that serves these kinds.
+fn monitored(name: &str, kinds: &[&str], values: &Value) -> (Vec<String>, Vec<Value>) {
+    let resources = Vec::from_iter(kinds.iter().map(|kind| json!({ "kind": kind })));
+    let served = json!({ "groupVersion": "monitoring.coreos.com/v1", "resources": resources });
+    let mut chart = Chart::embedded(name).unwrap().with_registry("farshore");
+    chart.api_versions = farshore_chart::api_versions(&served);
+    let values = merged(&required(), values);
+    let mut all = chart
+        .render(&Release::new("system", "dr"), &values)
+        .unwrap();
+    all.retain(|it| it["apiVersion"] == "monitoring.coreos.com/v1");
+    (chart.api_versions, all)
+}
+
+const MONITORING_KINDS: [&str; 3] = ["PodMonitor", "PrometheusRule", "ServiceMonitor"];
+
+#[test]
+fn alerts_are_on_where_their_crds_exist_unless_they_are_turned_off() {
+    let off = json!({ "monitoring": { "enabled": false } });
+    for name in Chart::names() {
+        // The controller's chart has the managers' alerts.
+        let expected = if name == farshore_chart::MANAGER_CONTROL_PLANE {
+            0
+        } else {
+            2
+        };
+        let count = |kinds: &[&str], values: &Value| monitored(&name, kinds, values).1.len();
+        assert_eq!(count(&MONITORING_KINDS, &json!({})), expected, "{name}");
+        assert_eq!(count(&MONITORING_KINDS, &off), 0, "{name}");
+        assert_eq!(
+            count(&["PodMonitor", "ServiceMonitor"], &json!({})),
+            0,
+            "{name}"
+        );
+    }
+}
+
+#[needs(helm)]
+#[test]
+fn helm_turns_on_the_same_alerts() {
+    for name in Chart::names() {
+        let (apis, ours) = monitored(&name, &MONITORING_KINDS, &json!({}));
+        let arguments = ["template", "dr", "--api-versions", &apis.join(",")];
+        let text = helm(&arguments, &name, &required()).unwrap();
+        let mut helms: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
+        helms.retain(|it| it["apiVersion"] == "monitoring.coreos.com/v1");
+        assert_eq!(comparable(helms), comparable(ours), "{name}");
+    }
+}
+
 #[test]
 fn no_chart_has_a_default_image() {
     for name in Chart::names() {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use farshore_chart::record::Record;
-use farshore_chart::{Chart, Release, merged};
+use farshore_chart::{Chart, MONITORING_API, Release, api_versions, merged};
 use farshore_common::object::{items, label, name, namespace};
 use farshore_common::words;
 use serde_json::{Value, json};
@@ -160,7 +160,12 @@ fn helm_release(object: &Value) -> Option<String> {
 
 impl Change {
     /// `values` makes the release's values from its earlier ones.
-    pub async fn plan(target: Target, values: impl FnOnce(Value) -> Value) -> anyhow::Result<Self> {
+    pub async fn plan(
+        mut target: Target,
+        values: impl FnOnce(Value) -> Value,
+    ) -> anyhow::Result<Self> {
+        let served = rest::found(rest::get(&target.site.cluster.client, MONITORING_API).await)?;
+        target.chart.api_versions = api_versions(&served.unwrap_or_default());
         let mut installed = Installed::read(&target.site.cluster.client, target.package).await?;
         if target.adopt {
             installed.ignore_deployments_outside(&target.new.namespace);

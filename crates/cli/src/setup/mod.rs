@@ -256,15 +256,20 @@ impl Args {
         let Some(name) = &self.zone else {
             return Ok(None);
         };
-        let is_on = |part: &str| {
+        let is = |part: &str, enabled: bool| {
             changes
                 .iter()
-                .any(|it| it.values["workload"][part]["enabled"] == true)
+                .any(|it| it.values["workload"][part]["enabled"] == enabled)
+        };
+        let monitoring = if is("monitoring", true) || is("dashboard", true) {
+            Some(true)
+        } else {
+            is("monitoring", false).then_some(false)
         };
         let wanted = Wanted {
             spec,
             points: self.grants_points(),
-            monitoring: is_on("monitoring") || is_on("dashboard"),
+            monitoring,
             command: format!("install site-recovery --zone {name}{}", self.site_flags()),
         };
         let zone = Box::pin(Zone::plan(name, wanted, hub, sites)).await?;

@@ -36,8 +36,8 @@ pub struct Wanted {
     pub spec: Value,
     /// Permit recovery points, also if the zone exists.
     pub points: bool,
-    /// The sites' chart has monitoring objects.
-    pub monitoring: bool,
+    /// Whether the sites' chart has monitoring objects. None: where the Prometheus Operator's CRDs exist.
+    pub monitoring: Option<bool>,
     /// The words after `kubectl dr` that select this zone again.
     pub command: String,
 }
@@ -45,11 +45,13 @@ pub struct Wanted {
 impl Wanted {
     /// What a site gets beside `zone-access.yaml`. An upgrade alone does not permit recovery points: a group may have
     /// `spec.recoveryPoints` already, and would begin to take snapshots.
-    fn files(&self, is_new_zone: bool, permits_points: bool) -> Vec<File> {
+    fn files(&self, is_new_zone: bool, permits_points: bool, has_prometheus: bool) -> Vec<File> {
         let points = is_new_zone || permits_points || self.points;
         let files = [
             points.then_some(POINTS),
-            self.monitoring.then_some(MONITORING),
+            self.monitoring
+                .unwrap_or(has_prometheus)
+                .then_some(MONITORING),
         ];
         files.into_iter().flatten().collect()
     }
@@ -102,7 +104,9 @@ impl<'a> Zone<'a> {
             if let Some(why) = conflict(name, stored.as_ref(), &site.place.name, &uid, &claim) {
                 return Err(Exit::Refused.because(format!("nothing was changed: {why}")));
             }
-            let files = wanted.files(stored.is_none(), binding.is_some());
+            let served = rest::get(&site.cluster.client, farshore_chart::MONITORING_API).await;
+            let served = rest::found(served).map_err(|error| site.cluster.failed(error))?;
+            let files = wanted.files(stored.is_none(), binding.is_some(), served.is_some());
             known.push(Member { site, uid, files });
         }
         let clusters = Vec::from_iter(sites.iter().map(|site| {
@@ -317,10 +321,17 @@ mod tests {
             monitoring,
             command: String::new(),
         };
-        assert!(wanted(false, false).files(false, false).is_empty());
-        assert_eq!(wanted(false, false).files(false, true), [POINTS]);
-        assert_eq!(wanted(true, false).files(false, false), [POINTS]);
-        assert_eq!(wanted(false, true).files(true, false), [POINTS, MONITORING]);
+        assert!(wanted(false, None).files(false, false, false).is_empty());
+        assert_eq!(wanted(false, None).files(false, true, false), [POINTS]);
+        assert_eq!(
+            wanted(true, Some(false)).files(false, false, true),
+            [POINTS]
+        );
+        assert_eq!(wanted(false, None).files(false, false, true), [MONITORING]);
+        assert_eq!(
+            wanted(false, Some(true)).files(true, false, false),
+            [POINTS, MONITORING]
+        );
     }
 
     #[test]

@@ -33,6 +33,7 @@ const RULES_REVIEW: Kind = kind(
     "SelfSubjectRulesReview",
     "selfsubjectrulesreviews",
 );
+const MONITORING_GROUP: &str = "monitoring.coreos.com";
 const SCC: Kind = kind(
     "security.openshift.io/v1",
     "SecurityContextConstraints",
@@ -184,8 +185,9 @@ async fn ask(
         return details;
     }
     let mut has_lvms = false;
-    let apis = answer(apis(client).await).map(|(apis, served)| {
+    let apis = answer(apis(client).await).map(|(apis, served, monitoring)| {
         has_lvms = served;
+        details.monitoring_apis = monitoring;
         apis
     });
     // This permission matters only with LVMS, which has a condition of its own.
@@ -303,12 +305,30 @@ async fn review(client: &ClusterClient, kind: Kind, spec: Value) -> Result<Value
     Ok(client.json(kind, "").create_new(&review).await?["status"].take())
 }
 
-/// Also returns whether the cluster has LVMS.
-async fn apis(client: &ClusterClient) -> Result<(Apis, bool)> {
+/// The Prometheus Operator's kinds on a site. None without `zone-monitoring-access.yaml`.
+pub async fn monitoring_apis(client: &ClusterClient) -> Result<Vec<String>> {
+    let Some(served) = client.at(farshore_chart::MONITORING_API).await? else {
+        return Ok(Vec::new());
+    };
+    for resource in ["podmonitors", "prometheusrules"] {
+        let permission = Permission::new(MONITORING_GROUP, resource, "patch");
+        if !allowed(client, &permission, Some("site-recovery-workload")).await? {
+            return Ok(Vec::new());
+        }
+    }
+    Ok(farshore_chart::api_versions(&served))
+}
+
+/// Also returns whether the cluster has LVMS, and its [`monitoring_apis`].
+async fn apis(client: &ClusterClient) -> Result<(Apis, bool, Vec<String>)> {
     let groups = client.at("/apis").await?.unwrap_or_default();
     let find = |name: &str| items(&groups["groups"]).find(|group| group["name"] == name);
     let openshift = find("security.openshift.io").is_some();
     let has_lvms = find(lvms::GROUP).is_some();
+    let monitoring = match find(MONITORING_GROUP) {
+        Some(_) => monitoring_apis(client).await?,
+        None => Vec::new(),
+    };
     let with = |kubevirt: Option<String>| {
         (
             Apis {
@@ -316,6 +336,7 @@ async fn apis(client: &ClusterClient) -> Result<(Apis, bool)> {
                 openshift,
             },
             has_lvms,
+            monitoring,
         )
     };
     let Some(kubevirt) = find("kubevirt.io") else {

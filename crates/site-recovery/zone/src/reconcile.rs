@@ -315,6 +315,9 @@ impl Zones {
             .unwrap_or_else(|| wanted::NO_BUNDLE.to_owned());
         let inputs = Inputs {
             openshift,
+            api_versions: cluster
+                .map(|it| it.details.monitoring_apis.clone())
+                .unwrap_or_default(),
             asked,
             webhooks: self.state.values.has_webhooks(),
             bundle,

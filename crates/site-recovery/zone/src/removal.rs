@@ -62,8 +62,11 @@ impl Zones {
                         Site::Hub => &hub,
                         Site::Cluster(cluster) => client(cluster)?,
                     };
-                    let wanted =
-                        wanted::render(&zone, site, Inputs::everything(), &self.state.values)?;
+                    let inputs = Inputs::everything(match site {
+                        Site::Hub => Vec::new(),
+                        Site::Cluster(_) => probe::monitoring_apis(client).await?,
+                    });
+                    let wanted = wanted::render(&zone, site, inputs, &self.state.values)?;
                     manifests::uninstall(client, &wanted.manifests, &name).await?;
                     certificate::remove(client, site, &zone).await?;
                     if *site != Site::Hub && replication_tls::was_used(&zone) {

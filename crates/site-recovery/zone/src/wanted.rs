@@ -31,18 +31,21 @@ pub struct Inputs {
     /// zone's manager is there, where that is known.
     pub trusts: Option<String>,
     pub openshift: bool,
+    /// What the chart may create of the kinds that not every cluster has.
+    pub api_versions: Vec<String>,
     /// The values that follow from the zone's spec, and from this controller's permissions.
     pub asked: Value,
 }
 
 impl Inputs {
     /// With all that a stack can have, where only the names of its objects matter.
-    pub fn everything() -> Self {
+    pub fn everything(api_versions: Vec<String>) -> Self {
         Self {
             webhooks: true,
             bundle: NO_BUNDLE.into(),
             trusts: None,
             openshift: true,
+            api_versions,
             asked: json!({"anchor": {"priorityClassName": ANCHOR_PRIORITY_CLASS, "createPriorityClass": true}}),
         }
     }
@@ -94,7 +97,8 @@ pub fn render(
         }
     };
     let failed = |error: ChartError| ReconcileError::new(error.to_string());
-    let chart = Chart::embedded(chart).map_err(failed)?;
+    let mut chart = Chart::embedded(chart).map_err(failed)?;
+    chart.api_versions.clone_from(&inputs.api_versions);
     Ok(Wanted {
         manifests: chart.render(&release, &values).map_err(failed)?,
         inputs,

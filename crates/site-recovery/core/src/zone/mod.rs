@@ -247,6 +247,8 @@ pub struct Details {
     pub nodes: Vec<nodes::Node>,
     /// Namespace and name of the zone's DRBDResources.
     pub replicas: Vec<(String, String)>,
+    /// The Prometheus Operator's kinds that it serves, if the credential may create the site's alerts.
+    pub monitoring_apis: Vec<String>,
     /// Its LVMClusters, if it has LVMS.
     pub lvm_clusters: Option<farshore_common::Seen<Vec<Value>>>,
 }
