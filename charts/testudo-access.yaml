@@ -44,7 +44,7 @@ rules:
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["list", "patch"]
-  # For spec.syncFromSnapshots: snapshots and their clones. A clone's PV is patched if its class would retain it.
+  # For syncs from snapshots: snapshots and their clones. A clone's PV is patched if its class would retain it.
   # A restore of a recovery point also deletes the PVCs that were created after it.
   - apiGroups: ["snapshot.storage.k8s.io"]
     resources: ["volumesnapshots"]

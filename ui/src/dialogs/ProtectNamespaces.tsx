@@ -94,7 +94,7 @@ function ProtectNamespaces({ namespace, configs }: { namespace: string; configs:
         <Select label="Resource schedule" {...ofResources} />
       </div>
       <Alert isInline variant="warning" component="p" title={`Each sync overwrites these namespaces on ${target}`}>
-        The application keeps running on {source}. A database needs backup hooks in the instance's spec.
+        The application keeps running on {source}. A database needs storage with snapshots, or backup hooks.
       </Alert>
     </Dialog>
   );

@@ -66,7 +66,7 @@ pub struct Protect {
     /// DisasterPolicy that schedules the resource sync [default: the config's, or every 15 minutes]
     #[arg(long, value_name = "NAME", help_heading = NAMESPACES)]
     resource_sync_policy: Option<String>,
-    /// Copy each volume from a CSI snapshot, from which a database can recover
+    /// Require CSI snapshots, and never copy live files [default: snapshots where the volumes have them]
     #[arg(long, help_heading = NAMESPACES)]
     snapshots: bool,
     /// Labels of the PVCs to protect, such as app=shop [default: all PVCs of the namespace]

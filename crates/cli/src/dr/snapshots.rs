@@ -19,6 +19,9 @@ use crate::pgctl::session::Hub;
 pub enum Snapshots {
     /// The namespace has no PVC with data.
     NotNeeded,
+    /// The operator takes them unasked.
+    Default,
+    /// They work, but would leave out a restore hook.
     Possible,
     /// With the operator's own reason.
     Refused(String),
@@ -67,6 +70,9 @@ fn decide(lists: &[Vec<Value>], cluster: &str, namespace: &str) -> Result<Snapsh
     if source.protected(&instance).is_empty() {
         return Ok(Snapshots::NotNeeded);
     }
+    if source.suits_snapshots(&instance) {
+        return Ok(Snapshots::Default);
+    }
     let refusal = source.refusal(&instance, cluster);
     Ok(refusal.map_or(Snapshots::Possible, Snapshots::Refused))
 }
@@ -75,30 +81,22 @@ impl Snapshots {
     /// Adds how the volumes will be copied. `is_chosen` is the flag `--snapshots`.
     pub fn add_to(self, proposal: &mut Proposal, is_chosen: bool) {
         const LIVE: &str = "Files are copied one by one while they change, so the replica of a database can be corrupt.";
-        if is_chosen {
+        const DOUBT: &str = "Recoverable stays Unknown until each PVC's pod has a backup hook, or you accept that: docs/testudo/databases.md";
+        if is_chosen || self == Self::Default {
             let step = "Copy each volume from a snapshot, which needs room for a clone of it.";
             proposal.steps.push(step.into());
         }
         let warning = match (self, is_chosen) {
-            (Self::NotNeeded, _) | (Self::Possible, true) => return,
+            (Self::NotNeeded | Self::Default, _) | (Self::Possible, true) => return,
             (Self::Refused(why), true) => return proposal.blockers.push(why),
             (Self::Unknown(why), true) => {
                 format!(
                     "Make sure that the volumes support snapshots, which was not checked: {why}."
                 )
             }
-            (Self::Possible, false) => {
-                format!(
-                    "{LIVE} These volumes support snapshots. To copy from those, add --snapshots."
-                )
-            }
-            (Self::Refused(_), false) => {
-                format!(
-                    "{LIVE} Snapshots are not possible here, so a database needs backup hooks: docs/testudo/databases.md"
-                )
-            }
-            (Self::Unknown(_), false) => {
-                format!("{LIVE} If the volumes support snapshots, add --snapshots.")
+            (Self::Possible | Self::Refused(_), false) => format!("{LIVE} {DOUBT}"),
+            (Self::Unknown(why), false) => {
+                format!("Volumes without snapshots are copied live, which was not checked: {why}.")
             }
         };
         proposal.warnings.push(warning);
@@ -128,18 +126,18 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_are_proposed_where_the_driver_has_a_class() {
+    fn snapshots_are_the_default_where_the_driver_has_a_class() {
         let class = [json!({"metadata": {"name": "s"}, "driver": "d", "deletionPolicy": "Delete"})];
-        assert!(
-            proposed(&class, false).warnings[0].ends_with("To copy from those, add --snapshots.")
-        );
-        let chosen = proposed(&class, true);
-        assert!(chosen.warnings.is_empty() && chosen.blockers.is_empty());
+        for is_chosen in [false, true] {
+            let proposal = proposed(&class, is_chosen);
+            assert!(proposal.steps[0].contains("from a snapshot"));
+            assert!(proposal.warnings.is_empty() && proposal.blockers.is_empty());
+        }
     }
 
     #[test]
     fn without_a_class_a_live_copy_is_a_warning_and_snapshots_are_refused() {
-        assert!(proposed(&[], false).warnings[0].contains("needs backup hooks"));
+        assert!(proposed(&[], false).warnings[0].contains("has a backup hook"));
         assert!(proposed(&[], true).blockers[0].contains("has no VolumeSnapshotClass"));
     }
 }

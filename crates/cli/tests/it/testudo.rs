@@ -71,7 +71,7 @@ fn the_commands_of_the_testudo_pages_and_for_troubleshooting_work_as_they_stand(
     pages.follow("wait do/shop-sync", &[]);
     pages.follow(".status.volumes", &["uploads Verified"]);
     // West becomes the source below, and its NFS volume has no snapshots.
-    terminal.does(&turn_on.replace("true", "false"));
+    terminal.does(&turn_on.replace("true", "null"));
 
     pages.confirm("test di/shop --wait", &[]);
     pages.follow("-n shop-drill get", &["2/2"]);

@@ -53,10 +53,11 @@ pub struct InstanceSpecExtension {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub hold_kinds: Vec<HoldEntry>,
-    /// Copies each PVC from a CSI snapshot, so that it is crash-consistent without hooks. PVCs that no pod mounts are
-    /// copied too. Their drivers need a VolumeSnapshotClass with deletionPolicy Delete.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub sync_from_snapshots: bool,
+    /// Whether each PVC is copied from a CSI snapshot, so that it is crash-consistent without hooks. By default a sync does
+    /// that if every PVC's driver has a VolumeSnapshotClass with deletionPolicy Delete, and no pod has a hook. With true, it
+    /// fails otherwise. With false, it always copies live files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sync_from_snapshots: Option<bool>,
     /// Keeps the backups of successful syncs as recovery points, which you can drill and restore. Velero does not expire
     /// them. Removing this field discards the points.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -165,6 +166,9 @@ pub struct SyncStatusExtension {
     /// How often the run in progress has begun its backup again, because a pod started or ended on one of those PVCs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_retries: Option<i32>,
+    /// Whether the run in progress copies from snapshots.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_snapshots: bool,
     /// The PVCs that the last sync before a failover did not copy, as `namespace/name`. The former primary has their data,
     /// so a sync copies each only once a pod of the application mounts it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -175,7 +175,7 @@ pub struct Observed {
     pub failover: unchanged::Failover,
     /// The instance's recovery points.
     pub points: points::Points,
-    /// Whether it is a DataSync whose instance has `spec.syncFromSnapshots`. Read only with a run, or when one is due.
+    /// Whether the run in progress, or the one that is due, copies from snapshots.
     pub from_snapshots: bool,
     /// The source, or why a request to it failed. Read only if [`Decision::asks_for_source`].
     pub source: Option<Result<snapshots::Source, farshore_common::Cause>>,
@@ -287,6 +287,7 @@ pub fn decide(observed: &Observed) -> Decision {
                 .idle_claims
                 .clone_from(&observed.extension.idle_claims);
             later.backup_retries = observed.extension.backup_retries;
+            later.from_snapshots = observed.extension.from_snapshots;
             pass.advance(run)
         }
         (None, Some(cause)) => pass.start(cause),

@@ -300,6 +300,7 @@ impl Pass<'_> {
         let (why, message) = failure.unwrap_or_default();
         self.out.extension.idle_claims.clear();
         self.out.extension.backup_retries = None;
+        self.out.extension.from_snapshots = false;
         let in_backup = [reason::BACKUP_FAILED, reason::VOLUMES_NOT_BACKED_UP].contains(&why);
         self.set(condition::SYNC_FAILED, failure.is_some(), why, message);
         self.set(condition::BACKUP_FAILED, in_backup, why, message);

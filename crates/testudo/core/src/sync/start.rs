@@ -223,6 +223,7 @@ impl<'a> Pass<'a> {
     }
 
     fn begin(&mut self, run: Run) {
+        self.out.extension.from_snapshots = self.observed.takes_snapshots(&run);
         let status = &mut self.out.status;
         (status.state, status.reason, status.next_retry_time) =
             (Some(SyncState::InProgress), None, None);

@@ -608,6 +608,20 @@ fn snapshots_have_time_by_their_size_unless_they_fail_or_the_timeout_was_chosen(
     }
 }
 
+#[test]
+fn snapshots_are_not_preferred_after_they_have_failed_a_run() {
+    let mut env = SyncEnv::new();
+    (env.0.copies_unmounted, env.0.from_snapshots) = (true, true);
+    assert!(env.0.prefers_snapshots());
+    assert!(decide(&env.0).extension.from_snapshots);
+    env.look();
+    let refused = farshore_common::Cause::new(farshore_common::CauseKind::Forbidden, "a quota");
+    env.0.source = Some(Err(refused));
+    env.look();
+    assert_eq!(env.status().reason.as_deref(), Some("SnapshotFailed"));
+    assert!(!env.0.prefers_snapshots());
+}
+
 /// A run that has mounted the idle PVC `exports` on node `a`, and whose backup is in this state.
 fn with_idle_claim(state: &str) -> SyncEnv {
     let mut env = SyncEnv::new();

@@ -22,6 +22,7 @@ use farshore_testudo_core::sync::unchanged::Failover;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
 
+use super::snapshots;
 use crate::{Context, Result};
 
 pub(super) async fn observe(
@@ -38,6 +39,7 @@ pub(super) async fn observe(
         (found.as_ref()).is_some_and(|it| it.extension.spec.copies_unmounted_volumes());
     let runs_restore_hooks =
         (found.as_ref()).is_some_and(|it| it.extension.spec.run_restore_hooks != Some(false));
+    let chosen = (found.as_ref()).and_then(|it| it.extension.spec.sync_from_snapshots);
     let (instance, lost) = found
         .map(|it| (it.object, it.extension.status.lost_recovery_points))
         .unzip();
@@ -90,13 +92,8 @@ pub(super) async fn observe(
             .await?;
         observed.config = config.map(|config| config.spec);
     }
-    if observed.sync.part == Part::Data {
-        let settings = cx
-            .hub::<Extended<DisasterInstance>>()
-            .get(&observed.sync.instance)
-            .await?;
-        observed.from_snapshots = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots);
-    }
+    let is_data = observed.sync.part == Part::Data;
+    observed.from_snapshots = is_data && chosen.unwrap_or(observed.extension.from_snapshots);
     if let Some(run) = &observed.sync.status.run {
         let restores = cx.hub::<Extended<AppRestore>>();
         if let Some(restore) = restores.get(&observed.sync.app_restore(run)).await? {
@@ -123,6 +120,13 @@ pub(super) async fn observe(
                 })
             }
         });
+    }
+    if is_data
+        && chosen.is_none()
+        && matches!(observed.inventory, Some(Ok(_)))
+        && observed.prefers_snapshots()
+    {
+        observed.from_snapshots = Box::pin(snapshots::suit_source(cx, &observed)).await;
     }
     Ok(observed)
 }

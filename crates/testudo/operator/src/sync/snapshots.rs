@@ -48,6 +48,22 @@ pub(super) async fn take(cx: &Context, seen: &mut Observed) -> Result<Decision> 
     Ok(decision)
 }
 
+/// Whether the source suits a sync from snapshots. If that cannot be read, the run copies live files, which is then a doubt.
+pub(super) async fn suit_source(cx: &Context, seen: &Observed) -> bool {
+    let (Some(instance), Some((cluster, _))) = (&seen.instance, seen.direction()) else {
+        return false;
+    };
+    let cx = &cx.unwatched();
+    let remote = cx.cluster(cluster).await;
+    // A cluster without any class is spared the other lists.
+    let classes = remote.json(SNAPSHOT_CLASS, "").list_if_served("").await;
+    if !classes.is_ok_and(|all| !all.is_empty()) {
+        return false;
+    }
+    let source = read(cx, &remote, instance).await;
+    source.is_ok_and(|it| it.suits_snapshots(instance))
+}
+
 async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance) -> Result<Source> {
     let contents = application::contents(cx, &remote.name, &instance.spec.namespaces).await?;
     let own = labelled(SNAPSHOT_OF, &instance.name_any());
@@ -125,7 +141,7 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
     }
     let (remote, own) = (cx.cluster(cluster).await, labelled(SNAPSHOT_OF, instance));
     let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
-    let had_clones = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots);
+    let had_clones = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots == Some(true));
     let mut left = Vec::new();
     // In all namespaces: those of the instance may have changed.
     for kind in clean_up::KINDS {

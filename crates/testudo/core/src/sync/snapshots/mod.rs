@@ -16,13 +16,13 @@ use farshore_common::progress::{Progress, last_clone_progress};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, quantity, words};
-use farshore_testudo_api::snapshots::SNAPSHOT_FAILED;
+use farshore_testudo_api::snapshots::{SNAPSHOT_FAILED, SNAPSHOTS_NOT_SUPPORTED};
 use farshore_testudo_api::sync::Run;
 use jiff::Timestamp;
 pub use selection::Source;
 
 use self::objects::{Manifests, prefix};
-use super::{Pass, source_pod};
+use super::{Observed, Pass, source_pod};
 use crate::app_restore::clones;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::readiness::Fault;
@@ -40,6 +40,22 @@ pub fn with_permissions(cause: Cause, cluster: &str, velero_namespace: &str) -> 
         .advise("Check the namespace's quotas and admission policies, or update the credential's permissions")
         .run(grant("testudo-access.yaml", cluster, velero_namespace));
     Cause::new(CauseKind::Forbidden, problem)
+}
+
+impl Observed {
+    /// Whether the run that is due takes snapshots unasked, if its [`Source::suits_snapshots`]. While the history has a run
+    /// that they have failed, live files are better than no sync. Snapshots would also copy the PVCs that no pod mounts.
+    pub fn prefers_snapshots(&self) -> bool {
+        let has_failed = |run: &Run| {
+            matches!(
+                run.reason.as_deref(),
+                Some(SNAPSHOT_FAILED | SNAPSHOTS_NOT_SUPPORTED)
+            )
+        };
+        self.copies_unmounted
+            && !self.is_last_sync(&self.sync.trigger.manual)
+            && !self.sync.status.history.iter().any(has_failed)
+    }
 }
 
 impl Pass<'_> {

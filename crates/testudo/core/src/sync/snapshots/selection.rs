@@ -72,6 +72,18 @@ impl Source {
         Some(self.select(instance, cluster, &[]).err()?.cause.to_string())
     }
 
+    /// Whether a sync from snapshots would work, and leave out no hook. Velero runs restore hooks from annotations only in the
+    /// pod that carried the files.
+    pub fn suits_snapshots(&self, instance: &DisasterInstance) -> bool {
+        let has_restore_hook = |pod: &Value| {
+            let annotations = pod["metadata"]["annotations"].as_object();
+            let mut keys = annotations.into_iter().flat_map(|all| all.keys());
+            keys.any(|key| key.starts_with("init.hook.restore.velero.io/"))
+        };
+        self.select(instance, "", &[])
+            .is_ok_and(|it| !it.copied.is_empty() && !it.originals.iter().any(has_restore_hook))
+    }
+
     /// Refuses before any snapshot is taken.
     pub(super) fn select(
         &self,
@@ -128,7 +140,7 @@ impl Source {
                 format!("Cluster {cluster} cannot sync these PVCs from snapshots"),
                 words::list(&refused),
             )
-            .advise("Fix the cause, exclude the PVC, or turn spec.syncFromSnapshots off")
+            .advise("Fix the cause, exclude the PVC, or remove spec.syncFromSnapshots")
             .run(format!(
                 "kubectl --context {} get storageclass,volumesnapshotclass",
                 shell(cluster)
@@ -198,7 +210,7 @@ fn check_hooks(instance: &DisasterInstance, pods: &[Value]) -> Result<(), Fault>
         return Ok(());
     }
     let why = format!(
-        "Velero would apply these after the snapshots are taken: {}. Remove them, or turn spec.syncFromSnapshots off.",
+        "Velero would apply these after the snapshots are taken: {}. Remove them, or remove spec.syncFromSnapshots.",
         words::list(&found)
     );
     Err(Fault::new(SNAPSHOTS_NOT_SUPPORTED, why))

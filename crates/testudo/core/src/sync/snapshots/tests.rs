@@ -181,3 +181,20 @@ fn a_pvc_that_a_failover_left_behind_gets_a_snapshot_only_while_a_pod_mounts_it(
     source.pods.clear();
     assert_eq!(copied(&source), 1);
 }
+
+#[test]
+fn snapshots_are_the_default_only_where_they_work_and_leave_out_no_hook() {
+    assert!(source(json!({})).suits_snapshots(&instance()));
+    for key in [
+        "pre.hook.backup.velero.io/command",
+        "init.hook.restore.velero.io/command",
+    ] {
+        assert!(
+            !source(json!({key: "dump"})).suits_snapshots(&instance()),
+            "{key}"
+        );
+    }
+    let mut without_class = source(json!({}));
+    without_class.snapshot_classes.clear();
+    assert!(!without_class.suits_snapshots(&instance()));
+}

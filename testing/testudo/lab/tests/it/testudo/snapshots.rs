@@ -227,3 +227,18 @@ async fn a_live_copy_without_its_own_hook_is_a_doubt_until_it_is_accepted() -> R
     user.hub("DisasterInstance").patch("shop", consent).await?;
     recoverable(&user, "ChecksPassed").await.map(drop)
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_smallest_instance_syncs_from_snapshots_and_has_no_doubt() -> Result<()> {
+    let user = lab_with_snapshots().await?;
+    user.deploy("east", &App::shop()).await?;
+    smallest_instance(&user, "ChecksPassed").await?;
+    let status = user.status("DataSync", SYNC).await?;
+    let is_cloned = |volume: &Value| text(&volume["pod"]).starts_with("snapshot-");
+    assert_eq!(
+        items(&status["volumes"]).filter(|it| is_cloned(it)).count(),
+        2,
+        "{status}"
+    );
+    nothing_is_left(&user, 2).await
+}
