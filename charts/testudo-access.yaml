@@ -288,6 +288,11 @@ rules:
     resources: ["secrets"]
     resourceNames: ["disaster-s3-credentials"]
     verbs: ["get", "patch"]
+  # Before a first backup: whether the repository password is the public one, and the same on both sites.
+  - apiGroups: [""]
+    resources: ["secrets"]
+    resourceNames: ["velero-repo-credentials"]
+    verbs: ["get"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -16,7 +16,7 @@ const PASSWORD_KEY: &str = "repository-password";
 pub fn default_password(namespace: &str) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": PASSWORD_SECRET, "namespace": namespace},
-        "stringData": {PASSWORD_KEY: "the same in every installation"},
+        "stringData": {PASSWORD_KEY: "static-passw0rd"},
     })
 }
 

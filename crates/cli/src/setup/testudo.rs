@@ -13,7 +13,8 @@ pub fn next_commands(release: &Change, sites: [&Grant<'_>; 2]) -> String {
     let registry = &release.values["image"]["registry"];
     let mut script = String::from(
         "# To finish Testudo's setup, run the commands below. First set S3_ENDPOINT,\n\
-         # S3_REGION, S3_BUCKET, S3_ACCESS_KEY and S3_SECRET_KEY.\n",
+         # S3_REGION, S3_BUCKET, S3_ACCESS_KEY and S3_SECRET_KEY.\n\
+         # An http:// endpoint exposes Secrets to the network, and needs S3_PLAIN_HTTP=true.\n",
     );
     script += &password(sites);
     let mut clusters = String::new();
@@ -69,6 +70,7 @@ metadata: {{name: default}}
 spec:
   storageType: S3
   endpoint: "${{S3_ENDPOINT:?}}"
+  allowPlainHTTP: ${{S3_PLAIN_HTTP:-false}}
   region: "${{S3_REGION:?}}"
   bucket: "${{S3_BUCKET:?}}"
   credentialSecretRef: {{name: s3-keys}}

@@ -42,7 +42,7 @@ fn the_granted_access_protects_a_namespace(terminal: &Terminal, printed: &str) {
     let script = &printed[printed.find("# To finish").unwrap()..printed.find(last).unwrap()];
     terminal.does(&format!(
         r#"lab() {{ sed -n "s/^ *$1: //p" .farshore/testudo.yaml; }}
-S3_ENDPOINT=$(lab endpoint) S3_REGION=$(lab region) S3_BUCKET=$(lab bucket) S3_ACCESS_KEY=$(lab accessKey) S3_SECRET_KEY=$(lab secretKey)
+S3_PLAIN_HTTP=true S3_ENDPOINT=$(lab endpoint) S3_REGION=$(lab region) S3_BUCKET=$(lab bucket) S3_ACCESS_KEY=$(lab accessKey) S3_SECRET_KEY=$(lab secretKey)
 {script}{last}
 sed 's/: shop/: store/' examples/testudo/2-shop.yaml | kubectl --context east apply -f -
 kubectl --context east -n store wait sts/db --for=jsonpath='{{.status.readyReplicas}}'=2 --timeout=2m

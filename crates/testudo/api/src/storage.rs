@@ -64,6 +64,18 @@ pub struct StorageRepositorySpec {
     /// Checksum that Velero sends with uploads. Set it to "" if the store rejects Velero's default, CRC32.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum_algorithm: Option<String>,
+    /// Lets an instance begin its backups although an endpoint is http://. The network can then read the application's
+    /// Secrets, and change what the standby restores.
+    #[serde(
+        rename = "allowPlainHTTP",
+        default,
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub allow_plain_http: bool,
+    /// Lets an instance begin its backups although Velero has its publicly known repository password, or that cannot be
+    /// checked. Whoever can read the bucket can then read the volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_public_password: bool,
     /// Size above which the condition QuotaExceeded is set. The quota is not enforced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<i64>,

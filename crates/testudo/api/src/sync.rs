@@ -74,6 +74,10 @@ pub mod reason {
     pub const DEPENDENCY_FAILED: &str = "DependencyFailed";
     pub const SOURCE_NOT_READY: &str = "SourceVeleroRuntimeNotReady";
     pub const TARGET_NOT_READY: &str = "TargetVeleroRuntimeNotReady";
+    /// A first backup would cross the network unencrypted.
+    pub const PLAIN_HTTP: &str = "PlainHTTP";
+    /// A first backup would be under a password that is public, unchecked, or not the standby's.
+    pub const REPOSITORY_PASSWORD: &str = "RepositoryPassword";
     pub const NO_PVC_FOUND: &str = "NoPVCFound";
     /// The backup lacks the data of a PVC that the application uses.
     pub const VOLUMES_NOT_BACKED_UP: &str = "VolumesNotBackedUp";

@@ -19,6 +19,11 @@ pub fn version(text: &str) -> Option<[u32; 3]> {
     Some([number()?, number()?, number()?])
 }
 
+/// The URL at which a cluster's Velero reaches the store.
+pub(crate) fn endpoint<'a>(repository: &'a StorageRepository, on: &'a Cluster) -> &'a str {
+    own_endpoint(on).unwrap_or(&repository.spec.endpoint)
+}
+
 fn own_endpoint(cluster: &Cluster) -> Option<&str> {
     let endpoint = cluster
         .spec
@@ -67,7 +72,7 @@ pub fn manifest(
         on.metadata.name.as_deref() != Some(source) && installed >= Some(READ_ONLY_SINCE);
     let path_style = spec.addressing_style != Some(AddressingStyle::VirtualHostedStyle);
     let location = Location {
-        endpoint: own_endpoint(on).unwrap_or(&spec.endpoint),
+        endpoint: endpoint(repository, on),
         region: &spec.region,
         bucket: &spec.bucket,
         prefix: source,

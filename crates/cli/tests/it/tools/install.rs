@@ -122,7 +122,7 @@ fn testudos_chart_is_installed_upgraded_and_uninstalled_as_documented() {
         value.trim().to_owned()
     };
     let variables = format!(
-        "{}export HUB=hub S3_ENDPOINT={} S3_ACCESS_KEY={} S3_SECRET_KEY={}\n",
+        "{}export HUB=hub S3_PLAIN_HTTP=true S3_ENDPOINT={} S3_ACCESS_KEY={} S3_SECRET_KEY={}\n",
         pages.take("export HUB"),
         of_the_lab("endpoint"),
         of_the_lab("accessKey"),

@@ -5,6 +5,7 @@
 
 mod advance;
 pub mod downtime;
+pub mod first_backup;
 pub mod follow;
 pub mod last;
 pub mod live;
@@ -205,6 +206,12 @@ impl Observed {
     /// Whether a run backs up clones. A last sync needs none: nothing writes, and they would add to the downtime.
     fn takes_snapshots(&self, run: &Run) -> bool {
         self.from_snapshots && !run.is_of_point() && !self.is_last_sync(&run.manual)
+    }
+
+    /// Whether this sync has never requested a backup. A rebuilt hub has its last run, but not its AppBackup.
+    pub fn has_no_backup(&self) -> bool {
+        let last = self.sync.status.last_success.as_ref();
+        self.backup.is_none() && last.is_none_or(|run| run.backup_name.is_none())
     }
 
     /// Whether a failover has taken the standby.

@@ -18,6 +18,7 @@ use farshore_testudo_api::sync::{Cause, Run, SyncState, condition, reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
+use super::first_backup::Destination;
 use super::{Pass, last, templates};
 use crate::app_restore::skeleton;
 use crate::location;
@@ -45,6 +46,8 @@ pub struct Inventory {
     pub classes: Vec<String>,
     /// The version of Velero on the source.
     pub velero_version: Option<String>,
+    /// Read only while the sync [has no backup](super::Observed::has_no_backup).
+    pub destination: Option<Destination>,
 }
 
 impl Inventory {
@@ -272,6 +275,9 @@ impl<'a> Pass<'a> {
             Part::Data => ClassKind::Storage,
             Part::Resources => ClassKind::Ingress,
         };
+        if let Some(destination) = &inventory.destination {
+            destination.check()?;
+        }
         if let Some(policy) = &instance.spec.restore_policy {
             let used = inventory.used_classes(instance);
             Direction::in_config(config, &run.source_cluster)

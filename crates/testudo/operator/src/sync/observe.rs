@@ -17,13 +17,15 @@ use farshore_testudo_api::{
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
 use farshore_testudo_core::readiness::Fault;
+use farshore_testudo_core::sync::first_backup::{Destination, PASSWORD_SECRET, Password};
 use farshore_testudo_core::sync::points::{Points, next_point};
 use farshore_testudo_core::sync::unchanged::Failover;
 use farshore_testudo_core::sync::{AnySync, Inventory, Observed};
 use farshore_testudo_core::{kinds, queue};
+use serde_json::Value;
 
 use super::snapshots;
-use crate::{Context, Result};
+use crate::{Context, Result, Velero};
 
 pub(super) async fn observe(
     cx: &Context,
@@ -112,7 +114,13 @@ pub(super) async fn observe(
         observed.inventory = Some(match not_ready(cx, config.repository(), direction).await? {
             Some(fault) => Err(fault),
             None => {
-                let inventory = inventory(cx, &observed.sync, instance, direction).await;
+                let mut inventory = inventory(cx, &observed.sync, instance, direction).await;
+                if let Ok(inventory) = &mut inventory
+                    && observed.has_no_backup()
+                {
+                    let read = destination(cx, observed.sync.part, config.repository(), direction);
+                    inventory.destination = Some(Box::pin(read).await?);
+                }
                 inventory.map_err(|why| {
                     let problem = Problem::new("Cannot read the clusters", why)
                         .run("kubectl get clusters.testudo.softcdata.com");
@@ -178,6 +186,36 @@ async fn not_ready(
         }
     }
     Ok(None)
+}
+
+async fn destination(
+    cx: &Context,
+    part: Part,
+    repository: &str,
+    (source, target): (&str, &str),
+) -> Result<Destination> {
+    let mut passwords = None;
+    if part == Part::Data {
+        passwords = Some([password(cx, source).await, password(cx, target).await]);
+    }
+    let clusters = cx.hub::<Cluster>();
+    Ok(Destination {
+        repository: cx.hub::<StorageRepository>().require(repository).await?,
+        clusters: [
+            clusters.require(source).await?,
+            clusters.require(target).await?,
+        ],
+        passwords,
+    })
+}
+
+async fn password(cx: &Context, cluster: &str) -> Password {
+    let remote = cx.unwatched().cluster(cluster).await;
+    let secrets = remote.velero::<Value>(kinds::SECRET);
+    match secrets.get(PASSWORD_SECRET).await {
+        Ok(secret) => Password::of(secret.as_ref()),
+        Err(error) => Password::Unread(error.0, remote.namespace.clone()),
+    }
 }
 
 async fn inventory(

@@ -13,7 +13,7 @@ fn variables() -> String {
     let [access, secret] = STORE_KEYS;
     format!(
         "export HUB=east NAMESPACE=shop REGISTRY={REGISTRY} VELERO_PASSWORD=bed-password
-        export S3_ENDPOINT=http://{STORE} S3_REGION=us-east-1 S3_BUCKET=testudo S3_ACCESS_KEY={access} S3_SECRET_KEY={secret}"
+        export S3_ENDPOINT=http://{STORE} S3_PLAIN_HTTP=true S3_REGION=us-east-1 S3_BUCKET=testudo S3_ACCESS_KEY={access} S3_SECRET_KEY={secret}"
     )
 }
 

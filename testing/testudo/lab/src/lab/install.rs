@@ -54,8 +54,16 @@ impl Testudo {
             let apps = sim.apps.clone().context("the lab runs no applications")?;
             quotas::start(sim);
             lab.apply_all(name, POD_SECURITY).await?;
+            // A recording has the password of its repositories.
+            if !lab.is_resumed() {
+                let password = json!({ "repository-password": "the lab's own" });
+                let own = [
+                    namespace(home),
+                    secret(home, "velero-repo-credentials", password),
+                ];
+                lab.apply_each(name, &own).await?;
+            }
             if options.without_velero {
-                lab.apply(name, &namespace(home)).await?;
                 run_crd_jobs(sim.clone(), home);
             } else {
                 // Velero's installation leaves these as they are.
@@ -180,7 +188,7 @@ fn repository(endpoint: &str, secret_key: &str) -> Vec<Value> {
         "metadata": { "name": "lab", "namespace": NAMESPACE },
         "spec": {
             "storageType": "s3", "endpoint": endpoint, "region": "us-east-1", "bucket": BUCKET,
-            "credentialSecretRef": { "name": "lab-s3" },
+            "credentialSecretRef": { "name": "lab-s3" }, "allowPlainHTTP": true,
         },
     });
     vec![

@@ -169,3 +169,48 @@ async fn the_smallest_instance_syncs_every_15_minutes_and_a_disabled_policy_is_a
         .await
         .map(drop)
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_first_backup_needs_consent_for_plain_http_and_the_public_password() -> Result<()> {
+    let user = lab().await?;
+    let allow = async |http: bool, password: bool| {
+        let spec = json!({"allowPlainHTTP": http, "allowPublicPassword": password});
+        user.change("StorageRepository", "lab", spec).await
+    };
+    allow(false, false).await?;
+    for site in ["east", "west"] {
+        let public = json!({"stringData": {"repository-password": "static-passw0rd"}});
+        let secrets = user.objects(site, "Secret", "velero");
+        secrets.patch("velero-repo-credentials", public).await?;
+    }
+    user.deploy("east", &small_shop()).await?;
+    user.create_instance("shop", json!({})).await?;
+    for (kind, name) in [("DataSync", "dr-ds-shop"), ("ResourceSync", "dr-rs-shop")] {
+        user.until(kind, name, |it| it["reason"] == "PlainHTTP")
+            .await?;
+    }
+    assert!(
+        user.objects("east", "Backup", "velero")
+            .list("")
+            .await?
+            .is_empty()
+    );
+
+    allow(true, false).await?;
+    user.until("DataSync", "dr-ds-shop", |it| {
+        it["reason"] == "RepositoryPassword"
+    })
+    .await?;
+    assert!(
+        user.objects("east", "PodVolumeBackup", "velero")
+            .list("")
+            .await?
+            .is_empty()
+    );
+
+    allow(true, true).await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    allow(false, false).await?;
+    user.operate("shop", "synconce", json!({})).await.map(drop)
+}
