@@ -130,11 +130,11 @@ pub struct NetOptions {
     #[serde(default = "sixty")]
     #[schemars(range(min = 1, max = 600))]
     pub timeout_tenths: i32,
-    /// Checksum of online verification.
-    #[serde(default = "crc32c")]
+    /// Checksum of online verification. With one that is not cryptographic, a guest can craft a block that it misses.
+    #[serde(default = "sha256")]
     pub verify_algorithm: String,
     /// Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c,
-    /// one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is the fastest that is strong enough.
+    /// one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is faster, but a guest can craft a block that it skips.
     #[serde(default = "sha256")]
     pub csums_algorithm: String,
     /// Secret with the shared secret of the peers; generated for each DRBDResource when absent.
@@ -154,9 +154,6 @@ fn sixty() -> i32 {
 fn sha256() -> String {
     "sha256".into()
 }
-fn crc32c() -> String {
-    "crc32c".into()
-}
 
 impl Default for NetOptions {
     fn default() -> Self {
@@ -165,7 +162,7 @@ impl Default for NetOptions {
             ping_timeout_tenths: five(),
             connect_interval_seconds: ten(),
             timeout_tenths: sixty(),
-            verify_algorithm: crc32c(),
+            verify_algorithm: sha256(),
             csums_algorithm: sha256(),
             shared_secret_ref: None,
         }
@@ -256,6 +253,9 @@ pub struct DRBDReplicationPolicyStatus {
     /// The generation of the spec that was last observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+    /// Whether the spec has the defaults of this release. Earlier releases stored their own in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub migrated: bool,
     /// Conditions: `Accepted`, and `FieldsIgnored` while it applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

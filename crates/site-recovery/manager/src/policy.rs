@@ -5,7 +5,8 @@ use std::time::Duration;
 use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, GROUP, ProtectionRequest, VERSION};
+use farshore_site_recovery_core::migrate;
 use farshore_site_recovery_core::protection::policy;
 use kube::ResourceExt;
 
@@ -25,6 +26,18 @@ async fn reconcile(hub: &Hub, mut own: DRBDReplicationPolicy) -> Result<Requeue,
     // The status only informs.
     hub.rests_on(Evidence::NONE).await;
     let policies = hub.objects().wake_on(&["/spec/isDefault"]);
+    if migrate::policy::is_due(&own) {
+        // Caches drop `managedFields`.
+        let path = format!(
+            "/apis/{GROUP}/{VERSION}/namespaces/{}/drbdreplicationpolicies/{}",
+            hub.namespace,
+            own.name_any()
+        );
+        let stored = hub.home().at(&path).await?;
+        if let Some(patch) = stored.as_ref().and_then(migrate::policy::patch) {
+            policies.patch(&mut own.metadata, patch).await?;
+        }
+    }
     let all = policies.list("").await?;
     let requests = hub.objects::<ProtectionRequest>().shared();
     let requests = requests.wake_on(&["/metadata/uid"]).list("").await?.len();

@@ -41,7 +41,7 @@ const DELAY_MICROS: u32 = 5000;
 /// Replacements in the file of a new zone.
 type Tuning = (&'static str, &'static [(&'static str, &'static str)]);
 
-const SHA256: (&str, &str) = ("csums-alg \"xxhash64\"", "csums-alg \"sha256\"");
+const XXHASH: (&str, &str) = ("csums-alg \"sha256\"", "csums-alg \"xxhash64\"");
 const BUFFERS: (&str, &str) = ("max-buffers 8000", "max-buffers 36864");
 const EPOCH: (&str, &str) = ("max-epoch-size 8000", "max-epoch-size 20000");
 const FILL: (&str, &str) = ("c-fill-target 4M", "c-fill-target 1M");
@@ -51,7 +51,7 @@ const ZERO_OUT: (&str, &str) = (
     "on-io-error detach;",
     "on-io-error detach; rs-discard-granularity 1M; discard-zeroes-if-aligned no;",
 );
-const NO_CHECKSUMS: (&str, &str) = ("csums-alg \"xxhash64\";", "");
+const NO_CHECKSUMS: (&str, &str) = ("csums-alg \"sha256\";", "");
 
 /// The second is as DRBD's user guide suggests for throughput.
 const COMPARED: [Tuning; 2] = [
@@ -60,7 +60,7 @@ const COMPARED: [Tuning; 2] = [
 ];
 /// Each changes one setting, to show what a sync's time depends on.
 const VARIED: [Tuning; 5] = [
-    ("SHA-256", &[SHA256]),
+    ("xxhash64", &[XXHASH]),
     ("larger buffers", &[BUFFERS, EPOCH]),
     ("c-fill-target 1M", &[FILL]),
     ("no resync-rate", &[START]),

@@ -25,8 +25,6 @@ pub fn recommended() -> DRBDReplicationPolicySpec {
     let mut spec = DRBDReplicationPolicySpec::default();
     // A third of 1 Gbit/s. A busy guest's first sync of 1 TiB then takes 7 hours, instead of 3 days.
     spec.resync_rate.min_kibps = 40 << 10;
-    // Both sides hash every block of a sync, and SHA-256 can be slower than the link.
-    spec.net.csums_algorithm = "xxhash64".into();
     spec
 }
 
@@ -113,6 +111,7 @@ pub fn statuses(
         } else {
             0
         });
+        status.migrated = true;
         status.observed_generation = policy.metadata.generation;
         let accepted = match &default {
             Some(default) if policy.spec.is_default && !governs => {

@@ -4,7 +4,8 @@ use farshore_common::extension::Extended;
 use farshore_common::meta;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{GROUP, ProtectionGroup, ProtectionRequest, VERSION, rule};
-use farshore_site_recovery_core::migrate::request::{is_chosen, may_have_old_default};
+use farshore_site_recovery_core::migrate::is_chosen;
+use farshore_site_recovery_core::migrate::request::may_have_old_default;
 use serde_json::json;
 
 use crate::hub::Hub;
@@ -58,7 +59,9 @@ async fn turn_copying_on(
         meta::name(&request.metadata)
     );
     let live = hub.home().at(&path).await.map_err(ReconcileError)?;
-    if live.as_ref().is_some_and(is_chosen) || rule_opts_out(hub, request).await? {
+    if live.is_some_and(|it| is_chosen(&it, &["spec", "copyDependencies"]))
+        || rule_opts_out(hub, request).await?
+    {
         return Ok(Migration::Done);
     }
     let (mut metadata, patch) = (

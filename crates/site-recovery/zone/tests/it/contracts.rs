@@ -127,7 +127,7 @@ async fn c6_the_default_policy_exists_and_what_users_change_in_it_stays() {
     let created = policies.get("metro1-default").await.unwrap().spec;
     assert!(created.is_default);
     assert_eq!(created.resync_rate.min_kibps, 40 << 10);
-    assert_eq!(created.net.csums_algorithm, "xxhash64");
+    assert_eq!(created.net.csums_algorithm, "sha256");
     let change = json!({"spec": {"resyncRate": {"minKiBps": 1234}}});
     policies
         .patch(

@@ -1,5 +1,6 @@
 //! The two DRBDResources of a VM, their storage and their health. Every activity builds on these.
 
+mod algorithms;
 pub(super) mod backing;
 pub mod backup;
 pub(super) mod block_tracking;

@@ -13,10 +13,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use super::{backing, health, join_checks, tls};
+use super::{algorithms, backing, health, join_checks, tls};
 use crate::activity::Activity;
 use crate::drbd::options::{Options, VolumeOptions};
-use crate::drbd::sync;
 use crate::hub_copy;
 use crate::placement::Constraints;
 use crate::protection::context::{RequestContext, Which};
@@ -68,7 +67,7 @@ pub(crate) fn new(
             joining: None,
             peer: peer.resource.present().and_then(|r| r.spec.local.clone()),
             local: None,
-            net: policy.spec.net.clone(),
+            net: algorithms::first(&policy.spec.net, peer.resource.present()),
             resync_rate: resync_rate(ctx, policy, 0),
             paused: ctx.seen.request.spec.paused,
             held_until: None,
@@ -246,11 +245,7 @@ pub(crate) fn changes(
         adjust(which, live, &mut options);
         spec.paused = is_paused(ctx);
         if let Some(policy) = ctx.policy {
-            spec.net = policy.spec.net.clone();
-            // DRBD refuses another algorithm during a sync, and with it every other change.
-            if sync::runs(live) {
-                (spec.net.csums_algorithm).clone_from(&live.spec.net.csums_algorithm);
-            }
+            spec.net = algorithms::next(&policy.spec.net, live, peer.resource.present());
             spec.resync_rate = resync_rate(ctx, policy, spec.resync_rate.max_kibps);
         }
         let forced = (is_forced && spec.role == Role::Primary).then(|| epoch.to_string());

@@ -904,3 +904,18 @@ fn a_hold_whose_agent_is_down_is_a_disconnection() {
         assert_eq!((&*synced.status, &*synced.reason), ("False", reason));
     }
 }
+
+#[test]
+fn another_checksum_reaches_both_sides_or_neither() {
+    let mut world = World::new(observed());
+    world.settle();
+    world.seen.policies[0].spec.net.verify_algorithm = "sha512".into();
+    let changes = |world: &World| {
+        let steps = decide(&world.seen, world.now).steps;
+        let has_it = |step: &&Step| format!("{step:?}").contains("sha512");
+        steps.iter().filter(has_it).count()
+    };
+    assert_eq!(changes(&world), 2);
+    *world.side(WEST) = crate::protection::Side::unreachable("timed out");
+    assert_eq!(changes(&world), 0);
+}

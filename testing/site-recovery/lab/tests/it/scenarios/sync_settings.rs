@@ -92,7 +92,7 @@ async fn another_checksum_algorithm_waits_for_the_end_of_a_sync_in_virtual_time(
     let policies = user.hub("DRBDReplicationPolicy");
     policies.patch("metro-default", patch).await?;
     pass(10).await;
-    assert_eq!(standbys(lab, ALGORITHM).await?, ["xxhash64"]);
+    assert_eq!(standbys(lab, ALGORITHM).await?, ["sha256"]);
     user.protected(vm).await?;
     pass(10).await;
     assert_eq!(standbys(lab, ALGORITHM).await?, ["sha512"]);
