@@ -62,6 +62,7 @@ pub(crate) async fn observe(
         leftovers,
         interruption,
         series: kernel.series(),
+        module_version: kernel.version(),
         tls_obstacle: None,
         anchor: None,
         secret: None,

@@ -195,6 +195,9 @@ pub struct DRBDResourceStatus {
     /// The storage below each volume, and what the node would do with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backing_disks: Vec<BackingDisk>,
+    /// The version of the node's DRBD module.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub module_version: Option<String>,
     /// The result of the last online verification that this side ran as the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,

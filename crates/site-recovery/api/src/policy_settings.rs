@@ -48,8 +48,8 @@ pub struct PolicyAdditionsSpec {
     /// they have the class of the VM's disk. Claims that are bound keep their class.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub metadata_storage_classes: BTreeMap<String, String>,
-    /// When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, only on
-    /// request.
+    /// When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, each VM is
+    /// verified every 30 days, four at a time. With `never`, only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify_schedule: Option<String>,
     /// KiB per second that all syncs of the zone share, in both directions together. Each disk that syncs gets an equal
@@ -84,3 +84,6 @@ pub struct NetworkMapping {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub test_networks: BTreeMap<String, String>,
 }
+
+/// The `spec.verifySchedule` that starts no verification.
+pub const NEVER: &str = "never";

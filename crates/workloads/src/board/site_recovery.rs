@@ -19,6 +19,7 @@ use farshore_api::zone::{ZoneClusterStatus, ZonePhase};
 use farshore_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
 };
+use farshore_common::doubt::is_doubt;
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Problem, words};
 use farshore_site_recovery_core::drbd::skew::Skew;
@@ -310,7 +311,9 @@ impl<'a> ZoneView<'a> {
         let own = || match (phase, symptom::request(request)) {
             (Protected, None) => Health::Ok.is(phase),
             // The VM would start, so a script that waits for its protection goes on.
-            (Protected, Some(why)) if why.reason == OBJECTS_NOT_CARRIED => {
+            (Protected, Some(why))
+                if why.reason == OBJECTS_NOT_CARRIED || is_doubt(&why.reason) =>
+            {
                 Health::Ok.is(phase).by(why)
             }
             (Protected, Some(why)) if unrecoverable => {

@@ -67,15 +67,21 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         true => CheckResult::Warning,
         false => CheckResult::Failed,
     };
+    let mut recoverable = condition(
+        &key,
+        &status.conditions,
+        group::RECOVERABLE,
+        CheckResult::Warning,
+    );
+    let found = farshore_common::conditions::get(&status.conditions, group::RECOVERABLE);
+    // A doubt blocks no run.
+    if found.is_some_and(|it| farshore_common::doubt::is_doubt(&it.reason)) {
+        recoverable.1 = CheckResult::Warning;
+    }
     let mut findings = vec![
         scope.sites(&key, &clusters),
         condition(&key, &status.conditions, group::READY, not_ready),
-        condition(
-            &key,
-            &status.conditions,
-            group::RECOVERABLE,
-            CheckResult::Warning,
-        ),
+        recoverable,
         replication,
     ];
     if scope.mode != Mode::Test && found.spec.desired_state == DesiredState::Stopped {

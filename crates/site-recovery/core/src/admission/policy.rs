@@ -157,6 +157,9 @@ pub fn schedule_warning(asked: &Asked<PolicyAdditions>) -> Option<String> {
         return None;
     };
     let text = new.spec.verify_schedule.as_ref()?;
+    if text == farshore_site_recovery_api::policy_settings::NEVER {
+        return Some("spec.verifySchedule is never: damage in the storage below DRBD stays unnoticed until a failover".into());
+    }
     let why = Schedule::parse(text, None)
         .err()
         .or_else(|| oversized_step(text))?;

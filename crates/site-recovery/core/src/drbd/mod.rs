@@ -10,6 +10,7 @@ pub mod node_move;
 pub mod node_report;
 pub mod options;
 pub(crate) mod point_due;
+pub(crate) mod release;
 pub mod res_file;
 pub mod restore;
 pub mod skew;

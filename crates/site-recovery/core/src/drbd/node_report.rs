@@ -53,14 +53,9 @@ pub struct LinkReport {
 }
 
 impl NodeReport {
-    /// Whether the module is a DRBD 9 without the fixes of 9.2.19 and 9.3.3.
+    /// Whether the module can leave replicas different.
     pub(crate) fn module_lacks_fixes(&self) -> bool {
-        let parts = self.module_version.iter().flat_map(|v| v.split(['.', '-']));
-        let numbers: Vec<u32> = parts.map_while(|n| n.parse().ok()).collect();
-        matches!(
-            numbers[..],
-            [9, 0..=1, ..] | [9, 2, 0..=18, ..] | [9, 3, 0..=2, ..]
-        )
+        (self.module_version.as_deref()).is_some_and(super::release::may_diverge)
     }
 
     /// The report on an agent's Lease.

@@ -124,6 +124,9 @@ pub struct Observed {
     /// Its schedule of online verification.
     #[serde(default)]
     pub verify_schedule: Option<String>,
+    /// How many other VMs are being verified; read only while this one [`settled::monthly::awaits_turn`].
+    #[serde(default)]
+    pub verifying_others: Option<usize>,
     /// Its budget for all syncs.
     #[serde(default)]
     pub sync_budget: Option<Budget>,

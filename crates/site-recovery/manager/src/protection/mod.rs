@@ -42,6 +42,8 @@ struct Protection {
     hub: Hub,
     /// Held from the read of the ports that others have until one's own are written: no two requests get the same.
     ports: Arc<tokio::sync::Mutex<host_ports::HostPorts>>,
+    /// Held from counting the running verifications until one's own is reported.
+    verify_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl AsMut<Frame> for Protection {
@@ -54,6 +56,7 @@ pub fn controller(hub: &Hub) -> Controller {
     let context = Protection {
         hub: hub.clone(),
         ports: Arc::default(),
+        verify_turn: Arc::default(),
     };
     let own = hub.clone();
     Controller::new(&context, |cx, request| Box::pin(reconcile(cx, request)))
@@ -115,6 +118,14 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         ports = Some(cx.ports.lock().await);
         observe::add_others(hub, &mut seen).await?;
     }
+    let mut verify_turn = None;
+    if protection::settled::monthly::awaits_turn(&seen, hub.now()) {
+        // Who finds it taken tries again at its next look. A failover must not wait here.
+        verify_turn = cx.verify_turn.try_lock().ok();
+    }
+    if verify_turn.is_some() {
+        Box::pin(observe::add_verifying_others(hub, &mut seen)).await?;
+    }
     let mut decision = protection::decide(&seen, hub.now());
     if let Some(on_hosts) = &mut ports
         && host_ports::is_any_chosen(&seen, &decision)
@@ -160,6 +171,7 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         )
         .await?;
     drop(ports);
+    drop(verify_turn);
     hub.publish(&seen.request, &decision.notes).await;
     let acted = act::act(hub, &clusters, &seen, metadata, &decision.steps).await;
     hub.record_steps(&acted);

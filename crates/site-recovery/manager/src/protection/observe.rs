@@ -163,6 +163,19 @@ pub async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), Recon
     Ok(())
 }
 
+/// Adds how many VMs are being verified. Only this process reports that, and its cache has its own writes.
+pub async fn add_verifying_others(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+    let (own, now) = (&seen.request.metadata.name, hub.now());
+    let verifies = |other: Arc<ProtectionRequest>| {
+        (other.metadata.name != *own && protection::settled::monthly::has_turn(&other, now))
+            .then_some(())
+    };
+    let all = hub.cached().unwatched().own(&hub.namespace).shared();
+    let count = all.filter_map("", verifies).await?.len();
+    seen.verifying_others = Some(count);
+    Ok(())
+}
+
 /// No other request wakes this one. A VM that syncs is looked at with each report of its progress.
 async fn sync_budget(
     hub: &Hub,
@@ -237,6 +250,7 @@ pub async fn observe(
         metadata_classes: added.metadata_storage_classes,
         network_mappings: added.network_mappings,
         verify_schedule: added.verify_schedule,
+        verifying_others: None,
         sync_budget: sync_budget(hub, &request, added.sync_budget_kibps).await?,
         swept,
         checks: hub.findings.get(&request),

@@ -61,9 +61,8 @@ pub async fn check() -> anyhow::Result<()> {
         .await?;
     ledger.print_loss(East, &database.rows().await?, time)?;
 
-    for condition in ["Protected", "Recoverable"] {
-        reported("protectionrequests/db01", condition, Some(true), &[]).await?;
-    }
+    reported("protectionrequests/db01", "Protected", Some(true), &[]).await?;
+    super::user::recoverable("protectionrequests/db01").await?;
     ledger::writes(West).await?;
     checks::only_instance(linux::VM, West, BOTH).await?;
     for &site in BOTH {

@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::linux::{active, without_restart_on};
-use super::user::{ZONE, command, output, reported, show};
+use super::user::{ZONE, command, output, show};
 use super::{BOTH, backup, checks, deleted_namespace, leftovers, linux, manual, specs, unattended};
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{now, progress, until};
@@ -203,7 +203,7 @@ async fn without_restart(
 async fn protected(turns: &[Cluster]) -> anyhow::Result<()> {
     command("kubectl dr wait shop --for protected --timeout 30m").await?;
     serves(turns, BOTH, BOTH).await?;
-    reported("protectionrequests/db01", "Recoverable", Some(true), &[]).await?;
+    super::user::recoverable("protectionrequests/db01").await?;
     specs::kept(active(turns)?, linux::VM).await
 }
 

@@ -186,7 +186,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
             protected_on(East).await?;
             for vm in VMS {
                 let request = format!("protectionrequests/{vm}");
-                reported(&request, "Recoverable", Some(true), &[]).await?;
+                user::recoverable(&request).await?;
             }
             Ok(())
         }

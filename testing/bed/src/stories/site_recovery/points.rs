@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 
 use super::disks::{APP, Disk};
-use super::user::{ZONE, command, output, reported, show};
+use super::user::{ZONE, command, output, show};
 use super::{BOTH, checks, manual};
 use crate::layout::Cluster::{self, East, West};
 use crate::ledger;
@@ -104,7 +104,7 @@ async fn resynced() -> anyhow::Result<()> {
             "east was not restored: it has {replica} blocks, and the guest at most {written}"
         );
     }
-    reported("protectionrequests/app01", "Recoverable", Some(true), &[]).await?;
+    super::user::recoverable("protectionrequests/app01").await?;
     protected_on(West).await
 }
 

@@ -162,7 +162,7 @@ pub async fn verify() -> anyhow::Result<()> {
     reported(REQUEST, "ReplicasVerified", Some(false), &["resync-from"]).await?;
     reported(REQUEST, "Recoverable", Some(false), &[]).await?;
     command(&format!("{annotate}/resync-from=east")).await?;
-    reported(REQUEST, "Recoverable", Some(true), &[]).await?;
+    super::user::recoverable(REQUEST).await?;
     protected_on(East).await
 }
 

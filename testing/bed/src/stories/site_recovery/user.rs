@@ -34,6 +34,13 @@ pub async fn policy(spec: &str) -> anyhow::Result<()> {
     .await
 }
 
+/// Waits until a request is Recoverable, after accepting the bed's DRBD, which may be older than the fixed releases.
+pub async fn recoverable(request: &str) -> anyhow::Result<()> {
+    let accept = "--overwrite farshore.io/accept=KnownDivergence";
+    command(&format!("kubectl -n dr-metro annotate {request} {accept}")).await?;
+    reported(request, "Recoverable", Some(true), &[]).await
+}
+
 /// Waits until an object of the zone has a condition with these words in its message and this status, if any, and shows that.
 pub async fn reported(
     object: &str,

@@ -47,6 +47,9 @@ pub struct Observed {
     /// Which DRBD the node runs.
     #[serde(default)]
     pub series: Series,
+    /// Its version.
+    #[serde(default)]
+    pub module_version: Option<String>,
     /// Why the node cannot use TLS. It is looked for only if [`Self::needs_tls`].
     #[serde(default)]
     pub tls_obstacle: Option<tls::Obstacle>,

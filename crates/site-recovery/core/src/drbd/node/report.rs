@@ -65,6 +65,7 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
     let mut status = describe(seen, &plan, &before, now);
     status.role_asked_at = plan.asks.then(|| Time(whole_second(seen.found.at)));
     status.backing_disks = backing_disks(seen, &before);
+    status.module_version.clone_from(&seen.module_version);
     status.verification = plan
         .verification
         .take()

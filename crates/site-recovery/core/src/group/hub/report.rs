@@ -281,6 +281,9 @@ impl Hub<'_> {
             Vec::from_iter(found.map(|(vm, c)| (vm, c.reason.clone())))
         };
         let (lacking, namespace) = (with("False"), self.namespace());
+        let mut doubted = with("Unknown");
+        doubted.retain(|(_, reason)| farshore_common::doubt::is_doubt(reason));
+        let has_only_doubts = doubted.len() + with("True").len() == members.len();
         if let Some((_, first)) = lacking.first() {
             let reason = match lacking
                 .iter()
@@ -294,6 +297,13 @@ impl Hub<'_> {
                 message::by_cause(lacking)
             );
             NewCondition::unmet(&reason, message)
+        } else if let Some((_, first)) = doubted.first().filter(|_| has_only_doubts) {
+            let reason = first.clone();
+            let message = format!(
+                "The replicas of some members are in doubt: {}. Run: kubectl -n {namespace} describe protectionrequests",
+                message::by_cause(doubted)
+            );
+            NewCondition::unknown(&reason, message)
         } else if members.is_empty() || with("True").len() < members.len() {
             let message = format!(
                 "Not every member is known to be recoverable. Run: kubectl -n {namespace} get protectionrequests"

@@ -3,6 +3,7 @@
 
 pub mod drain;
 pub(super) mod lost_node;
+pub mod monthly;
 pub(super) mod strict;
 pub(super) mod verify;
 

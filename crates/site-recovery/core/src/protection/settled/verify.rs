@@ -8,9 +8,10 @@ use farshore_common::time::keep_refused;
 use farshore_common::{Note, Problem, meta, words};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
-use farshore_site_recovery_api::replication_policy::NetOptions;
+use farshore_site_recovery_api::policy_settings::NEVER;
 use jiff::{SignedDuration, Timestamp};
 
+use super::monthly;
 use crate::activity::Activity;
 use crate::drbd::options::VerifyRun;
 use crate::drbd::verification::{differing, latest, pending, progress};
@@ -20,7 +21,10 @@ use crate::protection::{Decision, Step};
 
 fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
     let (text, status) = (
-        ctx.seen.verify_schedule.as_ref()?,
+        ctx.seen
+            .verify_schedule
+            .as_ref()
+            .filter(|it| *it != NEVER)?,
         ctx.seen.request.status.as_ref(),
     );
     let reported =
@@ -64,7 +68,10 @@ fn new_run(ctx: &RequestContext) -> Option<VerifyRun> {
     // The time identifies and orders the runs, also if the clock was set back.
     let earliest = last.and_then(|at| at.checked_add(SignedDuration::from_secs(1)).ok());
     let at = whole_second(ctx.now).max(earliest.unwrap_or(Timestamp::MIN));
-    let is_due = resync || due.is_some() || meta::annotation(metadata, VERIFY) == "true";
+    let is_due = resync
+        || due.is_some()
+        || monthly::begins(ctx)
+        || meta::annotation(metadata, VERIFY) == "true";
     (is_due && ctx.blocker(Activity::Verify).is_none()).then_some(VerifyRun { at, resync })
 }
 
@@ -133,10 +140,9 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
         let message = format!("No difference remained at {}.", words::moment(at.0));
         return Some((Truth::True, condition::REPLICAS_EQUAL, message));
     }
-    let is_set = ctx.policy?.spec.net.verify_algorithm != NetOptions::default().verify_algorithm;
-    (is_set && ctx.seen.verify_schedule.is_none()).then(|| {
+    (ctx.seen.verify_schedule.as_deref() == Some(NEVER)).then(|| {
         let message = format!(
-            "verifyAlgorithm alone starts no verification. Set spec.verifySchedule of the DRBDReplicationPolicy, or verify once. Run: {}",
+            "The replicas were never verified. Remove spec.verifySchedule of the DRBDReplicationPolicy, or verify once. Run: {}",
             ctx.annotate_command(VERIFY, "true")
         );
         (Truth::Unknown, condition::NOT_SCHEDULED, message)

@@ -1,13 +1,15 @@
 //! The condition `Recoverable`: whether a failover now would bring up the same machine with all that it needs.
 
-use farshore_common::Note;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::doubt::{self, Doubt};
+use farshore_common::{Note, Problem};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::restore::HALF_RESTORED;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::dependencies::Findings;
 use super::{checks, namespace};
+use crate::drbd::release;
 use crate::drbd::restore::is_half_restored;
 use crate::message::without_command;
 use crate::new_condition::NewCondition;
@@ -78,6 +80,11 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
     let not_carried = objects
         .filter(|it| it.status == "True")
         .map(|it| &*it.message);
+    let doubted = doubt::unsettled(
+        &doubts(ctx),
+        "protectionrequest",
+        &ctx.seen.request.metadata,
+    );
     let (truth, reason, mut sentences) = match (found.first(), objects) {
         (Some((reason, _)), _) => {
             let clauses = Vec::from_iter(found.iter().map(|(_, text)| text.as_str())).join("; ");
@@ -100,6 +107,10 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
             condition::NOT_COMPARED,
             vec![pending.message.clone()],
         ),
+        (None, None) if doubted.is_some() => {
+            let reason = doubted.as_ref().map_or(type_, |it| it.reason);
+            (Truth::Unknown, reason, Vec::new())
+        }
         (None, None) => {
             let mut sentences = vec![format!(
                 "A failover to {target} would start the same machine."
@@ -121,6 +132,12 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
     }
     // Last, because it ends with a command.
     sentences.extend(not_carried.map(String::from));
+    // A graver finding keeps the message, so that it ends with one command.
+    sentences.extend(
+        doubted
+            .filter(|it| it.reason == reason)
+            .map(|it| it.message),
+    );
     let message = sentences.join(" ");
     let told = conditions::get(all, type_).is_some_and(|c| c.reason == reason);
     // The condition of that name has an event of its own.
@@ -128,6 +145,20 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
         decision.notes.push(Note::warning(reason, &message));
     }
     ctx.set(decision, type_, truth, reason, message);
+}
+
+/// One for each release of DRBD on the pair's nodes that is known to leave replicas different.
+fn doubts(ctx: &RequestContext) -> Vec<Doubt> {
+    let mut versions = Vec::from_iter(ctx.resources().filter_map(release::of));
+    versions.retain(|it| release::may_diverge(it));
+    versions.dedup();
+    let doubt_of = |version: &str| {
+        let cause = format!("DRBD {version} can leave them different without reporting it");
+        let problem = Problem::new("The replicas may differ", cause)
+            .advise(format!("Upgrade DRBD to {}", release::FIXED));
+        Doubt::new(doubt::Kind::KnownDivergence, version, problem)
+    };
+    versions.into_iter().map(doubt_of).collect()
 }
 
 /// The fact of the condition `InsufficientCapacity`, as a clause.

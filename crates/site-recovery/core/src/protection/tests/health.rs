@@ -916,6 +916,53 @@ fn another_checksum_reaches_both_sides_or_neither() {
         steps.iter().filter(has_it).count()
     };
     assert_eq!(changes(&world), 2);
-    *world.side(WEST) = crate::protection::Side::unreachable("timed out");
+    *world.side(WEST) = Side::unreachable("timed out");
     assert_eq!(changes(&world), 0);
+}
+
+fn on_drbd(version: &str) -> World {
+    let mut world = World::new(observed());
+    world.settle();
+    for cluster in [EAST, WEST] {
+        let Seen::Present(resource) = &mut world.side(cluster).resource else {
+            panic!("no replica")
+        };
+        resource.status.as_mut().unwrap().module_version = Some(version.into());
+    }
+    world
+}
+
+#[test]
+fn a_vm_is_verified_monthly_and_only_a_few_at_a_time() {
+    for (days, others, version, schedule, begins) in [
+        (31, 3, "9.3.4", None, true),
+        (29, 0, "9.3.4", None, false),
+        (31, 4, "9.3.4", None, false),
+        (31, 0, "9.3.2", None, false),
+        (31, 0, "9.3.4", Some("never"), false),
+    ] {
+        let mut world = on_drbd(version);
+        world.seen.verifying_others = Some(others);
+        world.seen.verify_schedule = schedule.map(Into::into);
+        let created = world.seen.request.metadata.creation_timestamp.clone();
+        let now = created.unwrap().0 + jiff::SignedDuration::from_hours(days * 24);
+        let all = decide(&world.seen, now).status.conditions;
+        let has_begun = all.iter().any(|it| it.reason == "Verifying");
+        assert_eq!(has_begun, begins, "{days} {others} {version} {schedule:?}");
+    }
+}
+
+#[test]
+fn a_drbd_with_known_divergence_is_a_doubt_until_it_is_accepted() {
+    let verdict = |world: &World| {
+        let all = decide(&world.seen, world.now).status.conditions;
+        let found = all.iter().find(|it| it.type_ == "Recoverable").unwrap();
+        format!("{} {}", found.status, found.reason)
+    };
+    assert_eq!(verdict(&on_drbd("9.3.4")), "True Recoverable");
+    let mut world = on_drbd("9.3.3");
+    assert_eq!(verdict(&world), "Unknown KnownDivergence");
+    let accepted = ("farshore.io/accept".into(), "KnownDivergence/9.3.3".into());
+    world.seen.request.metadata.annotations = Some([accepted].into());
+    assert_eq!(verdict(&world), "True Recoverable");
 }

@@ -128,6 +128,7 @@ pub fn observed() -> Observed {
         metadata_classes: BTreeMap::new(),
         network_mappings: Vec::new(),
         verify_schedule: None,
+        verifying_others: None,
         sync_budget: None,
         swept: false,
         copy_networking: None,

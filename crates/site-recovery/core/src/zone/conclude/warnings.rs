@@ -102,7 +102,8 @@ impl Writer<'_> {
         }
         if !old.is_empty() {
             message += &format!(
-                " Upgrade DRBD to 9.2.19 or 9.3.3 on {}: earlier versions can leave replicas different, hang in a resize, or crash in a verification.",
+                " Upgrade DRBD to {} on {}: earlier versions can leave replicas different.",
+                crate::drbd::release::FIXED,
                 words::list(&old)
             );
         }

@@ -249,7 +249,9 @@ fn a_module_with_known_faults_is_named_and_blocks_nothing() {
     for (version, named) in [
         ("9.1.23", true),
         ("9.2.18", true),
-        ("9.2.19", false),
+        ("9.2.20", false),
+        ("9.3.3", true),
+        ("9.3.4", false),
         ("9.3.2-1", true),
         ("9.3.10", false),
         ("8.4.11", false),

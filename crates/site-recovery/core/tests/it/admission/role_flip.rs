@@ -194,6 +194,7 @@ fn told(
         metadata_classes: [].into(),
         network_mappings: Vec::new(),
         verify_schedule: None,
+        verifying_others: None,
         sync_budget: None,
         swept: false,
         copy_networking: None,

@@ -116,10 +116,10 @@ async fn an_interrupted_verification_starts_over() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_schedule_starts_runs_and_a_node_verifies_one_disk_at_a_time() {
+async fn a_schedule_starts_runs_and_a_node_verifies_one_disk_at_a_time() {
     let (lab, _) = lab_with_group().await;
-    set_policy(&lab, json!({"net": {"verifyAlgorithm": "sha256"}})).await;
-    request_says(&lab, "db01", UNKNOWN, "Set spec.verifySchedule").await;
+    set_policy(&lab, json!({"verifySchedule": "never"})).await;
+    request_says(&lab, "db01", UNKNOWN, "never verified").await;
     set_policy(&lab, json!({"verifySchedule": "weekly"})).await;
     request_says(&lab, "db01", UNKNOWN, "is invalid").await;
     set_policy(&lab, json!({"verifySchedule": "*/3 * * * *"})).await;
