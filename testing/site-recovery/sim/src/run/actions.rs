@@ -293,13 +293,7 @@ impl SiteRecoveryRun<'_> {
                 all.push(volume);
             })
             .await?;
-            let copied = json!({ "spec": { "copyDependencies": true } });
-            anyhow::Ok(
-                self.user
-                    .hub("ProtectionRequest")
-                    .patch(&vm.name, copied)
-                    .await?,
-            )
+            anyhow::Ok(())
         };
         repeat(60, async || refer().await.is_ok()).await;
     }
