@@ -166,19 +166,6 @@ pub fn past(text: &str, now: Timestamp) -> Result<Timestamp, String> {
     }
 }
 
-/// Keeps a valid `text` off if an earlier release has refused it, because an upgrade alone must start nothing.
-///
-/// `reported` is the stored message about the field. Each release quotes the text in its refusal, and so does this error,
-/// so it lasts until the text is changed. `respelled` is the same value in a form that every release reads.
-pub fn keep_refused(path: &str, text: &str, respelled: &str, reported: &str) -> Result<(), String> {
-    if text != respelled && reported.contains(&format!("{text:?}")) {
-        return Err(format!(
-            "{path} {text:?} was invalid before the upgrade and stays off. To turn it on, change it to {respelled:?}"
-        ));
-    }
-    Ok(())
-}
-
 /// The units that a CRD's rule knows: their names, their seconds, and the most digits.
 const RULE_UNITS: [(&str, u32, u8); 5] = [
     ("w|weeks?", 604_800, 4),
@@ -309,13 +296,5 @@ mod tests {
             past(&crate::words::moment(now()), now()),
             past("now", now())
         );
-    }
-
-    #[test]
-    fn a_refused_value_stays_off_until_it_is_changed() {
-        let check = |text, reported: &str| keep_refused("ttl", text, "720h", reported);
-        let off = check("30d", r#""30d" is not a duration"#).unwrap_err();
-        assert_eq!(check("30d", &off), Err(off.clone()));
-        assert_eq!((check("720h", &off), check("30d", "")), (Ok(()), Ok(())));
     }
 }

@@ -7,17 +7,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::readiness::deletion_blocked;
-use super::schedule::{Schedule, stays_off, warning};
+use super::schedule::{Schedule, warning};
 
 const INVALID_SCHEDULE: &str = "InvalidSchedule";
-
-/// Whether the stored status reports the current spec's schedule as invalid.
-pub(super) fn reported_invalid(policy: &DisasterPolicy) -> bool {
-    policy.status.as_ref().is_some_and(|s| {
-        s.reason.as_deref() == Some(INVALID_SCHEDULE)
-            && s.observed_generation == policy.metadata.generation
-    })
-}
 
 /// The status, and when it changes next. `users` keep the policy from being deleted.
 pub fn decide(
@@ -43,15 +35,7 @@ pub fn decide(
         ..DisasterPolicyStatus::default()
     };
     let mut next = None;
-    let mut parsed = Schedule::parse(&spec.schedule, spec.time_zone.as_deref());
-    if parsed.is_ok() && reported_invalid(policy) {
-        parsed = Err(stays_off(
-            &spec.schedule,
-            "DisasterPolicy",
-            &policy.metadata,
-        ));
-    }
-    match parsed {
+    match Schedule::parse(&spec.schedule, spec.time_zone.as_deref()) {
         Ok(schedule) => {
             status.phase = Some(PolicyPhase::Active);
             let ttl = match spec.type_ {
@@ -80,23 +64,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
-        let mut policy: DisasterPolicy = serde_json::from_value(json!({
+    fn a_schedule_that_was_invalid_before_the_upgrade_starts() {
+        let policy: DisasterPolicy = serde_json::from_value(json!({
             "metadata": {"name": "p", "generation": 1},
             "spec": {"type": "DataSync", "state": "Enabled", "schedule": "@every 15m"},
             "status": {"reason": "InvalidSchedule", "observedGeneration": 1},
         }))
         .unwrap();
-        for _ in 0..2 {
-            let (status, next) = decide(&policy, &[], Timestamp::UNIX_EPOCH);
-            assert_eq!(
-                (status.reason.as_deref(), next),
-                (Some("InvalidSchedule"), None)
-            );
-            assert!(status.message.as_ref().unwrap().contains("To turn it on"));
-            policy.status = Some(status);
-        }
-        policy.metadata.generation = Some(2);
         let (status, next) = decide(&policy, &[], Timestamp::UNIX_EPOCH);
         assert_eq!(
             (status.reason, next),

@@ -1,28 +1,7 @@
-//! What Testudo adds to cron schedules: warnings, and the forms that an upgrade must not start.
+//! What Testudo adds to cron schedules: warnings.
 
 pub use farshore_common::schedule::{Schedule, for_go, oversized_step, split_zone, until};
 use farshore_common::time;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-
-/// Whether the expression has a form that release 0.1.0 reported as invalid.
-pub(super) fn is_new_form(expression: &str) -> bool {
-    let (zone, rest) = split_zone(expression);
-    let mut fields = rest.split_whitespace().enumerate();
-    zone.is_some()
-        || rest.starts_with("@every ")
-        || rest == "@midnight"
-        || fields.any(|(index, field)| matches!(index, 0 | 1 | 3) && field.contains('?'))
-}
-
-/// The message for a valid schedule that stays off, because an upgrade alone must not start it. An AppBackup
-/// compares its stored message with this one, so the wording must not change.
-pub(super) fn stays_off(expression: &str, kind: &str, object: &ObjectMeta) -> String {
-    format!(
-        "schedule {expression:?} was invalid before the upgrade and stays off. To turn it on, change any field in the spec of {kind} {} (now at generation {})",
-        object.name.as_deref().unwrap_or_default(),
-        object.generation.unwrap_or_default()
-    )
-}
 
 /// The reason of a warning that backups or points expire before the next one is taken.
 pub(super) const RETENTION_TOO_SHORT: &str = "RetentionTooShort";
@@ -120,22 +99,6 @@ mod tests {
         }
         assert!(Schedule::parse("TZ=UTC @daily", Some("UTC")).is_ok());
         assert!(Schedule::parse("TZ=UTC @daily", Some("Asia/Shanghai")).is_err());
-    }
-
-    #[test]
-    fn the_forms_that_the_first_release_refused_are_told_from_the_others() {
-        for expression in [
-            "@every 1h",
-            "@midnight",
-            "? * * * *",
-            "0 0 * ? *",
-            "TZ=UTC @daily",
-        ] {
-            assert!(is_new_form(expression), "{expression}");
-        }
-        for expression in ["@daily", "0 0 ? * mon", "0 0 1 * ?", "*/90 * * * *"] {
-            assert!(!is_new_form(expression), "{expression}");
-        }
     }
 
     #[test]

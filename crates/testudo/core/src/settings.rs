@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::conditions;
 use farshore_common::progress::Timeout;
 use farshore_common::time::{self, InvalidDuration};
 use farshore_testudo_api::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
@@ -164,28 +163,6 @@ impl Settings {
     }
 }
 
-/// A duration that a release has refused kept the whole spec out of force, with its retentions.
-fn keep_refused(config: &OperatorRuntimeConfig, spec: &Value) -> Result<(), String> {
-    let status = config.status.as_ref();
-    let Some(invalid) = status.and_then(|it| conditions::get(&it.conditions, "Invalid")) else {
-        return Ok(());
-    };
-    for (section, values) in spec.as_object().into_iter().flatten() {
-        for (key, value) in values.as_object().into_iter().flatten() {
-            let (name, text) = (
-                format!("{section}.{key}"),
-                value.as_str().unwrap_or_default(),
-            );
-            if invalid.message.contains(&name)
-                && let Ok(respelled) = time::go_duration(text)
-            {
-                time::keep_refused(&name, text, &respelled, &invalid.message)?;
-            }
-        }
-    }
-    Ok(())
-}
-
 /// The settings in force, and the status that says so. An invalid spec leaves the last valid one in force.
 /// `spec` is the config's, with the sections under either name.
 pub fn decide(
@@ -194,9 +171,7 @@ pub fn decide(
     now: Timestamp,
 ) -> (Settings, OperatorRuntimeConfigStatus) {
     let mut status = config.status.clone().unwrap_or_default();
-    let invalid = Settings::read(spec)
-        .and_then(|_| keep_refused(config, spec))
-        .err();
+    let invalid = Settings::read(spec).err();
     if invalid.is_none() {
         status.active = Some(spec.clone());
     }
@@ -258,22 +233,5 @@ mod tests {
         let conflict =
             "syncRuntime.historyRetention differs from sync.historyRetention; remove one of them";
         assert_eq!(Settings::read(&both).unwrap_err(), conflict);
-    }
-
-    #[test]
-    fn a_spec_that_a_release_has_refused_stays_out_of_force() {
-        let mut config = OperatorRuntimeConfig::new("default", Default::default());
-        let spec =
-            json!({"backup": {"inProgressMaxWait": "1d"}, "operation": {"retentionDays": 1}});
-        let (new, mut status) = decide(&config, &spec, Timestamp::UNIX_EPOCH);
-        assert_eq!(new.backup_max_wait, Duration::from_hours(24));
-        status.active = None;
-        status.conditions[1].message = r#"backup.inProgressMaxWait is "1d"; set it to"#.into();
-        config.status = Some(status);
-        for _ in 0..2 {
-            let (kept, status) = decide(&config, &spec, Timestamp::UNIX_EPOCH);
-            assert_eq!(kept, Settings::default());
-            config.status = Some(status);
-        }
     }
 }

@@ -110,7 +110,12 @@ pub(crate) fn update(
         points.extend(reported.filter(|point| point.site == *cluster).cloned());
     }
     points.sort_by_key(|point| (point.time.0, point.name.clone()));
-    let settings = settings.map(|given| (given, Settings::in_force(given, group)));
+    let settings = settings.map(|given| {
+        (
+            given,
+            Settings::parse(given).map_err(|(_, message)| message),
+        )
+    });
     let limits = match &settings {
         Some((_, Ok(settings))) => {
             Preview::new(settings, &later.point_costs.clone().unwrap_or_default()).warnings

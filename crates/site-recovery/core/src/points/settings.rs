@@ -2,9 +2,8 @@
 
 use farshore_common::retention::Retention;
 use farshore_common::schedule::{self, Schedule};
-use farshore_common::{conditions, time};
+use farshore_common::time;
 use farshore_site_recovery_api::ProtectionGroup;
-use farshore_site_recovery_api::conditions::group::RECOVERY_POINTS_CURRENT;
 use farshore_site_recovery_api::recovery_points::PointSettings;
 use jiff::SignedDuration;
 
@@ -51,20 +50,6 @@ impl Settings {
         Self::parse(&given).ok()
     }
 
-    /// The settings of the hub's group. Those that an earlier release has refused stay off.
-    pub fn in_force(given: &PointSettings, group: &ProtectionGroup) -> Result<Self, String> {
-        let settings = Self::parse(given).map_err(|(_, message)| message)?;
-        let status = group.status.as_ref();
-        let reported =
-            status.and_then(|it| conditions::get(&it.conditions, RECOVERY_POINTS_CURRENT));
-        if let Some(reported) = reported {
-            let (new, message) = (respelled(given), &reported.message);
-            time::keep_refused(SCHEDULE, &given.schedule, &new.schedule, message)?;
-            time::keep_refused(RETENTION, &given.retention, &new.retention, message)?;
-        }
-        Ok(settings)
-    }
-
     /// What is valid in `given`, from which these were parsed, but is probably not meant.
     pub fn warnings(&self, given: &PointSettings) -> Vec<String> {
         let step =
@@ -94,9 +79,9 @@ fn respelled(given: &PointSettings) -> PointSettings {
 }
 
 /// The settings for the mirrors, in the form that the sites of every release read. Refused ones stay unreadable.
-pub(crate) fn for_sites(given: &PointSettings, group: &ProtectionGroup) -> PointSettings {
+pub(crate) fn for_sites(given: &PointSettings) -> PointSettings {
     let new = respelled(given);
-    if new == *given || Settings::in_force(given, group).is_ok() {
+    if new == *given || Settings::parse(given).is_ok() {
         new
     } else {
         given.clone()
@@ -118,21 +103,13 @@ mod tests {
     }
 
     #[test]
-    fn a_site_keeps_points_for_days_unless_a_release_has_refused_that() {
-        let hours_on_site = |message: &str| {
-            let condition = json!({
-                "type": RECOVERY_POINTS_CURRENT, "status": "False", "reason": "Any", "message": message,
-                "lastTransitionTime": "2026-01-01T00:00:00Z",
-            });
-            let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
-            group.status.get_or_insert_default().conditions = vec![from_value(condition).unwrap()];
-            let sent = for_sites(&given("@every 1d", "30d"), &group);
-            let copy = hub_copy::of_group(&group, Some(&sent), None, None, None).unwrap();
-            group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
-            Settings::of_mirror(&group).map(|it| it.retention.length().as_hours())
-        };
-        assert_eq!(hours_on_site(""), Some(720));
-        assert_eq!(hours_on_site(r#""30d" is not a positive duration"#), None);
+    fn a_site_keeps_points_for_days() {
+        let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
+        let sent = for_sites(&given("@every 1d", "30d"));
+        let copy = hub_copy::of_group(&group, Some(&sent), None, None, None).unwrap();
+        group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
+        let on_site = Settings::of_mirror(&group).unwrap();
+        assert_eq!(on_site.retention.length().as_hours(), 720);
         assert_eq!(
             hours_on_site(r#"schedule "@every 1d" needs a positive duration"#),
             None

@@ -55,19 +55,9 @@ pub(super) fn validate(app: &AppBackup) -> Result<(), String> {
         ),
     ] {
         let Some(text) = text else { continue };
-        let respelled = time::go_duration(text).map_err(|why| why.in_field(path, text))?;
-        time::keep_refused(path, text, &respelled, refusal(app))?;
+        time::go_duration(text).map_err(|why| why.in_field(path, text))?;
     }
     velero_durations::check(&json!(template))
-}
-
-/// Why the stored status reports the spec as invalid, or nothing.
-fn refusal(app: &AppBackup) -> &str {
-    let status = app.status.as_ref();
-    let invalid = status.filter(|it| it.reason.as_deref() == Some("InvalidSpec"));
-    invalid
-        .and_then(|it| it.message.as_deref())
-        .unwrap_or_default()
 }
 
 /// The reason and message of a warning about the schedule in force.
@@ -139,25 +129,6 @@ pub(super) fn backup(seen: &Observed, name: &str) -> Value {
     )
 }
 
-/// Why a valid schedule stays off: it was invalid before the upgrade, and the spec that holds it was not edited since.
-fn stays_off(seen: &Observed, expression: &str) -> Option<String> {
-    let off = match &seen.policy {
-        Some(policy) => schedule::stays_off(expression, "DisasterPolicy", &policy.metadata),
-        None => schedule::stays_off(expression, "AppBackup", &seen.app.metadata),
-    };
-    // The status has no generation, and one reason for every invalid field. Only its message records which schedule was
-    // refused: as release 0.1.0 stored it, or as `off`, which includes the generation.
-    let released = format!("schedule {expression:?} is no five-field cron expression");
-    let stored = seen.app.status.as_ref().and_then(|s| s.message.as_ref());
-    let refused = stored.is_some_and(|stored| *stored == off || stored.starts_with(&released));
-    (refused
-        || seen
-            .policy
-            .as_ref()
-            .is_some_and(crate::policy::reported_invalid))
-    .then_some(off)
-}
-
 /// The Schedule, if there shall be one. An error says what is wrong with the spec.
 pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>, String> {
     let app = &seen.app;
@@ -177,17 +148,9 @@ pub(super) fn schedule(seen: &Observed, now: Timestamp) -> Result<Option<Value>,
     let expression = policy.map_or(&app.spec.schedule, |p| &p.schedule);
     let zone = policy.and_then(|p| given(&p.time_zone));
     Schedule::parse(expression, zone)?;
-    if let Some(why) = stays_off(seen, expression) {
-        return Err(why);
-    }
     let respelled = schedule::for_go(expression);
-    match policy.map(|p| given(&p.ttl)) {
-        None => time::keep_refused("spec.schedule", expression, &respelled, refusal(app))?,
-        Some(Some(ttl)) => {
-            time::go_duration(ttl)
-                .map_err(|why| why.in_field("the DisasterPolicy's spec.ttl", ttl))?;
-        }
-        Some(None) => {}
+    if let Some(ttl) = policy.and_then(|p| given(&p.ttl)) {
+        time::go_duration(ttl).map_err(|why| why.in_field("the DisasterPolicy's spec.ttl", ttl))?;
     }
     let paused =
         app.spec.paused == Some(true) || policy.is_some_and(|p| p.schedule_at(now).is_none());

@@ -112,61 +112,21 @@ fn hourly(status: Value) -> Observed {
     seen
 }
 
-fn assert_off(seen: &mut Observed, edit: &str) {
-    assert_eq!((seen.at(0), seen.at(1)), (vec![], vec![]));
-    let status = seen.app.status.clone().unwrap();
-    assert_eq!(status.reason.as_deref(), Some("InvalidSpec"));
-    assert!(status.message.unwrap().contains(edit));
-}
-
 #[test]
-fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
-    let message = r#"schedule "@every 1h" is no five-field cron expression (Invalid pattern); write it like "*/15 * * * *""#;
-    let mut seen = hourly(json!({"status": "Failed", "reason": "InvalidSpec", "message": message}));
-    assert_off(&mut seen, "spec of AppBackup a");
-    seen.app.metadata.generation = Some(2);
-    assert!(matches!(seen.at(2)[..], [Step::Schedule(_)]));
-}
-
-#[test]
-fn the_schedule_of_a_policy_stays_off_until_the_policy_is_edited() {
-    let mut seen = hourly(Value::Null);
-    seen.app.spec.disaster_policy = Some("p".into());
-    seen.policy = serde_json::from_value(json!({
-        "metadata": {"name": "p", "generation": 1},
-        "spec": {"type": "AutoBackup", "state": "Enabled", "schedule": "@midnight"},
-        "status": {"reason": "InvalidSchedule", "observedGeneration": 1},
-    }))
-    .unwrap();
-    assert_off(&mut seen, "spec of DisasterPolicy p");
-    seen.policy.as_mut().unwrap().metadata.generation = Some(2);
-    assert!(matches!(seen.at(2)[..], [Step::Schedule(_)]));
-}
-
-#[test]
-fn days_reach_velero_as_hours_unless_a_release_has_refused_them() {
-    let in_days = |status| {
+fn days_reach_velero_as_hours_also_if_a_release_has_refused_them() {
+    let message = r#""30d" in spec.template is not a duration"#;
+    let refused = json!({"status": "Failed", "reason": "InvalidSpec", "message": message});
+    for status in [Value::Null, refused] {
         let mut seen = hourly(status);
         seen.app.spec.schedule = "@every 1d".into();
         seen.app.spec.template.ttl = Some("30d".into());
-        seen
-    };
-    let steps = in_days(Value::Null).at(0);
-    let [Step::Schedule(sent)] = &steps[..] else {
-        panic!("{steps:?}")
-    };
-    let spec = &json!(sent)["spec"];
-    assert_eq!(spec["schedule"], "@every 24h");
-    assert_eq!(spec["template"]["ttl"], "720h");
-    for (message, edit) in [
-        (r#""30d" in spec.template is not a duration"#, "720h"),
-        (
-            r#"schedule "@every 1d" needs a positive duration"#,
-            "@every 24h",
-        ),
-    ] {
-        let status = json!({"status": "Failed", "reason": "InvalidSpec", "message": message});
-        assert_off(&mut in_days(status), edit);
+        let steps = seen.at(0);
+        let [Step::Schedule(sent)] = &steps[..] else {
+            panic!("{steps:?}")
+        };
+        let spec = &json!(sent)["spec"];
+        assert_eq!(spec["schedule"], "@every 24h");
+        assert_eq!(spec["template"]["ttl"], "720h");
     }
 }
 

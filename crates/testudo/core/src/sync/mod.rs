@@ -275,7 +275,8 @@ pub fn decide(observed: &Observed) -> Decision {
         .clone_from(&observed.extension.timing);
     (pass.out.extension.claims_left_behind).clone_from(&observed.extension.claims_left_behind);
     match sync.invalid_trigger() {
-        Some((reason, message)) => {
+        Some(message) => {
+            let reason = condition::INVALID_TRIGGER;
             let mut report = Report::new(&mut pass.out.status.conditions, &sync.metadata, pass.now);
             if report.set(condition::INVALID_TRIGGER, true, reason, &message) {
                 pass.out

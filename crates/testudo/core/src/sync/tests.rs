@@ -535,21 +535,13 @@ fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
 }
 
 #[test]
-fn a_schedule_that_was_invalid_before_the_upgrade_stays_off_until_an_edit() {
+fn a_schedule_that_was_invalid_before_the_upgrade_starts() {
     let mut env = SyncEnv::new();
     env.0.sync.metadata.generation = Some(1);
     // Leaves the condition that release 0.1.0 wrote for `@every`.
     env.0.sync.trigger.schedule = Some("never".into());
     env.run(succeeded(&[]));
     env.0.sync.trigger.schedule = Some("@every 1m".into());
-    for _ in 0..2 {
-        assert_eq!(env.due(600), None);
-        env.look();
-        let off = conditions::get(&env.status().conditions, "InvalidTrigger").unwrap();
-        assert_eq!(off.reason, "InvalidTrigger");
-        assert!(off.message.contains("To turn it on"), "{}", off.message);
-    }
-    env.0.sync.metadata.generation = Some(2);
     assert_eq!(env.due(600), Some(Cause::Schedule));
 }
 

@@ -1,34 +1,20 @@
 //! When a run starts.
 
 use farshore_common::text::given;
-use farshore_common::{conditions, time};
+use farshore_common::time;
 use farshore_testudo_api::sync::Cause;
-use farshore_testudo_api::sync::condition::INVALID_TRIGGER;
 use jiff::Timestamp;
 
 use super::{AnySync, Observed, points};
-use crate::schedule::{self, Schedule};
+use crate::schedule::Schedule;
 
 impl AnySync {
     fn schedule(&self) -> Option<Result<Schedule, String>> {
         let expression = given(&self.trigger.schedule)?;
-        let parsed = Schedule::parse(expression, self.trigger.time_zone.as_deref());
-        Some(
-            match parsed.is_ok() && self.has_new_form() && self.reported_invalid() {
-                true => Err(schedule::stays_off(expression, self.kind(), &self.metadata)),
-                false => parsed,
-            },
-        )
-    }
-
-    fn has_new_form(&self) -> bool {
-        given(&self.trigger.schedule).is_some_and(schedule::is_new_form)
-    }
-
-    fn reported_invalid(&self) -> bool {
-        conditions::get(&self.status.conditions, INVALID_TRIGGER).is_some_and(|c| {
-            c.reason == INVALID_TRIGGER && c.observed_generation == self.metadata.generation
-        })
+        Some(Schedule::parse(
+            expression,
+            self.trigger.time_zone.as_deref(),
+        ))
     }
 
     /// The first tick after a moment.
@@ -37,33 +23,17 @@ impl AnySync {
     }
 
     pub(super) fn manual(&self) -> Option<&str> {
-        given(&self.trigger.manual).filter(|stamp| self.check_manual(stamp).is_ok())
+        given(&self.trigger.manual).filter(|stamp| time::timestamp(stamp).is_some())
     }
 
-    fn check_manual(&self, stamp: &str) -> Result<(), String> {
-        let Some(at) = time::timestamp(stamp) else {
-            return Err(format!(
+    /// The message of the condition `InvalidTrigger`.
+    pub(super) fn invalid_trigger(&self) -> Option<String> {
+        match given(&self.trigger.manual) {
+            Some(stamp) if self.manual().is_none() => Some(format!(
                 "trigger.manual {stamp:?} is not an RFC 3339 timestamp. To get one, run: date -u +%FT%TZ"
-            ));
-        };
-        let reported = conditions::get(&self.status.conditions, INVALID_TRIGGER);
-        time::keep_refused(
-            "trigger.manual",
-            stamp,
-            &at.to_string(),
-            reported.map_or("", |it| &it.message),
-        )
-    }
-
-    /// Reason and message of the condition `InvalidTrigger`.
-    pub(super) fn invalid_trigger(&self) -> Option<(&'static str, String)> {
-        let manual = given(&self.trigger.manual).and_then(|stamp| self.check_manual(stamp).err());
-        // The usual reason would turn such a schedule off at the next reconcile.
-        let reason = match self.has_new_form() && matches!(self.schedule(), Some(Ok(_))) {
-            true => "InvalidManualTrigger",
-            false => INVALID_TRIGGER,
-        };
-        Some((reason, manual.or_else(|| self.schedule()?.err())?))
+            )),
+            _ => self.schedule()?.err(),
+        }
     }
 }
 

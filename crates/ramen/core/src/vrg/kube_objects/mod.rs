@@ -244,7 +244,7 @@ pub(super) fn run(pass: &mut Pass) {
                 message,
             );
         }
-        Err((reason, problem)) => (reason, primary::with_refused_interval(pass, problem)),
+        Err(unprotected) => unprotected,
     };
     pass.look_again(POLL);
     // The original's hub reads this one only.

@@ -194,7 +194,7 @@ fn capture(
     let fact = "kubeObjectProtection cannot capture the resources";
     let failed = |cause: String| unprotected(CAPTURE_ERROR, Problem::new(fact, cause));
     let (spec, plan) = planned(pass, spec).map_err(failed)?;
-    let interval = interval(&spec.capture_interval, reported(pass)).map_err(failed)?;
+    let interval = interval(&spec.capture_interval).map_err(failed)?;
     let stop = spec
         .recipe_parameters
         .get("STOP_RECIPE_RECONCILE")
@@ -275,24 +275,7 @@ fn capture(
     }
 }
 
-/// The stored message about captures.
-fn reported<'a>(pass: &Pass<'a>) -> &'a str {
-    let condition = pass.o.vrg.condition(KUBE_OBJECTS_PROTECTED);
-    condition.map_or("", |it| &it.message)
-}
-
-/// Adds the refusal of `captureInterval` to another problem. A value that a release has refused stays off only while it is
-/// reported.
-pub(super) fn with_refused_interval(pass: &Pass, problem: String) -> String {
-    let spec = pass.o.vrg.spec.kube_object_protection.as_ref();
-    let text = spec.and_then(|it| it.0.get("captureInterval")?.as_str());
-    match interval(text.unwrap_or_default(), reported(pass)) {
-        Err(why) if !problem.contains(&why) => format!("{why}. {problem}"),
-        _ => problem,
-    }
-}
-
-fn interval(text: &str, reported: &str) -> Result<SignedDuration, String> {
+fn interval(text: &str) -> Result<SignedDuration, String> {
     const PATH: &str = "spec.kubeObjectProtection.captureInterval";
     if text.is_empty() {
         return Ok(DEFAULT_INTERVAL);
@@ -303,9 +286,7 @@ fn interval(text: &str, reported: &str) -> Result<SignedDuration, String> {
         Err(InvalidDuration::TooLong) => SignedDuration::MAX,
         read => read.map_err(|why| why.in_field(PATH, text))?,
     };
-    let interval = interval.clamp(SHORTEST_INTERVAL, SignedDuration::from_hours(24 * 365));
-    time::keep_refused(PATH, text, &format!("{interval:#}"), reported)?;
-    Ok(interval)
+    Ok(interval.clamp(SHORTEST_INTERVAL, SignedDuration::from_hours(24 * 365)))
 }
 
 /// A Recipe travels with its captures, since its cluster may be lost by the time that it is needed.
@@ -333,10 +314,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interval_in_days_is_read_unless_a_release_has_refused_it() {
-        assert_eq!(interval("1d", ""), Ok(SignedDuration::from_hours(24)));
-        assert_eq!(interval("-1h", ""), Ok(SHORTEST_INTERVAL));
-        let off = interval("1d", r#"captureInterval is "1d", not a duration"#).unwrap_err();
-        assert!(interval("1d", &off).is_err() && interval("24h", &off).is_ok());
+    fn an_interval_is_read_in_days_and_clamped() {
+        assert_eq!(interval("1d"), Ok(SignedDuration::from_hours(24)));
+        assert_eq!(interval("-1h"), Ok(SHORTEST_INTERVAL));
     }
 }

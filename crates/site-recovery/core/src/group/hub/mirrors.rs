@@ -119,7 +119,7 @@ impl<'a> Hub<'a> {
             (labels::PROTECTION_GROUP.into(), self.name.into()),
         ]));
         let (group, points) = (&self.seen.group, self.seen.points.as_ref());
-        let points = points.map(|given| crate::points::settings::for_sites(given, group));
+        let points = points.map(crate::points::settings::for_sites);
         let notes = [
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by()),

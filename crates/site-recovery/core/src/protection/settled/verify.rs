@@ -3,8 +3,7 @@
 //! A resync is never automatic. DRBD cannot know which side is right, and the replica may be the only good one.
 
 use farshore_common::conditions::{self, Truth, whole_second};
-use farshore_common::schedule::{Schedule, for_go};
-use farshore_common::time::keep_refused;
+use farshore_common::schedule::Schedule;
 use farshore_common::{Note, Problem, meta, words};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
@@ -20,20 +19,12 @@ use crate::protection::pair::shared_storage;
 use crate::protection::{Decision, Step};
 
 fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
-    let (text, status) = (
-        ctx.seen
-            .verify_schedule
-            .as_ref()
-            .filter(|it| *it != NEVER)?,
-        ctx.seen.request.status.as_ref(),
-    );
-    let reported =
-        status.and_then(|it| conditions::get(&it.conditions, condition::REPLICAS_VERIFIED));
-    let reported = reported.map_or("", |it| &it.message);
-    Some(Schedule::parse(text, None).and_then(|schedule| {
-        keep_refused("schedule", text, &for_go(text), reported)?;
-        Ok(schedule)
-    }))
+    let text = ctx
+        .seen
+        .verify_schedule
+        .as_ref()
+        .filter(|it| *it != NEVER)?;
+    Some(Schedule::parse(text, None))
 }
 
 fn sees_both_sides(ctx: &RequestContext) -> bool {
@@ -109,7 +100,6 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
 
 fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
     let run = run(ctx, Which::Source);
-    // Every message has it, because a schedule that a release has refused stays off only while it is reported.
     let invalid = schedule(ctx)
         .and_then(Result::err)
         .map(|why| format!("spec.verifySchedule of the DRBDReplicationPolicy is invalid: {why}."));

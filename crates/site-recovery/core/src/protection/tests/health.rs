@@ -197,22 +197,6 @@ fn a_pair_of_which_nothing_is_left_is_told_as_that() {
 }
 
 #[test]
-fn a_schedule_that_a_release_has_refused_stays_off_through_a_manual_verification() {
-    let mut world = World::new(observed());
-    world.seen.verify_schedule = Some("@every 1x".into());
-    world.settle();
-    for condition in &mut world.seen.request.status.as_mut().unwrap().conditions {
-        condition.message = condition.message.replace("1x", "1d");
-    }
-    world.seen.verify_schedule = Some("@every 1d".into());
-    let verify = farshore_site_recovery_api::meta::annotations::VERIFY;
-    world.seen.request.metadata.annotations = Some([(verify.into(), "true".into())].into());
-    let all = decide(&world.seen, world.now).status.conditions;
-    let running = all.iter().find(|it| it.reason == "Verifying").unwrap();
-    assert!(running.message.contains("stays off"), "{running:?}");
-}
-
-#[test]
 fn a_settled_world_wants_nothing() {
     let mut world = World::new(observed());
     world.settle();
