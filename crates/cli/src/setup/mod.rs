@@ -2,6 +2,7 @@
 //! clusters before the first write.
 
 pub(crate) mod access;
+mod earlier;
 pub mod renew;
 mod revocation;
 mod stand_in;
@@ -222,6 +223,7 @@ impl Args {
                 "warning: Flux manages this release, and will revert what its HelmRelease {flux} does not have."
             ));
         }
+        Box::pin(earlier::review(&changes, hub)).await?;
         let zone = self.plan_zone(spec, &changes, hub, &sites).await?;
         let mut grants = Vec::new();
         for change in changes.iter().filter(|_| self.grant_access) {

@@ -139,7 +139,7 @@ pub mod annotations {
     pub const TAKE_OVER: &str = "siterecovery.trilio.io/take-over";
     /// On the product's namespace of a workload cluster: rises with each new holder. A claim of release 0.1.0 has none.
     pub const CLAIM_EPOCH: &str = "siterecovery.trilio.io/claim-epoch";
-    /// On that namespace: a `replicationNetwork.cidr` that release 0.1.0 stored without effect. Remove it to use the network.
+    /// On that namespace: a `replicationNetwork.cidr` that release 0.1.0 stored without effect. It goes with that value.
     pub const INACTIVE_NETWORK: &str = "siterecovery.trilio.io/inactive-replication-network";
     /// On that namespace: `true` once the cluster has hosted the zone's hub. Its mirrors are then in that namespace.
     pub const HOSTED_HUB: &str = "siterecovery.trilio.io/hosted-hub";

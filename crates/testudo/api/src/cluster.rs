@@ -6,8 +6,6 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Annotation, "true" on a Cluster that release 0.1.0 stored: its `veleroInstall` installs Velero too.
-pub const INSTALL_VELERO: &str = "testudo.softcdata.com/install-velero";
 /// Condition of a Cluster with `veleroInstall`: whether the operator installs and upgrades its Velero.
 pub const VELERO_MANAGED: &str = "VeleroManaged";
 

@@ -23,7 +23,7 @@ pub use plan::peer;
 use request::{Answer, Request, Want};
 pub use request::{Sent, is_for, work_name};
 use serde_json::Value;
-pub use state::{State, Verdict, source_is_fenced, target_is_unfenced};
+pub use state::{State, Verdict, is_inactive, source_is_fenced, target_is_unfenced};
 
 use crate::cidrs;
 use crate::peer_classes::Classes;

@@ -87,7 +87,7 @@ pub(super) fn carrier(cluster: &DRCluster) -> Option<&str> {
 
 /// Whether release 0.1.0 has seen `Fenced` here, and the field has not changed since. No other status has these two reasons.
 /// To carry it out would cut off a cluster that has been in use ever since.
-pub(super) fn is_inactive(cluster: &DRCluster) -> bool {
+pub fn is_inactive(cluster: &DRCluster) -> bool {
     [FENCED, CLEAN].map(|type_| reason(cluster, type_)) == ["FenceError", "Clean"]
 }
 

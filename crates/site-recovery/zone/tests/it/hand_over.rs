@@ -5,9 +5,7 @@ use std::time::Duration;
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::meta::annotations::ZONE_IDENTITY;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, finalizers};
-use farshore_site_recovery_api::zone_settings::annotations::{
-    CLAIM_EPOCH, INACTIVE_NETWORK, TAKE_OVER,
-};
+use farshore_site_recovery_api::zone_settings::annotations::{CLAIM_EPOCH, TAKE_OVER};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Patch, PatchParams};
@@ -204,7 +202,7 @@ async fn a_replica_without_a_request_is_named_and_keeps_a_deleted_zone_from_remo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_network_under_a_claim_of_the_first_release_stays_off_until_it_is_turned_on() {
+async fn a_network_under_a_claim_of_the_first_release_is_unused_until_it_is_set_again() {
     let world = World::running().await;
     world.zone("dr-metro1", "metro1", &SITES).await;
     world.ready().await;
@@ -235,6 +233,13 @@ async fn a_network_under_a_claim_of_the_first_release_stays_off_until_it_is_turn
         used
     };
     assert_eq!(state("NotActivated").await, [false, true]);
-    annotate_site(&world, "east", json!({INACTIVE_NETWORK: null})).await;
+    let mut without = clusters.clone();
+    without[0]
+        .as_object_mut()
+        .unwrap()
+        .remove("replicationNetwork");
+    patch_zone(&world, json!({"spec": {"clusters": without}})).await;
+    assert_eq!(state("InForce").await, [false, true]);
+    patch_zone(&world, json!({"spec": {"clusters": clusters}})).await;
     assert_eq!(state("InForce").await, [true, true]);
 }

@@ -12,7 +12,7 @@ use farshore_common::object::{self, items, text, true_condition};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, Seen, meta, words};
-use farshore_testudo_api::cluster::{Cluster, INSTALL_VELERO, VELERO_MANAGED};
+use farshore_testudo_api::cluster::{Cluster, VELERO_MANAGED};
 use farshore_testudo_api::velero;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -165,7 +165,7 @@ fn report(state: State, message: impl Into<String>) -> Decision {
 /// Whether a Cluster asks for an installation.
 ///
 /// In release 0.1.0 `veleroInstall` installed nothing. This operator sets its condition in every status of a Cluster with
-/// that field, so a status of the current spec without the condition is that release's.
+/// that field, so a status of the current spec without the condition is that release's. That lasts until the field is removed.
 pub fn is_enabled(cluster: &Cluster) -> bool {
     let is_new = cluster.status.as_ref().is_none_or(|status| {
         match conditions::get(&status.conditions, VELERO_MANAGED) {
@@ -175,8 +175,7 @@ pub fn is_enabled(cluster: &Cluster) -> bool {
                 .is_some_and(|seen| Some(seen) < cluster.metadata.generation),
         }
     });
-    cluster.spec.velero_install.is_some()
-        && (is_new || meta::annotation(&cluster.metadata, INSTALL_VELERO) == "true")
+    cluster.spec.velero_install.is_some() && is_new
 }
 
 /// Whether a Deployment runs a Velero server, under whatever name.
@@ -258,7 +257,7 @@ pub fn decide(
     let name = meta::name(&cluster.metadata);
     if !is_enabled(cluster) {
         let message = format!(
-            "Velero is not installed or upgraded, because veleroInstall did neither when this Cluster was created. To turn that on, run: kubectl annotate clusters.testudo.softcdata.com {} {INSTALL_VELERO}=true",
+            r#"Velero is not installed or upgraded, because spec.veleroInstall was set under release 0.1.0, where it had no effect. Remove the field. Setting it again installs Velero. Run: kubectl patch clusters.testudo.softcdata.com {} --type=merge -p '{{"spec":{{"veleroInstall":null}}}}'"#,
             shell(name)
         );
         return Some(report(State::NotEnabled, message));

@@ -195,11 +195,11 @@ fn nothing_is_downgraded() {
     );
 
     let mut cluster = cluster();
-    cluster.metadata.annotations = Some([(INSTALL_VELERO.into(), "true".into())].into());
     let seen = installed(&cluster, |seen, _| {
         container(&mut seen.server)["image"] = json!("velero:x")
     });
     let status = cluster.status.get_or_insert_default();
+    status.observed_generation = Some(1);
     (status.velero_image, status.velero_version) =
         (Some("velero:x".into()), Some("v1.17.0".into()));
     assert_eq!(outcome(&cluster, &seen).1, "apply Deployment");
@@ -227,7 +227,7 @@ fn the_velero_of_others_is_left_alone() {
 }
 
 #[test]
-fn a_cluster_of_the_first_release_needs_the_annotation() {
+fn a_cluster_of_the_first_release_installs_nothing() {
     let mut cluster = cluster();
     assert!(is_enabled(&cluster));
     cluster.status.get_or_insert_default().observed_generation = Some(1);
@@ -245,8 +245,6 @@ fn a_cluster_of_the_first_release_needs_the_annotation() {
         !is_enabled(&cluster),
         "an edit of another field turns nothing on"
     );
-    cluster.metadata.annotations = Some([(INSTALL_VELERO.into(), "true".into())].into());
-    assert!(is_enabled(&cluster));
 }
 
 #[test]

@@ -6,7 +6,6 @@ use farshore_common::{Problem, text, words};
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::names;
-use farshore_site_recovery_api::zone_settings::annotations::INACTIVE_NETWORK;
 
 use super::super::network::Cidr;
 use super::super::{Claim, Cluster, hand_over, lvms, replication_tls, settings};
@@ -204,8 +203,8 @@ impl Writer<'_> {
                 "release 0.1.0 stored its replicationNetwork.cidr {cidr} without effect, and an upgrade does not turn it on"
             );
             let problem = Problem::new(unused, cause)
-                .advise("To turn it on, change the value or remove an annotation. Protected VMs then reconnect over it, without a full resync")
-                .run(format!("kubectl --context {name} annotate namespace {WORKLOAD_NAMESPACE} {INACTIVE_NETWORK}-"));
+                .advise("Remove the field. Setting it again reconnects the protected VMs over it, without a full resync")
+                .run(self.edit_command());
             return Some(NewCondition::unmet(types::NOT_ACTIVATED, problem));
         }
         let agents = cluster.details.nodes.iter().filter(|n| n.report.is_some());

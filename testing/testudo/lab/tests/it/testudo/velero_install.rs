@@ -205,7 +205,7 @@ async fn its_own_velero_is_repaired_and_upgraded_when_idle_but_not_downgraded() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_stored_by_the_first_release_installs_only_when_annotated() -> Result<()> {
+async fn a_cluster_stored_by_the_first_release_installs_only_when_asked_again() -> Result<()> {
     let user = bare_lab(Value::Null, true).await?;
     let status = user.in_state("Cluster", "east", "NotReady").await?;
     assert!(
@@ -231,15 +231,15 @@ async fn a_cluster_stored_by_the_first_release_installs_only_when_annotated() ->
         .merge_status("west", json!({"conditions": null}))
         .await?;
     let message = managed(&user, "west", "NotEnabled").await?;
-    assert!(
-        message.ends_with("west testudo.softcdata.com/install-velero=true"),
-        "{message}"
-    );
+    assert!(message.contains("Remove the field"), "{message}");
     user.apply_all("west", INSTALLER).await?;
     assert_eq!(writes(&user, "west").await, [""; 0]);
-    let annotations = json!({"testudo.softcdata.com/install-velero": "true"});
-    let patch = json!({"metadata": {"annotations": annotations}});
-    user.hub("Cluster").patch("west", patch).await?;
+    user.change("Cluster", "west", json!({"veleroInstall": null}))
+        .await?;
+    let is_forgotten = |status: &Value| !status["conditions"].to_string().contains("NotEnabled");
+    user.until("Cluster", "west", is_forgotten).await?;
+    let again = json!({"veleroInstall": {"imageRegistry": "mirror.example"}});
+    user.change("Cluster", "west", again).await?;
     user.in_state("Cluster", "west", "Ready").await.map(drop)
 }
 
