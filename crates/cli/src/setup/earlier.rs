@@ -3,6 +3,7 @@
 
 use farshore_common::object::{self, items, label};
 use farshore_ramen_core::fence;
+use farshore_site_recovery_core::migrate::{is_chosen, policy};
 use farshore_testudo_core::velero_install;
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use crate::exit::Exit;
 use crate::install::component::Component::{self, Ramen, SiteRecovery, Testudo};
 use crate::install::release::Change;
 use crate::install::site::Site;
-use crate::rest;
+use crate::{output, rest};
 
 const RELEASES: [&str; 3] = ["0.1.0", "0.2.0", "0.3.0"];
 
@@ -49,6 +50,157 @@ const IGNORED: &[Rule] = &[
         text: "clusterFence would cut the cluster off from its storage",
     },
 ];
+
+const REFUSED: &str = "a refused schedule or duration takes effect if it is valid now, and its retention then deletes";
+const EVERY_15_MINUTES: &str = "runs every 15 minutes, unless a DisasterPolicy applies";
+
+/// The new defaults. The rules of a resource stand together, so that it is listed once.
+const TURNED_ON: &[Rule] = &[
+    Rule {
+        component: SiteRecovery,
+        resource: "protectionrequests",
+        applies: |it| {
+            it["spec"]["copyDependencies"] != true && !is_chosen(it, &["spec", "copyDependencies"])
+        },
+        text: "the VM's Secrets, ConfigMaps, Services, policies and routes are copied to the standby, unless its rule has copyDependencies: false",
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "protectionrequests",
+        applies: |it| {
+            it["spec"]["copyDependencies"] == true
+                && it["spec"]["copyNetworking"].is_null()
+                && it["status"]["copyNetworkingDefault"] != true
+        },
+        text: "the VM's policies and routes are copied to the standby",
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "protectionrequests",
+        applies: |_| true,
+        text: "the VM restarts elsewhere if its node is out of service, unless its group turns nodeFailover off. Its backing claims get its labels, and its copies are isolated",
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "protectionrequests",
+        applies: |it| {
+            condition(it, "ReplicasVerified").is_some_and(|it| it["reason"] == "ScheduleInvalid")
+        },
+        text: REFUSED,
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "protectiongroups",
+        applies: |it| {
+            condition(it, "RecoveryPointsCurrent")
+                .is_some_and(|it| it["reason"] == "PointSettingsInvalid")
+        },
+        text: REFUSED,
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "drbdreplicationpolicies",
+        applies: |it| it["spec"]["verifySchedule"].is_null(),
+        text: "each VM is verified every 30 days",
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "drbdreplicationpolicies",
+        applies: |it| policy::patch(it).is_some(),
+        text: "blocks are compared by SHA-256",
+    },
+    Rule {
+        component: Testudo,
+        resource: "disasterinstances",
+        applies: |_| true,
+        text: "a planned failover syncs once more after the stop, drills are isolated, and external-dns does not publish the standby",
+    },
+    Rule {
+        component: Testudo,
+        resource: "disasterinstances",
+        applies: |it| it["spec"]["propagateDeletions"].is_null(),
+        text: "what was deleted on the primary is deleted on the standby, unless propagateDeletions is false",
+    },
+    Rule {
+        component: Testudo,
+        resource: "disasterinstances",
+        applies: |it| {
+            it["spec"]["copyUnmountedVolumes"].is_null()
+                && it["status"]["copiesUnmountedVolumesByDefault"] != true
+        },
+        text: "PVCs that no pod mounts are copied, unless copyUnmountedVolumes is false",
+    },
+    Rule {
+        component: Testudo,
+        resource: "disasterinstances",
+        applies: |it| it["spec"]["syncFromSnapshots"].is_null(),
+        text: "syncs copy from snapshots where they can, unless syncFromSnapshots is false",
+    },
+    Rule {
+        component: Testudo,
+        resource: "disasterinstances",
+        applies: |it| it["spec"]["runRestoreHooks"].is_null(),
+        text: "the pods' restore hooks run, unless runRestoreHooks is false",
+    },
+    Rule {
+        component: Testudo,
+        resource: "datasyncs",
+        applies: has_no_schedule,
+        text: EVERY_15_MINUTES,
+    },
+    Rule {
+        component: Testudo,
+        resource: "datasyncs",
+        applies: |it| object::true_condition(it, "InvalidTrigger").is_some(),
+        text: REFUSED,
+    },
+    Rule {
+        component: Testudo,
+        resource: "resourcesyncs",
+        applies: has_no_schedule,
+        text: EVERY_15_MINUTES,
+    },
+    Rule {
+        component: Testudo,
+        resource: "resourcesyncs",
+        applies: |it| object::true_condition(it, "InvalidTrigger").is_some(),
+        text: REFUSED,
+    },
+    Rule {
+        component: Testudo,
+        resource: "disasterpolicies",
+        applies: |it| it["status"]["reason"] == "InvalidSchedule",
+        text: REFUSED,
+    },
+    Rule {
+        component: Testudo,
+        resource: "appbackups",
+        applies: |it| it["status"]["reason"] == "InvalidSpec",
+        text: REFUSED,
+    },
+    Rule {
+        component: Testudo,
+        resource: "operatorruntimeconfigs",
+        applies: |it| object::true_condition(it, "Invalid").is_some(),
+        text: REFUSED,
+    },
+    Rule {
+        component: Ramen,
+        resource: "drplacementcontrols",
+        applies: |it| !it["spec"]["kubeObjectProtection"].is_null(),
+        text: "kubeObjectProtection captures and runs its Recipe's hooks, also if it was ignored",
+    },
+    Rule {
+        component: Ramen,
+        resource: "drplacementcontrols",
+        applies: |it| it["spec"]["volSyncSpec"]["disabled"] != true,
+        text: "VolSync copies the PVCs that the storage does not mirror, unless volSyncSpec.disabled is true",
+    },
+];
+
+fn has_no_schedule(sync: &Value) -> bool {
+    object::text(&sync["spec"]["trigger"]["schedule"]).is_empty()
+}
 
 fn condition<'a>(object: &'a Value, type_: &str) -> Option<&'a Value> {
     items(&object["status"]["conditions"]).find(|it| it["type"] == type_)
@@ -103,7 +255,7 @@ async fn lines(rules: &[Rule], components: &[Component], hub: &Site) -> kube::Re
     Ok(lines)
 }
 
-/// Refuses the upgrade while an ignored field is stored. Only reads.
+/// Refuses the upgrade while an ignored field is stored, and otherwise lists what it turns on. Only reads.
 pub(super) async fn review(changes: &[Change], hub: &Site) -> anyhow::Result<()> {
     let upgrades = changes.iter().filter(|it| is_from_earlier(it));
     let components = Vec::from_iter(upgrades.map(|it| it.target.component));
@@ -112,6 +264,12 @@ pub(super) async fn review(changes: &[Change], hub: &Site) -> anyhow::Result<()>
         return Err(Exit::Refused.because(format!(
             "nothing was changed: these fields have had no effect since release 0.1.0:{ignored}\nRemove them, also in Git, and repeat this command. Then set those that you want again"
         )));
+    }
+    let turned_on = lines(TURNED_ON, &components, hub).await?;
+    if !turned_on.is_empty() {
+        output::note(&format!(
+            "The upgrade turns on, for stored objects:{turned_on}"
+        ));
     }
     Ok(())
 }
@@ -132,6 +290,21 @@ mod tests {
             json!({"type": type_, "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"})
         }));
         json!({"metadata": {"name": "east", "generation": 1}, "spec": spec, "status": {"conditions": conditions}})
+    }
+
+    #[test]
+    fn a_default_is_listed_unless_the_object_has_chosen() {
+        let instance = |spec| said(TURNED_ON, "disasterinstances", &[stored(spec, &[])]);
+        assert!(instance(json!({})).contains("is deleted on the standby"));
+        assert!(
+            !instance(json!({"propagateDeletions": false})).contains("is deleted on the standby")
+        );
+        let refused = json!({"metadata": {"name": "a"}, "status": {"reason": "InvalidSpec"}});
+        let line = said(TURNED_ON, "appbackups", &vec![refused; 7]);
+        assert!(
+            line.ends_with(&format!("a and 2 more: {REFUSED}")),
+            "{line}"
+        );
     }
 
     #[test]
