@@ -231,7 +231,10 @@ impl Rule {
     fn line(&self, objects: &[Value]) -> Option<String> {
         const NAMED: usize = 5;
         let found = Vec::from_iter(objects.iter().filter(|it| (self.applies)(it)));
-        let names = found.iter().take(NAMED).map(|it| object::path(*it));
+        let names = found
+            .iter()
+            .take(NAMED)
+            .map(|it| object::path(*it).trim_start_matches('/').to_owned());
         let mut names = Vec::from_iter(names).join(", ");
         if found.len() > NAMED {
             names = format!("{names} and {} more", found.len() - NAMED);
