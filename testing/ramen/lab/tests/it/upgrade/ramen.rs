@@ -5,9 +5,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use farshore_lab::lab::LabOptions;
-use farshore_lab::objects::{name_of, uid_of};
+use farshore_lab::objects::{annotation, name_of, uid_of};
 use farshore_lab::recording::Recording;
-use farshore_ramen_lab::{App, BUCKET, DRPC, Options, SITES, User, VGR, VR, classes, peer_of};
+use farshore_ramen_lab::{App, BUCKET, DRPC, Options, SITES, User, VGR, VR, VRG, classes, peer_of};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -116,6 +116,14 @@ async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recor
             ensure_survived(&folder, before, &after)?;
         }
     }
+    // Releases before 0.3.0 left VolSync off.
+    let groups = after.objects(primary, VRG);
+    let has_volsync =
+        |vrg: &&serde_json::Value| annotation(vrg, "ramendr.openshift.io/enable-volsync") == "true";
+    ensure!(
+        groups.into_iter().filter(has_volsync).count() == apps().len(),
+        "a VRG on {primary} may not use VolSync"
+    );
     // The vendor copies a volume again when its replication is recreated, or changes its role and back.
     for kind in [VGR, VR] {
         let now = after.objects(primary, kind);

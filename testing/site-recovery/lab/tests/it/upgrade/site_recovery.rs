@@ -169,7 +169,28 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
         )?;
     }
     ensure_helm_upgraded(before, &after)?;
+    ensure_new_defaults(&after)?;
     Ok(after)
+}
+
+/// Every release stored other values in these fields, although no manifest had them.
+fn ensure_new_defaults(after: &Recording) -> Result<()> {
+    for (kind, field, wanted) in [
+        ("ProtectionRequest", "/spec/copyDependencies", json!(true)),
+        (
+            "DRBDReplicationPolicy",
+            "/spec/net/verifyAlgorithm",
+            json!("sha256"),
+        ),
+    ] {
+        let all = after.objects("hub", kind).into_iter();
+        let found = Vec::from_iter(all.map(|it| it.pointer(field)));
+        ensure!(
+            !found.is_empty() && found.iter().all(|it| *it == Some(&wanted)),
+            "{field} of each {kind}: {found:?}"
+        );
+    }
+    Ok(())
 }
 
 /// The next failover works, and so does unprotecting, which needs what was stored about the VMs' own disks.

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use farshore_lab::lab::LabOptions;
-use farshore_lab::objects::items;
+use farshore_lab::objects::{condition, items};
 use farshore_lab::recording::Recording;
+use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
 use farshore_testudo_lab::{App, Options, SITES, User};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -155,9 +156,17 @@ async fn goes_on(user: &User, before: &Recording) -> Result<()> {
     user.in_state("DisasterInstance", "shop", "Protected")
         .await?;
     sleep(Duration::from_secs(3)).await;
+    // No release gave it a schedule without a policy.
+    let sync = user.hub("ResourceSync").get("dr-rs-shop").await?;
+    let trigger = &sync["spec"]["trigger"];
+    ensure!(trigger["schedule"] == DEFAULT_SCHEDULE, "{trigger}");
     user.writing(false);
     let files = user.files(source, "shop");
-    user.operate("shop", "failover", json!({})).await?;
+    let failover = json!({ "status": user.operate("shop", "failover", json!({})).await? });
+    ensure!(
+        condition(&failover, "Lossless")["status"] == "True",
+        "{failover}"
+    );
     ensure!(user.places("shop") == [target], "it is not on {target}");
     let found = user.files(target, "shop");
     ensure!(
