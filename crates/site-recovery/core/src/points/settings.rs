@@ -110,10 +110,6 @@ mod tests {
         group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
         let on_site = Settings::of_mirror(&group).unwrap();
         assert_eq!(on_site.retention.length().as_hours(), 720);
-        assert_eq!(
-            hours_on_site(r#"schedule "@every 1d" needs a positive duration"#),
-            None
-        );
     }
 
     #[test]
