@@ -287,6 +287,9 @@ pub struct OperationStatusExtension {
     /// While the application is stopped: when the current step times out, whatever its progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback_deadline: Option<Time>,
+    /// Whether it began with restore hooks as the default. One that did not runs them only with spec.runRestoreHooks: true.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restore_hooks_by_default: bool,
     /// The restore hooks of the pods that it has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restore_hooks: Vec<RestoreHook>,

@@ -188,6 +188,8 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         OperationType::Failover if seen.point.is_some() => pending(&restore::STEPS),
         _ => pending(plan(kind)),
     };
+    out.extension.restore_hooks_by_default =
+        matches!(kind, OperationType::Failover | OperationType::Drill);
     out.start(kind, now);
     if !seen.unheld_owners.is_empty() {
         warnings::of_unheld_owners(seen, out, now);

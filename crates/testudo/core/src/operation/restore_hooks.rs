@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use farshore_common::object::{creation_time, name, namespace, path};
 use farshore_common::projection::Pod;
-use farshore_common::{meta, time, words};
+use farshore_common::{Cause, meta, time, words};
 use farshore_testudo_api::AppBackup;
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
 use farshore_testudo_api::extension::{HookState, RestoreHook};
@@ -17,7 +17,7 @@ use farshore_testudo_api::operation::condition::RESTORE_HOOKS;
 use farshore_testudo_api::operation::{OperationType, reason};
 use serde_json::Value;
 
-use super::step::{Outcome, Step, fail, wait};
+use super::step::{Halt, Outcome, Step, fail, wait};
 use super::{Action, drill_steps};
 use crate::application::{HookedPod, has_backup_hook, restore_hook};
 use crate::sync::last::was_live;
@@ -33,8 +33,12 @@ const SKEW: Duration = Duration::from_mins(1);
 pub struct Observed {
     /// Whether the instance's `spec.runRestoreHooks` is not false.
     pub wanted: bool,
-    /// Whether the credential may run commands in the target's pods that have a hook.
+    /// Whether that is true.
+    pub is_chosen: bool,
+    /// Whether the credential may run commands in the target's pods whose hook has not started.
     pub is_permitted: bool,
+    /// Why that could not be found out.
+    pub unchecked: Option<Cause>,
     /// The DataSync's AppBackup, which knows the hooks of older backups.
     pub backup: Option<AppBackup>,
     /// The hooks that this process has started, by pod. None while one runs.
@@ -86,6 +90,9 @@ impl<'a> Step<'a> {
         }
         self.take_hook_results();
         let (application, cluster) = (self.target.application()?, self.target.cluster);
+        if let Some(cause) = &self.seen.hooks.unchecked {
+            return Err(Halt::Blocked(cause.clone(), self.target.show_pods()));
+        }
         for hooked in &application.hooked_pods {
             self.start_hook(hooked);
         }
@@ -210,6 +217,10 @@ impl<'a> Step<'a> {
 
     fn why_skipped(&self, pod: &Pod) -> Option<String> {
         let (seen, status) = (self.seen, &self.out.status);
+        // Its pods may have served clients for long, while it waited for others.
+        if !(seen.hooks.is_chosen || self.out.extension.restore_hooks_by_default) {
+            return Some("this operation began before restore hooks ran by default".into());
+        }
         let started = meta::time_or(&status.start_time, self.now);
         if (status.resumed && seen.point.is_none())
             || creation_time(pod).is_some_and(|at| at + SKEW < started)

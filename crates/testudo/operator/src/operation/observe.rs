@@ -159,7 +159,9 @@ pub(super) async fn instance(
         }
         Some(StepName::CheckReplicas | StepName::ScaleUp) => {
             let (name, target) = (instance.name_any(), seen.target.present());
-            seen.hooks = restore_hooks::observe(cx, operation, &name, target).await?;
+            seen.hooks =
+                restore_hooks::observe(cx, operation, &name, target, &extension.restore_hooks)
+                    .await?;
         }
         _ => {}
     }

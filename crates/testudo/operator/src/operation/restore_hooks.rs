@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use farshore_common::extension::Extended;
-use farshore_common::object::namespace;
+use farshore_common::object::{namespace, path};
 use farshore_runtime::exec::Exec;
 use farshore_runtime::frame::lock;
+use farshore_testudo_api::extension::RestoreHook;
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::{DisasterInstance, names};
 use farshore_testudo_core::application::Application;
@@ -24,16 +25,23 @@ pub(super) async fn observe(
     operation: &DisasterOperation,
     instance: &str,
     target: Option<&Application>,
+    recorded: &[RestoreHook],
 ) -> Result<Observed> {
     let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
-    if settings.is_none_or(|it| it.extension.spec.run_restore_hooks == Some(false)) {
+    let chosen = settings.and_then(|it| it.extension.spec.run_restore_hooks);
+    if chosen == Some(false) {
         return Ok(Observed::default());
     }
     let hooked = target.map_or(&[][..], |it| &it.hooked_pods);
-    let namespaces = BTreeSet::from_iter(hooked.iter().map(|it| namespace(&it.pod)));
+    let mut namespaces = BTreeSet::new();
+    for hooked in hooked {
+        if !recorded.iter().any(|it| it.pod == path(&hooked.pod)) {
+            namespaces.insert(namespace(&hooked.pod));
+        }
+    }
     let cluster = (operation.status.as_ref()).and_then(|it| it.target_cluster.as_deref());
     let remote = cx.cluster(cluster.unwrap_or_default()).await;
-    let is_permitted = served::may_exec(&remote, namespaces).await?;
+    let permission = served::may_exec(&remote, namespaces).await;
     let backup = cx
         .hub()
         .get(&names::data_backup(&names::data_sync(instance)))
@@ -41,7 +49,9 @@ pub(super) async fn observe(
     let results = lock(&cx.hooks).get(&key(operation)).cloned();
     Ok(Observed {
         wanted: true,
-        is_permitted,
+        is_chosen: chosen.is_some(),
+        is_permitted: matches!(permission, Ok(true)),
+        unchecked: permission.err(),
         backup,
         results: results.unwrap_or_default(),
     })

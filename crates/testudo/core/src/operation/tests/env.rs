@@ -51,6 +51,7 @@ pub struct OperationEnv {
     pub standby: Option<Report>,
     /// The later fields of each operation's status, by name.
     pub extensions: BTreeMap<String, OperationStatusExtension>,
+    pub hooks: crate::operation::restore_hooks::Observed,
     /// The time of one tick.
     pub moment: Duration,
     /// How long a sync takes, and for how much of that it makes progress.
@@ -98,6 +99,7 @@ impl OperationEnv {
             stuck: BTreeSet::new(),
             standby: None,
             extensions: BTreeMap::new(),
+            hooks: Default::default(),
             moment: MOMENT,
             sync_time: (4 * MOMENT, Duration::ZERO),
             namespaces: ["east", "west"]
@@ -395,7 +397,7 @@ impl OperationEnv {
             points: Default::default(),
             unheld_owners: Vec::new(),
             deleted: BTreeSet::new(),
-            hooks: Default::default(),
+            hooks: self.hooks.clone(),
             undo: Default::default(),
             drill: drill_steps::Observed {
                 namespaces: (self.namespaces.clone().into_iter())

@@ -524,3 +524,41 @@ fn a_missing_permission_for_restore_hooks_blocks_no_lossless_failover() {
         assert_eq!(env.summary(), summary);
     }
 }
+
+/// A forced failover that is about to check a pod with a restore hook.
+fn before_restore_hook() -> OperationEnv {
+    let mut env = OperationEnv::protected();
+    env.hooks.wanted = true;
+    let pod = serde_json::json!({"metadata": {"namespace": "shop", "name": "web-1"}});
+    env.on("west")
+        .hooked_pods
+        .push(crate::application::HookedPod {
+            pod: crate::typed(pod),
+            workload: "Deployment shop/web".into(),
+            replicas: 1,
+        });
+    let failover = env.begin("failover", &["force"]);
+    env.until_step(failover, StepName::CheckReplicas);
+    env
+}
+
+#[test]
+fn a_failover_that_began_without_restore_hooks_runs_none() {
+    for by_default in [true, false] {
+        let mut env = before_restore_hook();
+        for extension in env.extensions.values_mut() {
+            extension.restore_hooks_by_default &= by_default;
+        }
+        env.settle();
+        let message = env.status(0).message.unwrap();
+        assert_eq!(message.contains("began before"), !by_default, "{message}");
+    }
+}
+
+#[test]
+fn a_permission_for_restore_hooks_that_cannot_be_checked_times_out() {
+    let mut env = before_restore_hook();
+    env.hooks.unchecked = Some("no answer".into());
+    env.settle();
+    assert_eq!(env.status(0).reason.unwrap(), "TimeoutExceeded");
+}
