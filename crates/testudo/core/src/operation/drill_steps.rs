@@ -4,8 +4,9 @@
 //! label. So no mapping, however mistyped, overwrites or deletes anything else.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use farshore_common::isolation::{LEFT_OUT, confine};
+use farshore_common::isolation::{LEFT_OUT, POLICY, confine};
 use farshore_common::meta::{entry, name, named};
 use farshore_common::progress::Progress;
 use farshore_common::{ObjectRef, Seen};
@@ -31,6 +32,10 @@ use crate::app_restore::takes_kind;
 use crate::instance::{SyncView, Syncs};
 use crate::kinds::{NAMESPACE, SECRET};
 use crate::sync::{follow, templates};
+
+/// After this time, the isolation is named as a possible reason why a copy is not ready.
+const SLOW_START: Duration = Duration::from_mins(1);
+const NEEDS_OF_ISOLATED: &str = "an isolated copy reaches only itself and DNS, and may not be privileged; if it needs more, add a NetworkPolicy or drill with networkIsolation: None";
 
 /// The steps of a drill with a custom resource that is stopped only on the standby: its operator would create empty PVCs as
 /// soon as it is restored. Otherwise the resources go first: they decide where PVCs bind.
@@ -251,7 +256,14 @@ impl<'a> Step<'a> {
         let Some(restored) = restore.and_then(|restore| restore.status.as_ref()) else {
             return not_found("The AppRestore of the resources was deleted. Run the drill again.");
         };
-        // Again: a policy may have been deleted, or asked for, since the namespaces were created.
+        // Policies add up, so the application's own would open the isolation.
+        if self.drill().is_isolated()
+            && restore.is_some_and(|it| takes_kind(&it.spec.template, POLICY))
+        {
+            let why = "The copy was restored without isolation. Run the drill again.";
+            return fail(reason::STEP_FAILED, why);
+        }
+        // Again: a policy may have been deleted since the namespaces were created.
         self.isolate_copy()?;
         let mapping = mapping(self.instance()?, &self.drill());
         let started = self.release(self.target, |workload| {
@@ -267,6 +279,12 @@ impl<'a> Step<'a> {
             Ok(_) | Err(Halt::Skip(_)) => Ok(format!(
                 "{started} They are not isolated, and can reach production."
             )),
+            Err(Halt::Wait(cause, command))
+                if self.drill().is_isolated() && self.age >= SLOW_START =>
+            {
+                let cause = format!("{cause} ({NEEDS_OF_ISOLATED})");
+                Err(Halt::Wait(cause.into(), command))
+            }
             waiting => waiting,
         }
     }

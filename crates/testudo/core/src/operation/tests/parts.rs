@@ -104,6 +104,22 @@ fn a_drill_is_isolated_before_it_restores_unless_it_opts_out() {
     }
 }
 
+#[test]
+fn a_copy_that_was_restored_without_isolation_is_not_started_as_isolated() {
+    let mut env = OperationEnv::protected();
+    let drill = env.begin("drill", &[]);
+    let choose = |env: &mut OperationEnv, isolation| {
+        let config = env.operations[drill].spec.drill_config.as_mut();
+        config.unwrap().network_isolation = isolation;
+    };
+    choose(&mut env, Some(NetworkIsolation::None));
+    env.until_step(drill, StepName::RestoreData);
+    choose(&mut env, None);
+    env.settle();
+    let message = env.status(drill).message.unwrap();
+    assert!(message.contains("restored without isolation"), "{message}");
+}
+
 /// The members that were begun together, in order, and how the whole ended.
 fn waves(policy: Value, failing: &str) -> String {
     let mut seen = levels::Observed {
