@@ -10,9 +10,15 @@ pub const CONTROLLER: &str = "external-dns.alpha.kubernetes.io/controller";
 /// The value that counts as none.
 pub const PUBLISHED: &str = "dns-controller";
 
-/// Whether external-dns can take host names from a resource, such as `services`, of this class.
+/// Routes that take a DNS record or a shared load balancer whatever their annotations.
+pub const UNHOLDABLE: [&str; 2] = [
+    "dnsendpoints.externaldns.k8s.io",
+    "targetgroupbindings.elbv2.k8s.aws",
+];
+
+/// Whether [`CONTROLLER`] decides if the host names of a resource, such as `services`, of this class are published.
 pub fn is_source(resource: &str, class: Class) -> bool {
-    class == Class::Route || resource == "services"
+    (class == Class::Route && !UNHOLDABLE.contains(&resource)) || resource == "services"
 }
 
 /// Whether an engine may set [`CONTROLLER`] on such an object. `held` is its value on a standby; any other is the owner's.

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::external_dns::UNHOLDABLE;
 use farshore_common::inventory::Resource;
 use farshore_common::object::{find, is_deleted, items, name, namespace, path, text, uid};
 use farshore_common::words;
@@ -98,6 +99,27 @@ pub fn owners_to_read(
     places.collect()
 }
 
+/// The sentence about the routes that nothing holds on the standby, and that no rule of the user changes there.
+fn live_routes(spec: &AppRestoreSpec, contents: &Contents) -> Option<String> {
+    let mut live = Vec::new();
+    for resource in UNHOLDABLE {
+        for object in contents.resource(resource) {
+            if takes_resource(&spec.template, resource, object)
+                && last_patch(spec, resource, object, "/spec").is_none()
+            {
+                live.push(format!("{} {}", text(&object["kind"]), path(object)));
+            }
+        }
+    }
+    (!live.is_empty()).then(|| {
+        format!(
+            "{} can send clients to the standby on cluster {}: no annotation holds such objects. Label each velero.io/exclude-from-backup=true and manage it on each site, or change its spec with a modifier rule.",
+            words::list(&live),
+            spec.cluster
+        )
+    })
+}
+
 impl Controllers {
     pub fn new(spec: &AppRestoreSpec, contents: &Contents, target: &Target) -> Self {
         let mut all = Self::default();
@@ -142,9 +164,12 @@ impl Controllers {
             self.rules.push(only_for(object, held));
         }
         let denied = Vec::from_iter(denied.iter().map(String::as_str));
-        let message = automation::not_held(&spec.cluster, &denied);
-        self.messages
-            .extend(message.map(|it| (AUTOMATION_NOT_HELD, it)));
+        let mut sentences = Vec::from_iter(automation::not_held(&spec.cluster, &denied));
+        sentences.extend(live_routes(spec, contents));
+        if !sentences.is_empty() {
+            self.messages
+                .insert(AUTOMATION_NOT_HELD, sentences.join("\n"));
+        }
     }
 
     /// Velero's update leaves an owner in place, and the garbage collector would delete the object with that.
@@ -281,6 +306,21 @@ mod tests {
                 "{object}"
             );
         }
+    }
+
+    #[test]
+    fn a_route_that_no_annotation_holds_is_named() {
+        let object =
+            json!({"kind": "DNSEndpoint", "metadata": {"namespace": "shop", "name": "web"}});
+        let mut contents = Contents::default();
+        let path = format!("resources/{}/namespaces/shop/web.json", UNHOLDABLE[0]);
+        contents.add(&path, object.to_string().as_bytes()).unwrap();
+        let mut spec: AppRestoreSpec =
+            typed(json!({"cluster": "west", "backupSource": "b", "template": {}}));
+        spec.standby = Some(Part::Resources);
+        let found = Controllers::new(&spec, &contents, &Target::default());
+        assert!(found.rules.is_empty());
+        assert!(found.messages[AUTOMATION_NOT_HELD].starts_with("DNSEndpoint shop/web can send"));
     }
 
     #[test]
