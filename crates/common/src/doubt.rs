@@ -3,12 +3,15 @@
 //! A doubt is an input of the condition Recoverable, which is Unknown until the cause ends or the owner accepts it. It
 //! blocks no failover.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
-use crate::Problem;
 use crate::inventory::{accept_command, accept_patterns};
 use crate::text::fits;
+use crate::{Problem, conditions};
 
+/// A condition that is True, with what is [`Unsettled`], or absent. Recoverable has only one reason, and another finding
+/// must not hide a doubt.
+pub const DOUBTED: &str = "Doubted";
 /// The most doubts that one message describes.
 const MOST_SHOWN: usize = 20;
 
@@ -57,6 +60,12 @@ pub fn is_doubt(reason: &str) -> bool {
     Kind::ALL.iter().any(|kind| kind.as_str() == reason)
 }
 
+/// Whether a workload with these conditions has a doubt that is not accepted.
+pub fn is_doubted(all: &[Condition]) -> bool {
+    conditions::is_true(all, DOUBTED)
+        || conditions::get(all, "Recoverable").is_some_and(|it| is_doubt(&it.reason))
+}
+
 /// One doubt about one workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Doubt {
@@ -89,11 +98,15 @@ impl Doubt {
 /// Whether the annotation of a workload's object on the hub accepts a doubt. A consent must name its risk, so `*` stands
 /// only for subjects. A subject's namespace may be left out, as an object's may.
 pub fn is_accepted(workload: &ObjectMeta, kind: Kind, subject: &str) -> bool {
-    let name = subject.rsplit_once('/').map_or(subject, |it| it.1);
+    names_object(workload, kind.as_str(), subject)
+}
+
+/// Whether that annotation accepts an object by a pattern that writes out its kind.
+pub fn names_object(workload: &ObjectMeta, kind: &str, path: &str) -> bool {
+    let name = path.rsplit_once('/').map_or(path, |it| it.1);
     accept_patterns(workload).any(|pattern| {
         let (named, subjects) = pattern.split_once('/').unwrap_or((pattern, "*"));
-        named.eq_ignore_ascii_case(kind.as_str())
-            && (fits(subjects, subject) || fits(subjects, name))
+        named.eq_ignore_ascii_case(kind) && (fits(subjects, path) || fits(subjects, name))
     })
 }
 

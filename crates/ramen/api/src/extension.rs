@@ -101,9 +101,9 @@ pub struct VrgStatusExtension {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub unselected_pvcs: Vec<String>,
-    /// On a primary with the interval `0m`: the storage reports for every PVC whether it is replicating.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub link_reported: bool,
+    /// On a primary with the interval `0m`: whether the storage reports the state of its link for every PVC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link_reported: Option<bool>,
 }
 
 /// The last two syncs of a PVC on Ceph RBD.

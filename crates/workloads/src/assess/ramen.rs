@@ -8,6 +8,7 @@ use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_api::ramen::policy::DrType;
 use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
+use farshore_common::doubt::{DOUBTED, is_doubt};
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::meta::path;
 use farshore_common::progress::rounded;
@@ -255,6 +256,9 @@ pub(crate) fn check_member(
     };
     if get(all, RECOVERABLE).is_some_and(|it| !is_repeated(it) || is_source_lost) {
         found.push(Finding::quoting(Warning, &own, all, RECOVERABLE));
+    }
+    if is_true(all, DOUBTED) && !get(all, RECOVERABLE).is_some_and(|it| is_doubt(&it.reason)) {
+        found.push(Finding::quoting(Warning, &own, all, DOUBTED));
     }
     let unmet = [PEER_READY, PROTECTED]
         .into_iter()

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::conditions::{PEER_READY, RECOVERABLE};
+use farshore_api::ramen::conditions::PEER_READY;
 use farshore_api::ramen::test::{TestPhase, TestStatus, reason};
 use farshore_api::ramen::{DRPlacementControl, DRTest};
 use farshore_api::testudo::{DisasterDrill, DisasterInstance};
@@ -105,9 +105,9 @@ pub(super) fn show(objects: &HubObjects, board: &mut Board) {
 
 /// A doubt leaves a workload healthy, so that nothing waits for it. But no test can settle it.
 fn count_doubt(subject: &mut Subject, conditions: &[Condition]) {
-    let is_doubted =
-        unmet(conditions, &[RECOVERABLE]).is_some_and(|it| doubt::is_doubt(&it.reason));
-    if is_doubted && matches!(subject.category, Category::Verified | Category::NotVerified) {
+    if doubt::is_doubted(conditions)
+        && matches!(subject.category, Category::Verified | Category::NotVerified)
+    {
         subject.category = Category::AtRisk;
     }
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, RECOVERABLE, ROLLED_BACK};
+use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
 use farshore_api::ramen::drpc::{DRPlacementControlStatus, Stage};
 use farshore_api::ramen::meta::NO_S3;
 use farshore_api::ramen::{Action, DRCluster, DRPlacementControl};
 use farshore_common::conditions::is_true;
-use farshore_common::doubt::is_doubt;
+use farshore_common::doubt::is_doubted;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace_and_name, path};
 use farshore_common::text::shell;
@@ -58,9 +58,7 @@ pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> 
     let outcomes = drpcs().map(|it| {
         let mut out = workload(objects, it, holders.get(&it.global_group()), lost, now);
         // Only here, because a doubt holds no other member.
-        if out.verdict == Recoverable
-            && (it.condition(RECOVERABLE)).is_some_and(|it| is_doubt(&it.reason))
-        {
+        if out.verdict == Recoverable && is_doubted(it.conditions()) {
             out.verdict = Unknown;
         }
         out
@@ -271,7 +269,7 @@ mod tests {
     fn a_doubt_leaves_the_outcome_unknown() {
         let objects = shop(
             "Regional",
-            &format!("{HEALTHY} Recoverable=Unknown/UnseenLink"),
+            &format!("{HEALTHY} Recoverable=False/ObjectsNotCarried Doubted=True/UnseenLink"),
         );
         assert_eq!(after("site east", &objects).verdict, Unknown);
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::Problem;
 use farshore_common::conditions::{self, Truth};
+use farshore_common::doubt::DOUBTED;
 use farshore_common::meta::{self, path};
 use farshore_common::problem::split_command;
 use farshore_ramen_api::VolumeReplicationGroup;
@@ -54,6 +55,7 @@ pub(super) fn report(pass: &mut Pass) {
         primary.and_then(|primary| o.pair(&primary.cluster).map(|pair| (primary, pair)))
     else {
         pass.report.remove(RECOVERABLE);
+        pass.report.remove(DOUBTED);
         return pass.report.set(
             PROTECTED,
             false,

@@ -2,7 +2,7 @@
 //! that a failover would not carry, and the doubts.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::doubt::{self, Doubt, Kind};
+use farshore_common::doubt::{self, DOUBTED, Doubt, Kind};
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::problem::split_command;
 use farshore_common::{Cause, Problem};
@@ -30,6 +30,13 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
         .is_some_and(|it| it.reason == OBJECTS_NOT_CARRIED);
     let with_differences = |lines: &str| format!("{lines}\n{differences}").trim().to_owned();
     let doubted = doubt::unsettled(&doubts(home), "drpc", &pass.o.drpc.metadata);
+    match &doubted {
+        Some(it) => pass.report.set(DOUBTED, true, it.reason, &it.message),
+        None => pass.report.remove(DOUBTED),
+    }
+    let is_link_unchecked = needs_link_report(home)
+        && home.link_reported.is_none()
+        && !doubt::is_accepted(&pass.o.drpc.metadata, Kind::UnseenLink, "");
     match findings(home, standby) {
         Some((worst, lines)) if worst.status == "False" => {
             let message = with_differences(&lines);
@@ -45,14 +52,20 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
                 .set(RECOVERABLE, false, OBJECTS_NOT_CARRIED, message);
         }
         _ if was_different && standby.view.unknown().is_some() => {}
-        Some((worst, mut lines)) => {
-            lines.extend(doubted.map(|it| format!("\n{}", it.message)));
+        Some((worst, lines)) => {
             pass.report
                 .set(RECOVERABLE, Truth::Unknown, &worst.reason, lines);
         }
         None if is_unchecked => {
             let cause = Cause::of(standby.object(), "has not reported on them");
             let problem = Problem::new("The application's needs are not checked yet", cause)
+                .advise("If this lasts, upgrade that cluster's operator and CRDs");
+            pass.report
+                .set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
+        }
+        None if is_link_unchecked => {
+            let cause = Cause::of(home.object(), "has not reported on it");
+            let problem = Problem::new("The replication link is not checked yet", cause)
                 .advise("If this lasts, upgrade that cluster's operator and CRDs");
             pass.report
                 .set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
@@ -78,10 +91,18 @@ fn doubts(home: &Site) -> Vec<Doubt> {
     Vec::from_iter(unselected.chain(unseen_link(home)))
 }
 
+/// Whether it replicates PVCs without a schedule, so that only the storage could report a broken link.
+fn needs_link_report(home: &Site) -> bool {
+    let spec = home.vrg().and_then(|vrg| vrg.spec.async_.as_ref());
+    spec.is_some_and(|it| it.scheduling_interval == UNSCHEDULED)
+        && home.reports(Role::Primary)
+        && home
+            .status()
+            .is_some_and(|it| !it.protected_pvcs.is_empty())
+}
+
 fn unseen_link(home: &Site) -> Option<Doubt> {
-    let interval = &home.vrg()?.spec.async_.as_ref()?.scheduling_interval;
-    let is_replicating = home.reports(Role::Primary) && !home.status()?.protected_pvcs.is_empty();
-    if interval != UNSCHEDULED || !is_replicating || home.is_link_reported {
+    if !needs_link_report(home) || home.link_reported != Some(false) {
         return None;
     }
     let problem = Problem::new(

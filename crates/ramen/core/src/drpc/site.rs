@@ -117,7 +117,7 @@ pub struct Site {
     /// `status.unselectedPVCs` of the view.
     pub unselected_pvcs: Vec<String>,
     /// `status.linkReported` of the view.
-    pub is_link_reported: bool,
+    pub link_reported: Option<bool>,
     /// `status.volSync` of the view.
     pub volsync: Option<VolSyncStatus>,
     /// `status.rdInfo` of the view.

@@ -59,7 +59,7 @@ impl DrpcEnv {
             left_out: Vec::new(),
             rbd_syncs: Vec::new(),
             unselected_pvcs: Vec::new(),
-            is_link_reported: true,
+            link_reported: Some(true),
             volsync: None,
             destinations: Vec::new(),
             namespaces: Default::default(),

@@ -20,7 +20,9 @@ pub(super) fn record(pass: &mut Pass, named: &[String]) {
     let o = pass.o;
     // An older CRD would drop the fields, and they would be written at each look.
     let applies = o.is_home() && o.vrg.condition(CRD_CURRENT).is_none();
-    pass.added.link_reported = applies && is_link_reported(o);
+    // With a schedule, a late sync shows a broken link.
+    let is_unscheduled = (o.vrg.spec.async_.iter()).any(|it| it.scheduling_interval == UNSCHEDULED);
+    pass.added.link_reported = (applies && is_unscheduled).then(|| is_link_reported(o));
     pass.added.unselected_pvcs = if applies {
         unselected(o, named)
     } else {
@@ -28,7 +30,6 @@ pub(super) fn record(pass: &mut Pass, named: &[String]) {
     };
 }
 
-/// With a schedule, a late sync shows a broken link.
 fn is_link_reported(o: &Observed) -> bool {
     let is_reported = |claim: &Pvc| {
         let replication = ReplicationRef::of_held(o, claim);
@@ -37,8 +38,7 @@ fn is_link_reported(o: &Observed) -> bool {
         // csi-addons reports Unknown for every driver that does not tell.
         replicating.is_some_and(|it| it["status"] != "Unknown")
     };
-    let mut specs = o.vrg.spec.async_.iter();
-    specs.any(|it| it.scheduling_interval == UNSCHEDULED) && o.mirrored().all(is_reported)
+    o.mirrored().all(is_reported)
 }
 
 fn unselected(o: &Observed, named: &[String]) -> Vec<String> {
@@ -55,7 +55,8 @@ fn unselected(o: &Observed, named: &[String]) -> Vec<String> {
             name(*claim),
         );
         !named.contains(&id.to_string())
-            && !o.accepts(&id)
+            && !o.ignores(&id.to_string())
+            && !doubt::names_object(&o.vrg.metadata, &id.kind, &path(*claim))
             && !doubt::is_accepted(&o.vrg.metadata, Kind::UnselectedPvc, &path(*claim))
     };
     let open = (o.claims.iter().filter(is_unprotected))

@@ -131,7 +131,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
         unselected_pvcs: added
             .map(|it| it.unselected_pvcs.clone())
             .unwrap_or_default(),
-        is_link_reported: added.is_some_and(|it| it.link_reported),
+        link_reported: added.and_then(|it| it.link_reported),
         volsync: added.and_then(|it| it.vol_sync.clone()),
         destinations: added.map(|it| it.rd_info.clone()).unwrap_or_default(),
         view: view.map_into(|vrg| vrg.object),

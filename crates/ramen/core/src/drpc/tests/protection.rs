@@ -155,7 +155,10 @@ fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing
 #[test]
 fn a_doubt_is_named_until_it_is_accepted_and_holds_nothing() {
     let mut env = DrpcEnv::deployed();
-    env.site("east").is_link_reported = false;
+    env.site("east").link_reported = None;
+    env.run();
+    env.assert_says(RECOVERABLE, "Unknown Checking", "upgrade");
+    env.site("east").link_reported = Some(false);
     env.site("east").unselected_pvcs = vec!["ns/cache".into()];
     env.run();
     let both = "UnselectedPVC/ns/cache,UnseenLink";
@@ -171,6 +174,20 @@ fn a_doubt_is_named_until_it_is_accepted_and_holds_nothing() {
     env.lose("east");
     env.ask(FAILOVER, "west");
     assert_eq!(env.run()[0], "west primary");
+}
+
+#[test]
+fn another_finding_hides_no_doubt() {
+    let mut env = DrpcEnv::deployed();
+    env.site("east").unselected_pvcs = vec!["ns/cache".into()];
+    env.reports("east", [RECOVERABLE, "Unknown", "CheckFailed", "forbidden"]);
+    env.run();
+    env.assert_says(RECOVERABLE, "Unknown CheckFailed", "");
+    env.assert_says(
+        farshore_common::doubt::DOUBTED,
+        "True UnselectedPVC",
+        "ns/cache",
+    );
 }
 
 #[test]

@@ -88,10 +88,14 @@ fn a_bound_pvc_that_no_protection_has_is_recorded_until_it_is_accepted() {
         decision.added.unselected_pvcs
     };
     assert_eq!(unselected(&o), ["shop/uploads"]);
-    for accepted in ["UnselectedPVC/uploads", "PersistentVolumeClaim/uploads"] {
+    for (accepted, left) in [
+        ("UnselectedPVC/uploads", 0),
+        ("PersistentVolumeClaim/uploads", 0),
+        ("*,*/*", 1),
+    ] {
         let key = farshore_common::inventory::ACCEPT;
         o.vrg.metadata.annotations = Some([(key.into(), accepted.into())].into());
-        assert_eq!(unselected(&o), [""; 0]);
+        assert_eq!(unselected(&o).len(), left, "{accepted}");
     }
 }
 

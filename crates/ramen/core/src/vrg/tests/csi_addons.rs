@@ -97,8 +97,12 @@ pub(super) fn assert_says(decision: &Decision, type_: &str, start: &str, parts: 
 #[test]
 fn without_a_schedule_the_link_is_seen_only_if_the_storage_reports_it() {
     let mut o = member(Role::Primary, None);
-    assert!(!decide(&o, now()).added.link_reported);
-    for (status, is_reported) in [("Unknown", false), ("True", true), ("False", true)] {
+    assert_eq!(decide(&o, now()).added.link_reported, Some(false));
+    for (status, is_reported) in [
+        ("Unknown", Some(false)),
+        ("True", Some(true)),
+        ("False", Some(true)),
+    ] {
         report(&mut o, "Replicating", status);
         assert_eq!(
             decide(&o, now()).added.link_reported,
