@@ -100,8 +100,6 @@ pub(super) fn fault(o: &Observed) -> Option<String> {
             "{} has RamenDR's VolSync objects, which cannot be taken over; remove the protection under RamenDR, and protect the application again",
             site.object()
         )
-    } else if let Some(why) = volsync::invalid_settings(o) {
-        format!("spec.volSyncSpec is invalid: {why}")
     } else if o.policy.is_none() {
         format!(
             "DRPolicy {:?} in spec.drPolicyRef does not exist",

@@ -1,11 +1,14 @@
 //! What a DRPC asks for without effect: features of RamenDR that Farshore lacks.
 
 use farshore_common::meta::annotation;
+use farshore_ramen_api::Action;
+use farshore_ramen_api::conditions::UNSUPPORTED;
 use farshore_ramen_api::drpc::Stage;
-use farshore_ramen_api::meta::annotations::{APP_NAMESPACE, IS_CG_ENABLED};
+use farshore_ramen_api::meta::annotations::{APP_NAMESPACE, INACTIVE_KUBE_OBJECTS, IS_CG_ENABLED};
 use farshore_ramen_api::vrg::Role;
+use serde_json::json;
 
-use super::{Observed, Pass, Site, namespaces};
+use super::{Observed, Pass, Site, Step, namespaces};
 use crate::report::ignored_in;
 
 /// Annotations of a DRPC that RamenDR knows.
@@ -28,6 +31,12 @@ impl Observed {
         let Some(primary) = self.primary() else {
             return false;
         };
+        // Its failover needed no capture before the upgrade, and the sites may have no Velero.
+        let fails_over =
+            primary.stage == Stage::Promoting && primary.action == Some(Action::Failover);
+        if fails_over && self.has_no_capture_since_upgrade() {
+            return true;
+        }
         let role = self.site(&primary.cluster).and_then(Site::role);
         let has_left = match primary.stage {
             Stage::Promoting => primary.action.is_some() && role.is_some(),
@@ -39,11 +48,28 @@ impl Observed {
             && self.added.last_kube_object_protection_time.is_none()
             && vrgs.all(|vrg| vrg.spec.kube_object_protection.is_none())
     }
+
+    /// Whether an earlier release has ignored the field, and the first capture is still to come.
+    fn has_no_capture_since_upgrade(&self) -> bool {
+        // Release 0.1.0 left no other record of it.
+        let said = self.drpc.condition(UNSUPPORTED);
+        let was_ignored = !annotation(&self.drpc.metadata, INACTIVE_KUBE_OBJECTS).is_empty()
+            || said.is_some_and(|it| it.message.contains("spec.kubeObjectProtection"));
+        was_ignored
+            && self.drpc.spec.kube_object_protection.is_some()
+            && self.added.last_kube_object_protection_time.is_none()
+    }
 }
 
 /// Sets the condition Unsupported.
 pub(super) fn report(pass: &mut Pass, ignores_app_namespace: bool) {
     let (o, spec) = (pass.o, &pass.o.drpc.spec);
+    let is_due = o.has_no_capture_since_upgrade();
+    let is_noted = !annotation(&o.drpc.metadata, INACTIVE_KUBE_OBJECTS).is_empty();
+    if is_due != is_noted && o.drpc.metadata.deletion_timestamp.is_none() {
+        let patch = json!({"annotations": {INACTIVE_KUBE_OBJECTS: is_due.then_some("true")}});
+        pass.steps.push(Step::PatchMetadata(patch));
+    }
     let copies_scc = o.retains_scc && !spec.protected_namespaces.is_empty();
     let unlabelled = o.last_error.as_ref();
     let mut all = vec![

@@ -23,7 +23,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use super::vrg_namespace::NO_PVCS;
 use super::{
     Observed, Pass, Site, checks, converge, gaps, left_out, objects, recoverable, removed, syncing,
-    unreplicated,
+    unreplicated, volsync,
 };
 
 /// The conditions of a primary that must hold, and what each is about.
@@ -147,14 +147,18 @@ pub(super) fn added(pass: &Pass) -> DrpcStatusExtension {
     added
 }
 
-/// Why the hub could not carry out a failover, whatever the VRGs report.
+/// Why the hub could not carry out a failover or the spec, whatever the VRGs report.
 fn fault(o: &Observed, home: &Site, peer: &Site) -> Option<Problem> {
     let fact = "The application is not protected";
     if let Some(why) = checks::fault(o) {
         return Some(o.invalid(fact, why));
     }
     let cause = (home.fault().or_else(|| peer.fault())).or_else(|| o.failure().cloned());
-    cause.map(|cause| Problem::new(fact, cause))
+    let invalid = || {
+        let why = volsync::invalid_settings(o)?;
+        Some(o.invalid(fact, format!("spec.volSyncSpec is invalid: {why}")))
+    };
+    (cause.map(|cause| Problem::new(fact, cause))).or_else(invalid)
 }
 
 /// Keeps what a failover needs to know of a running primary, which may be gone by then.

@@ -76,9 +76,11 @@ pub(super) fn spec(o: &Observed, site: &Site, want: &DesiredState) -> Opaque {
     let mut spec = VolSyncSpec::default();
     spec.disabled = true;
     if is_enabled(o) {
-        let read = |field| VolSyncSpec::read(field).unwrap_or_default();
-        let own = read(o.drpc.spec.vol_sync_spec.as_ref());
-        let sent = read(site.vrg().and_then(|vrg| vrg.spec.vol_sync.as_ref()));
+        let sent = site.vrg().and_then(|vrg| vrg.spec.vol_sync.as_ref());
+        let sent = VolSyncSpec::read(sent).unwrap_or_default();
+        // Invalid settings hold no action, and change nothing.
+        let own =
+            VolSyncSpec::read(o.drpc.spec.vol_sync_spec.as_ref()).unwrap_or_else(|_| sent.clone());
         (spec.disabled, spec.mover_config) = (own.disabled, own.mover_config);
         let other = o.pair(&site.name).map(|(_, other)| other);
         if site.name == want.primary {

@@ -254,7 +254,7 @@ fn everything_without_effect_is_named() {
 }
 
 #[test]
-fn a_kube_object_protection_that_an_earlier_release_ignored_takes_effect() {
+fn a_kube_object_protection_that_an_earlier_release_ignored_takes_effect_and_holds_no_failover() {
     let mut env = DrpcEnv::discovered();
     env.o.drpc.spec.kube_object_protection = Some(Default::default());
     let mut said = condition(UNSUPPORTED, 1);
@@ -266,6 +266,15 @@ fn a_kube_object_protection_that_an_earlier_release_ignored_takes_effect() {
         assert!(env.spec_on(site)["kubeObjectProtection"].is_object());
     }
     assert_eq!(env.says(UNSUPPORTED), "");
+
+    env.lose("east");
+    // The target does not respond, so the promotion does not end.
+    env.deaf.push("west");
+    env.ask(FAILOVER, "west");
+    env.run();
+    let promoted = env.spec_on("west");
+    assert_eq!(promoted["replicationState"], "primary");
+    assert!(promoted["kubeObjectProtection"].is_null());
 }
 
 #[test]

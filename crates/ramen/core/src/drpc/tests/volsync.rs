@@ -107,6 +107,17 @@ fn the_key_is_sent_only_while_the_sites_do_not_share_one() {
 }
 
 #[test]
+fn invalid_settings_are_named_and_hold_no_failover() {
+    let mut env = DrpcEnv::deployed();
+    env.o.drpc.spec.vol_sync_spec = Some(of(json!({"moverConfig": [{"pvcName": 1}]})));
+    env.run();
+    env.assert_says(PROTECTED, "False Error", "spec.volSyncSpec is invalid");
+    env.lose("east");
+    env.ask(FAILOVER, "west");
+    assert_eq!(env.run()[0], "west primary");
+}
+
+#[test]
 fn an_application_of_an_earlier_release_uses_volsync_once_both_sites_are_read() {
     let mut env = DrpcEnv::deployed();
     let is_on = |env: &mut DrpcEnv| {
