@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{Observed, SyncView};
 use crate::schedule::Schedule;
-use crate::sync::last::was_live;
+use crate::sync::last::{was_cloned_in_use, was_live};
 use crate::volumes::{claim_name, claim_path, have_run};
 
 /// How many scheduled runs may pass before the standby counts as outdated.
@@ -20,6 +20,7 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> Vec<Doubt> {
     // One consent covers both syncs, and the data matters more.
     let missed = missed(&seen.syncs.data).or_else(|| missed(&seen.syncs.resources));
     let mut doubts = live_copies(&seen.syncs.data.status);
+    doubts.extend(separate_snapshots(&seen.syncs.data.status));
     doubts.extend(missed);
     doubts
 }
@@ -39,6 +40,26 @@ fn live_copies(data: &SyncStatus) -> Vec<Doubt> {
             Doubt::new(Kind::LiveCopy, claim_path(volume), problem)
         })
         .collect()
+}
+
+/// The PVCs that share a pod. It writes between their snapshots, so a database's data and its log may not match.
+fn separate_snapshots(data: &SyncStatus) -> Vec<Doubt> {
+    let cloned = Vec::from_iter(data.volumes.iter().filter(|it| was_cloned_in_use(it)));
+    let mut doubts = Vec::new();
+    for volume in &cloned {
+        let mut siblings = cloned.iter().filter(|it| it.pvc != volume.pvc);
+        if siblings.any(|it| it.namespace == volume.namespace && it.pod == volume.pod) {
+            let fact = format!(
+                "A database in {} can be corrupt on the standby",
+                claim_name(volume)
+            );
+            let problem =
+                Problem::new(fact, "its pod's PVCs have snapshots from different moments")
+                    .advise("Keep it on one PVC, or give that pod a backup hook");
+            doubts.push(Doubt::new(Kind::LiveCopy, claim_path(volume), problem));
+        }
+    }
+    doubts
 }
 
 /// The schedule of a disabled policy counts too. The runs that fall due during a run are skipped by design, and do not.
@@ -129,6 +150,28 @@ mod tests {
         data.last_success.as_mut().unwrap().backup_hook_status =
             typed(json!({"hooksAttempted": 1}));
         assert_eq!(doubted(&data), ["shop/tables"]);
+    }
+
+    #[test]
+    fn snapshots_are_a_doubt_only_if_one_running_pod_has_several() {
+        let mut data = synced().status;
+        let volumes = [
+            ("data", "snapshot-6b393b3a-data"),
+            ("log", "snapshot-6b393b3a-data"),
+            ("uploads", "snapshot-6b393b3a-uploads"),
+            ("old", "snapshot-idle-6b393b3a-old"),
+            ("older", "snapshot-idle-6b393b3a-old"),
+            ("own", "snapshot-service-0"),
+        ];
+        data.volumes = typed(volumes.map(
+            |(pvc, pod)| json!({"namespace": "shop", "pvc": pvc, "state": "Verified", "pod": pod}),
+        ));
+        let subjects = |doubts: Vec<Doubt>| Vec::from_iter(doubts.into_iter().map(|it| it.subject));
+        assert_eq!(
+            subjects(separate_snapshots(&data)),
+            ["shop/data", "shop/log"]
+        );
+        assert_eq!(subjects(live_copies(&data)), ["shop/own"]);
     }
 
     #[test]

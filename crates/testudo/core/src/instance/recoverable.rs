@@ -113,7 +113,10 @@ fn verdict(
     }
     match (incomplete, doubted) {
         (Some(torn @ (Truth::False, ..)), _) => torn,
-        (_, Some(open)) => (Truth::Unknown, open.reason, lines(Some(open.message), None)),
+        (rewriting, Some(open)) => {
+            let message = lines(Some(open.message), rewriting.map(|it| it.2));
+            (Truth::Unknown, open.reason, message)
+        }
         (Some(rewriting), None) => rewriting,
         (None, None) => (truth, why, lines(Some(would_start), None)),
     }
@@ -130,6 +133,8 @@ pub(super) fn evaluate(
     let standby = status.secondary_cluster.as_deref().unwrap_or_default();
     let would_start = format!("The application would start on cluster {standby}.");
     let incomplete = incomplete_volumes(&seen.syncs, standby);
+    let doubts = doubts::of(seen, now);
+    let doubted = doubt::unsettled(&doubts, "disasterinstance", &instance.metadata);
     let has_verdict = before.is_some_and(|known| is_verdict(&known.reason));
     let was_true = before.is_some_and(|known| known.status == "True");
     let (truth, why, message) = match (status.standby_lock, &seen.standby) {
@@ -142,14 +147,12 @@ pub(super) fn evaluate(
             ),
         ),
         (None, Some(report)) if !(report.is_inconclusive() && has_verdict) => {
-            let doubts = doubts::of(seen, now);
-            let doubted = doubt::unsettled(&doubts, "disasterinstance", &instance.metadata);
             verdict(report, incomplete, doubted, would_start)
         }
         // The last check stands, but the volumes change between two checks.
-        _ if was_true => incomplete?,
-        _ if instance.is_standby_updating() => {
-            incomplete.unwrap_or((Truth::True, reason::CHECKS_PASSED, would_start))
+        _ if was_true && doubted.is_none() => incomplete?,
+        _ if was_true || instance.is_standby_updating() => {
+            verdict(&Report::default(), incomplete, doubted, would_start)
         }
         _ => return None,
     };

@@ -50,10 +50,18 @@ pub(crate) fn was_idle(volume: &Volume) -> bool {
 /// Whether a PVC was read through a pod of the application, in which backup hooks can run.
 pub(crate) fn was_live(volume: &Volume) -> bool {
     let pod = volume.pod.as_deref().unwrap_or_default();
-    let is_ours = [LAST_SYNC_POD, "snapshot-", IDLE_LIVE]
+    let is_ours = [LAST_SYNC_POD, IDLE_CLONE, IDLE_LIVE]
         .iter()
         .any(|it| pod.starts_with(it));
-    volume.state.is_carried() && !is_ours
+    volume.state.is_carried() && !is_ours && !was_cloned_in_use(volume)
+}
+
+/// Whether a PVC was read from a snapshot that was taken under a pod of the application. The name of a clone's pod continues
+/// with its run's time, which tells it from an application's `snapshot-service-0`.
+pub(crate) fn was_cloned_in_use(volume: &Volume) -> bool {
+    let rest = (volume.pod.as_deref()).and_then(|pod| pod.strip_prefix("snapshot-"));
+    let time = rest.and_then(|it| it.split_once('-')).map(|it| it.0);
+    volume.state.is_carried() && time.is_some_and(|it| u32::from_str_radix(it, 16).is_ok())
 }
 
 /// The key under which a source pod has the value of one of the application's labels.

@@ -200,7 +200,8 @@ impl Pass<'_> {
             }
         };
         let (pods, version) = (&source.pods, source.velero_version.as_deref());
-        let policy = volume_policy::apply(&mut template, instance, pods, &source.claims, version)
+        let (claims, is_first) = (&source.claims, observed.has_no_backup());
+        let policy = volume_policy::apply(&mut template, instance, pods, claims, version, is_first)
             .map_err(|why| Fault::new(reason::DEPENDENCY_FAILED, why))?;
         let idle = observed.idle_claims(source);
         self.out.extension.idle_claims = idle.iter().map(|it| path(*it)).collect();

@@ -208,10 +208,17 @@ impl Observed {
         self.from_snapshots && !run.is_of_point() && !self.is_last_sync(&run.manual)
     }
 
-    /// Whether this sync has never requested a backup. A rebuilt hub has its last run, but not its AppBackup.
+    /// Whether this sync has requested no backup in its config's repository. A rebuilt hub has its last run, but not its
+    /// AppBackup.
     pub fn has_no_backup(&self) -> bool {
-        let last = self.sync.status.last_success.as_ref();
-        self.backup.is_none() && last.is_none_or(|run| run.backup_name.is_none())
+        let repository = self.config.as_ref().map(|it| it.repository());
+        let requested =
+            (self.backup.as_ref()).and_then(|it| it.spec.template.storage_location.as_deref());
+        let last = (self.sync.status.last_success.as_ref()).filter(|run| run.backup_name.is_some());
+        let mut used = requested
+            .into_iter()
+            .chain(last.map(|run| run.storage_repository.as_str()));
+        !used.any(|it| Some(it) == repository)
     }
 
     /// Whether a failover has taken the standby.

@@ -614,6 +614,53 @@ fn snapshots_are_not_preferred_after_they_have_failed_a_run() {
     assert!(!env.0.prefers_snapshots());
 }
 
+#[test]
+fn snapshots_are_not_preferred_after_three_failed_backups_or_first_tried_in_a_final_sync() {
+    let mut env = SyncEnv::new();
+    env.0.copies_unmounted = true;
+    env.run(succeeded(&["Verified"]));
+    env.0.sync.paused = true;
+    assert!(!env.0.prefers_snapshots());
+    env.0.sync.paused = false;
+    for _ in 0..3 {
+        assert!(env.0.prefers_snapshots());
+        env.again(succeeded(&["PodNotRunning"]));
+    }
+    assert!(!env.0.prefers_snapshots());
+}
+
+#[test]
+fn a_backup_is_the_first_again_in_another_repository() {
+    let mut env = SyncEnv::new();
+    assert!(env.0.has_no_backup());
+    env.run(succeeded(&["Verified"]));
+    assert!(!env.0.has_no_backup());
+    env.0.config = typed(
+        json!({"sourceCluster": "east", "targetCluster": "west", "storageRepository": "other"}),
+    );
+    assert!(env.0.has_no_backup());
+}
+
+#[test]
+fn an_excluded_pvc_that_cannot_be_skipped_refuses_only_a_first_backup() {
+    for is_first in [true, false] {
+        let mut env = SyncEnv::new();
+        if !is_first {
+            env.run(succeeded(&["Verified"]));
+            env.ask();
+        }
+        let claim = json!({"metadata": {"namespace": "shop", "name": "exports", "labels": {source_pod::EXCLUDED: "true"}}});
+        env.0.live = Some(Ok(live::Source {
+            claims: typed([claim]),
+            velero_version: Some("v1.18.1".into()),
+            ..live::Source::default()
+        }));
+        add_pod(&mut env, &pod_of_job("a", json!({"phase": "Pending"})));
+        env.look();
+        assert_eq!(env.look().is_none(), is_first, "{:?}", env.status());
+    }
+}
+
 /// A run that has mounted the idle PVC `exports` on node `a`, and whose backup is in this state.
 fn with_idle_claim(state: &str) -> SyncEnv {
     let mut env = SyncEnv::new();

@@ -48,13 +48,15 @@ fn config_map(velero_version: Option<&str>) -> Value {
 ///
 /// With any policy, Velero fails a backup in which a pod has a PVC that is missing or not bound. Such a pod does not run, and
 /// offers no files. So the backup's selector leaves it out, by one of its own labels. If that is not possible, the backup stays
-/// unchanged. The error names such pods, if it would then upload secrets or an excluded PVC.
+/// unchanged. The error names such pods, if it would then upload secrets. An excluded PVC refuses only a backup that
+/// `is_first`: a standby must not age for it, and the restore names the upload.
 pub(super) fn apply(
     backup: &mut BackupSpec,
     instance: &DisasterInstance,
     pods: &[WithJson<Pod>],
     claims: &[Claim],
     velero_version: Option<&str>,
+    is_first: bool,
 ) -> Result<Option<Value>, String> {
     let pods =
         (pods.iter()).filter(|it| selects(instance, *it) && object::label(*it, EXCLUDED) != "true");
@@ -84,7 +86,7 @@ pub(super) fn apply(
     if !stuck.is_empty() {
         if !skipped
             .iter()
-            .any(|it| is_secret(it) || claim_of(it).is_some())
+            .any(|it| is_secret(it) || (is_first && claim_of(it).is_some()))
         {
             return Ok(None);
         }

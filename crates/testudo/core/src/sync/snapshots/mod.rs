@@ -18,11 +18,12 @@ use farshore_common::snapshot::SNAPSHOT;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, quantity, words};
 use farshore_testudo_api::snapshots::{SNAPSHOT_FAILED, SNAPSHOTS_NOT_SUPPORTED};
 use farshore_testudo_api::sync::Run;
+use farshore_testudo_api::sync::reason::{BACKUP_FAILED, VOLUMES_NOT_BACKED_UP};
 use jiff::Timestamp;
 pub use selection::Source;
 
 use self::objects::{Manifests, prefix};
-use super::{Observed, Pass, source_pod};
+use super::{Observed, Pass, last, source_pod};
 use crate::app_restore::clones;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::readiness::Fault;
@@ -30,6 +31,9 @@ use crate::velero_install::grant;
 
 /// The shortest and the longest time between looks at objects that are not watched.
 const POLL: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+
+/// After so many failed backups in a row, a run takes no snapshots unasked.
+const FAILED_BACKUPS: usize = 3;
 
 /// Adds the command that grants the permissions, if a request was forbidden.
 pub fn with_permissions(cause: Cause, cluster: &str, velero_namespace: &str) -> Cause {
@@ -43,18 +47,26 @@ pub fn with_permissions(cause: Cause, cluster: &str, velero_namespace: &str) -> 
 }
 
 impl Observed {
-    /// Whether the run that is due takes snapshots unasked, if its [`Source::suits_snapshots`]. While the history has a run
-    /// that they have failed, live files are better than no sync. Snapshots would also copy the PVCs that no pod mounts.
+    /// Whether the run that is due takes snapshots unasked, if its [`Source::suits_snapshots`]. Where they fail, live files are
+    /// better than no sync. One failed backup is no reason yet: a live copy would replace a consistent one.
     pub fn prefers_snapshots(&self) -> bool {
-        let has_failed = |run: &Run| {
-            matches!(
-                run.reason.as_deref(),
-                Some(SNAPSHOT_FAILED | SNAPSHOTS_NOT_SUPPORTED)
-            )
+        let status = &self.sync.status;
+        let failed_for = |run: &Run, reasons: [&str; 2]| {
+            (run.reason.as_deref()).is_some_and(|it| reasons.contains(&it))
         };
+        let have_failed = (status.history.iter())
+            .any(|run| failed_for(run, [SNAPSHOT_FAILED, SNAPSHOTS_NOT_SUPPORTED]));
+        let latest = status.history.iter().rev().take(FAILED_BACKUPS);
+        let failed_backups =
+            latest.filter(|run| failed_for(run, [BACKUP_FAILED, VOLUMES_NOT_BACKED_UP]));
+        // A failover pauses the schedules before its final sync, which is no time to try what the last run did not use.
+        let is_untried = self.sync.paused && status.volumes.iter().any(last::was_live);
+        // Snapshots would copy the PVCs that no pod mounts.
         self.copies_unmounted
             && !self.is_last_sync(&self.sync.trigger.manual)
-            && !self.sync.status.history.iter().any(has_failed)
+            && !have_failed
+            && failed_backups.count() < FAILED_BACKUPS
+            && !is_untried
     }
 }
 
