@@ -135,6 +135,12 @@ pub(super) fn evaluate(
     let incomplete = incomplete_volumes(&seen.syncs, standby);
     let doubts = doubts::of(seen, now);
     let doubted = doubt::unsettled(&doubts, "disasterinstance", &instance.metadata);
+    let has_standby = matches!(status.standby_lock, None | Some(StandbyLock::Failover));
+    let mut all = readiness::Report::new(&mut status.conditions, &instance.metadata, now);
+    match doubted.as_ref().filter(|_| has_standby) {
+        Some(open) => _ = all.set(doubt::DOUBTED, true, open.reason, &open.message),
+        None => all.warn(doubt::DOUBTED, None),
+    }
     let has_verdict = before.is_some_and(|known| is_verdict(&known.reason));
     let was_true = before.is_some_and(|known| known.status == "True");
     let (truth, why, message) = match (status.standby_lock, &seen.standby) {
@@ -156,7 +162,6 @@ pub(super) fn evaluate(
         }
         _ => return None,
     };
-    let mut all = readiness::Report::new(&mut status.conditions, &instance.metadata, now);
     all.set(condition::RECOVERABLE, truth, why, &message);
     let was_incomplete = instance.incomplete_standby().is_some();
     match why {
