@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use farshore_common::Note;
 use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::managers;
-use farshore_site_recovery_api::{DRBDReplicationPolicy, GROUP, ProtectionRequest, VERSION};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest};
 use farshore_site_recovery_core::migrate;
 use farshore_site_recovery_core::protection::policy;
 use kube::ResourceExt;
 
 use crate::hub::Hub;
+use crate::reads;
 
 /// Each new request wakes it, and each reconcile counts them all.
 const PACE: Duration = Duration::from_secs(2);
@@ -27,15 +29,13 @@ async fn reconcile(hub: &Hub, mut own: DRBDReplicationPolicy) -> Result<Requeue,
     hub.rests_on(Evidence::NONE).await;
     let policies = hub.objects().wake_on(&["/spec/isDefault"]);
     if migrate::policy::is_due(&own) {
-        // Caches drop `managedFields`.
-        let path = format!(
-            "/apis/{GROUP}/{VERSION}/namespaces/{}/drbdreplicationpolicies/{}",
-            hub.namespace,
-            own.name_any()
-        );
-        let stored = hub.home().at(&path).await?;
-        if let Some(patch) = stored.as_ref().and_then(migrate::policy::patch) {
+        let stored = reads::with_owners(hub, "drbdreplicationpolicies", &own.name_any()).await?;
+        let zone = reads::with_owners(hub, "protectionzones", &hub.zone).await?;
+        if let Some(patch) = migrate::policy::patch(&stored, &zone) {
             policies.patch(&mut own.metadata, patch).await?;
+            let message = "Replaced the old default checksums in spec.net with sha256.";
+            hub.publish(&own, &[Note::normal(migrate::DEFAULT_CHANGED, message)])
+                .await;
         }
     }
     let all = policies.list("").await?;

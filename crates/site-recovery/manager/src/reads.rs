@@ -8,12 +8,15 @@ use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{ClusterClient, Frame, Index, Objects};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
+use farshore_site_recovery_api::{
+    FailoverRequest, GROUP, ProtectionGroup, ProtectionRequest, VERSION, VmRef,
+};
 use farshore_site_recovery_core::failover::accepted;
 use farshore_site_recovery_core::group::hub::contains;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use serde_json::Value;
 
 use crate::hub::Hub;
 use crate::indexes::{FAILOVER_BY_GROUP, GROUP_BY_MEMBER, REQUEST_BY_VM};
@@ -96,6 +99,15 @@ pub async fn groups_of(
 ) -> Result<Vec<Arc<ProtectionGroup>>, ReconcileError> {
     let has_it = |group: Arc<ProtectionGroup>| contains(&group, request).then_some(group);
     groups_near(hub, [request]).filter_map("", has_it).await
+}
+
+/// An object of the zone's namespace with its `managedFields`, which caches drop. Null if it is absent.
+pub async fn with_owners(hub: &Hub, plural: &str, name: &str) -> Result<Value, ReconcileError> {
+    let path = format!(
+        "/apis/{GROUP}/{VERSION}/namespaces/{}/{plural}/{name}",
+        hub.namespace
+    );
+    Ok(hub.home().at(&path).await?.unwrap_or_default())
 }
 
 /// Whether it is known that no group of this request has turned `nodeFailover` off.

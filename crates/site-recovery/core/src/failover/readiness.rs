@@ -1,7 +1,7 @@
 //! Whether the processes and devices that a failover relies on are ready, and whether the target would admit the VMs.
 
 use farshore_common::conditions::Truth;
-use farshore_common::doubt::is_doubt;
+use farshore_common::doubt::DOUBTED;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Note, Problem, conditions, words};
 use farshore_site_recovery_api::conditions::{request, resource};
@@ -253,7 +253,7 @@ pub(super) fn left_behind(seen: &Observed) -> Option<String> {
     for member in &seen.members {
         let findings = last_findings(seen, member).into_iter();
         all.extend(findings.map(|finding| (member.vm(), finding)));
-        let doubted = (member.condition(request::RECOVERABLE)).filter(|it| is_doubt(&it.reason));
+        let doubted = member.condition(DOUBTED);
         let fact = doubted.and_then(|it| it.message.split(". ").next());
         all.extend(fact.map(|it| (member.vm(), it.to_owned())));
     }

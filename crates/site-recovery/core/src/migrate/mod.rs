@@ -6,19 +6,35 @@ pub mod request;
 use farshore_common::object::{annotation, items};
 use serde_json::Value;
 
+/// The event of an object whose stored default was replaced.
+pub const DEFAULT_CHANGED: &str = "DefaultChanged";
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Whether an applied manifest has the field at this path. `stored` is the object with its `managedFields`. A create or an
-/// update owns defaulted fields too, so only an apply shows what its author wrote.
+/// Fields of a spec that only its creator owns.
+const OF_CREATOR: [&str; 3] = [".", "f:vmName", "f:isDefault"];
+
+/// The entries of an object's `managedFields` that own the field at this path.
+fn owners<'a>(stored: &'a Value, path: &'a [&'a str]) -> impl Iterator<Item = &'a Value> {
+    items(&stored["metadata"]["managedFields"])
+        .filter(move |entry| has(&entry["fieldsV1"], "f:", path))
+}
+
+fn has(root: &Value, prefix: &str, path: &[&str]) -> bool {
+    let found = path
+        .iter()
+        .fold(root, |at, key| &at[format!("{prefix}{key}")]);
+    !found.is_null()
+}
+
+/// Whether the field at this path was applied, or set by a later edit. `stored` is the object with its `managedFields`. A
+/// create owns defaulted fields too, so what its author wrote cannot be told.
 pub fn is_chosen(stored: &Value, path: &[&str]) -> bool {
-    let has = |root: &Value, prefix: &str| {
-        let found = (path.iter()).fold(root, |at, key| &at[format!("{prefix}{key}")]);
-        !found.is_null()
-    };
     let applied = serde_json::from_str::<Value>(annotation(stored, LAST_APPLIED));
-    let applies_it = |entry: &Value| entry["operation"] == "Apply" && has(&entry["fieldsV1"], "f:");
-    applied.is_ok_and(|it| has(&it, ""))
-        || items(&stored["metadata"]["managedFields"]).any(applies_it)
+    let wrote_it = |entry: &Value| {
+        let spec = &entry["fieldsV1"]["f:spec"];
+        entry["operation"] == "Apply" || OF_CREATOR.iter().all(|key| spec[*key].is_null())
+    };
+    applied.is_ok_and(|it| has(&it, "", path)) || owners(stored, path).any(wrote_it)
 }
 
 #[cfg(test)]
@@ -28,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_applied_manifest_shows_that_its_author_chose_a_field() {
+    fn an_apply_or_an_edit_shows_that_its_author_chose_a_field() {
         let path = ["spec", "copyDependencies"];
         let applied = |spec: Value| {
             let manifest = json!({"spec": spec}).to_string();
@@ -45,6 +61,12 @@ mod tests {
         };
         assert!(managed("Apply", "f:copyDependencies"));
         assert!(!managed("Apply", "f:vmName"));
-        assert!(!managed("Update", "f:copyDependencies"));
+        assert!(managed("Update", "f:copyDependencies"));
+        let all = json!({"f:vmName": {}, "f:copyDependencies": {}});
+        let created = json!({"operation": "Update", "fieldsV1": {"f:spec": all}});
+        assert!(!is_chosen(
+            &json!({"metadata": {"managedFields": [created]}}),
+            &path
+        ));
     }
 }

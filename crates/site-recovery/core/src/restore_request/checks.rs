@@ -95,6 +95,12 @@ pub(super) fn all(seen: &Observed) -> Result<Plan, Stop> {
         };
         is_free(seen, vm, found)?;
         is_isolated(&manifests, found)?;
+        if !found.unread_policies.is_empty() {
+            plan.warnings.push(format!(
+                "The copy may not be isolated: the zone's credential cannot list the namespace's policies of {}. A new namespace has none.",
+                words::list(&found.unread_policies)
+            ));
+        }
         let mut own = dependencies(seen, &manifests, found)?;
         let mut entry = RestoredVm::default();
         (entry.vm, entry.node) = (vm.clone(), node);
@@ -327,7 +333,7 @@ fn is_isolated(manifests: &Manifests, found: &VmSeen) -> Result<(), Stop> {
     }
     let copy = manifests.target();
     let problem = cannot(format!(
-        "NetworkPolicy {} of namespace {} would allow connections to or from the copy",
+        "policy {} of namespace {} would allow connections to or from the copy",
         words::list(&found.opening_policies),
         copy.namespace
     ));

@@ -232,14 +232,16 @@ impl Manifests<'_> {
         self.place(policy)
     }
 
-    /// Whether this NetworkPolicy of a copy's namespace would allow it more connections. Policies add up.
+    /// Whether this network policy of a copy's namespace would allow it more connections. Policies add up.
     pub fn is_opened_by(&self, policy: &Value) -> bool {
         let allows = |direction: &str| !policy["spec"][direction][0].is_null();
-        let selects_all = policy["spec"]["podSelector"].is_null();
+        // A selector that cannot be read, such as Calico's, may select it.
+        let may_select = Inventory::selector(policy).is_none()
+            || Inventory::selects(policy, VM.kind, &self.machine());
         self.is_copy()
             && object::label(policy, RESTORED_BY) != self.uid()
-            && (allows("ingress") || allows("egress"))
-            && (selects_all || Inventory::selects(policy, VM.kind, &self.machine()))
+            && (allows("ingress") || allows("egress") || policy["specs"].is_array())
+            && may_select
     }
 }
 

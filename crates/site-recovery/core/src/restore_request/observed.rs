@@ -53,8 +53,10 @@ pub struct VmSeen {
     pub existing: BTreeSet<String>,
     /// The same for the point.
     pub recorded: BTreeSet<String>,
-    /// The NetworkPolicies that would end the isolation of a copy; read for the checks.
+    /// The network policies that would end the isolation of a copy; read for the checks.
     pub opening_policies: Vec<String>,
+    /// The kinds of such policies that the credential may not list.
+    pub unread_policies: Vec<&'static str>,
     /// Why a dry run of the VM or of a claim was refused.
     pub refusal: Option<Cause>,
 }
@@ -68,6 +70,7 @@ impl VmSeen {
             existing: BTreeSet::new(),
             recorded: BTreeSet::new(),
             opening_policies: Vec::new(),
+            unread_policies: Vec::new(),
             refusal: None,
         }
     }

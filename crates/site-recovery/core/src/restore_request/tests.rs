@@ -325,6 +325,8 @@ fn a_copy_is_isolated_in_both_directions_or_refused() {
     assert!(!opens(
         json!({"podSelector": {"matchLabels": {"app": "db"}}, "ingress": [{}]})
     ));
+    assert!(opens(json!({"endpointSelector": {}, "egress": [{}]})));
+    assert!(opens(json!({"selector": "all()", "ingress": [{}]})));
     assert!(!manifests.is_opened_by(&own));
 
     seen.db().opening_policies = vec!["same-namespace".into()];

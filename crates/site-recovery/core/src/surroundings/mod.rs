@@ -138,6 +138,13 @@ pub fn missing_policies(rules: &Rules, differences: &[Difference]) -> Vec<Id> {
     missing.map(|it| it.entry.id()).collect()
 }
 
+/// Whether a site has other kinds of policies than NetworkPolicies. Only an inventory finds those.
+pub fn serves_other_policies(rules: &Rules, site: &Inventory) -> bool {
+    let own = resource(farshore_common::isolation::POLICY).name();
+    let mut kinds = site.site.discovery.readable.iter().map(Resource::name);
+    kinds.any(|kind| kind != own && rules.get(&kind).class == Class::Policy)
+}
+
 /// The request's condition by which its standby site lacks one of the VM's policies, or is not yet known to have them.
 pub fn unguarded(request: &ProtectionRequest) -> Option<&Condition> {
     let found = request.condition(OBJECTS_NOT_CARRIED)?;

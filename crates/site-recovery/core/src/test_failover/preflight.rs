@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use farshore_common::Seen;
 use farshore_common::words::{self};
+use farshore_site_recovery_api::conditions::request::{REPLICAS_DIFFER, REPLICAS_VERIFIED};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::failover_request::{FailoverVmStatus, VmFailoverPhase};
@@ -228,6 +229,16 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
         };
         if ctx.seen.test.point().is_some() {
             continue;
+        }
+        let differs = ctx.seen.requests.iter().any(|request| {
+            let verified = request.condition(REPLICAS_VERIFIED);
+            request.vm() == *vm && verified.is_some_and(|it| it.reason == REPLICAS_DIFFER)
+        });
+        if differs {
+            let message = format!(
+                "Cannot test VM {vm}: its replicas differ, and the resync after a test would overwrite the standby's blocks, which may be the right ones. See the condition ReplicasVerified of its ProtectionRequest."
+            );
+            return Next::Fail(Failure::new(REPLICAS_DIFFER, message));
         }
         if Options::of(resource).strict {
             let message = format!(

@@ -1029,7 +1029,7 @@ fn persistent_state_is_restored_where_it_can_be_mounted_and_named_otherwise() {
 }
 
 #[test]
-fn a_test_is_refused_in_strict_mode_and_when_it_comes_from_a_backup() {
+fn a_test_is_refused_in_strict_mode_while_replicas_differ_and_when_it_comes_from_a_backup() {
     let mut strict = World::new(json!({}));
     strict.db01(json!({ "strict": true }), |_, _| {});
     let mut restored = World::new(json!({}));
@@ -1040,7 +1040,20 @@ fn a_test_is_refused_in_strict_mode_and_when_it_comes_from_a_backup() {
         )]
         .into(),
     );
-    for (mut world, reason) in [(strict, "StrictMode"), (restored, "Restored")] {
+    let mut differing = World::new(json!({}));
+    for request in &mut differing.seen.requests {
+        let found = json!({"type": "ReplicasVerified", "status": "False", "reason": "ReplicasDiffer",
+            "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let status = request.status.get_or_insert_default();
+        status
+            .conditions
+            .push(serde_json::from_value(found).unwrap());
+    }
+    for (mut world, reason) in [
+        (strict, "StrictMode"),
+        (restored, "Restored"),
+        (differing, "ReplicasDiffer"),
+    ] {
         world.until(TestPhase::Failed);
         assert_eq!(world.said("Failed").1, reason);
         assert!(

@@ -1,15 +1,16 @@
 //! Gives a ProtectionRequest of an earlier release the defaults of this one.
 
-use farshore_common::extension::Extended;
-use farshore_common::meta;
+use farshore_common::{Note, meta};
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::{GROUP, ProtectionGroup, ProtectionRequest, VERSION, rule};
-use farshore_site_recovery_core::migrate::is_chosen;
-use farshore_site_recovery_core::migrate::request::may_have_old_default;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, rule};
+use farshore_site_recovery_core::migrate::request::{
+    RuleChoice, may_have_old_default, rule_choice,
+};
+use farshore_site_recovery_core::migrate::{DEFAULT_CHANGED, is_chosen};
 use serde_json::json;
 
 use crate::hub::Hub;
-use crate::surroundings;
+use crate::{reads, surroundings};
 
 /// Where a request stands.
 #[derive(Clone, Copy, PartialEq)]
@@ -52,36 +53,31 @@ async fn turn_copying_on(
     hub: &Hub,
     request: &ProtectionRequest,
 ) -> Result<Migration, ReconcileError> {
-    // Caches drop `managedFields`.
-    let path = format!(
-        "/apis/{GROUP}/{VERSION}/namespaces/{}/protectionrequests/{}",
-        hub.namespace,
-        meta::name(&request.metadata)
-    );
-    let live = hub.home().at(&path).await.map_err(ReconcileError)?;
-    if live.is_some_and(|it| is_chosen(&it, &["spec", "copyDependencies"]))
-        || rule_opts_out(hub, request).await?
-    {
+    let live = reads::with_owners(hub, "protectionrequests", meta::name(&request.metadata)).await?;
+    if is_chosen(&live, &["spec", "copyDependencies"]) {
         return Ok(Migration::Done);
+    }
+    let group = meta::label(&request.metadata, rule::LABEL);
+    if !group.is_empty() {
+        let stored = reads::with_owners(hub, "protectiongroups", group).await?;
+        match rule_choice(&stored) {
+            RuleChoice::Copies => {}
+            RuleChoice::OptsOut => return Ok(Migration::Done),
+            RuleChoice::OldDefault => {
+                let patch = json!({"spec": {"rule": {"copyDependencies": null}}});
+                hub.objects::<ProtectionGroup>()
+                    .merge(group, &patch)
+                    .await?;
+            }
+        }
     }
     let (mut metadata, patch) = (
         request.metadata.clone(),
         json!({"spec": {"copyDependencies": true}}),
     );
     hub.beside(request).patch(&mut metadata, patch).await?;
+    let message = "Set spec.copyDependencies to its new default, true. The VM's Secrets, Services, policies and routes are now copied to the standby.";
+    hub.publish(request, &[Note::normal(DEFAULT_CHANGED, message)])
+        .await;
     Ok(Migration::Written)
-}
-
-/// Whether a rule has created the request, and has `copyDependencies: false`. That field never had a default.
-async fn rule_opts_out(hub: &Hub, request: &ProtectionRequest) -> Result<bool, ReconcileError> {
-    let labels = request.metadata.labels.as_ref();
-    let Some(name) = labels.and_then(|all| all.get(rule::LABEL)) else {
-        return Ok(false);
-    };
-    let groups = hub.objects::<Extended<ProtectionGroup>>().unwatched();
-    let rule = groups
-        .get(name)
-        .await?
-        .and_then(|it| it.extension.spec.rule);
-    Ok(rule.is_some_and(|it| it.copy_dependencies == Some(false)))
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::isolation::POLICY;
-use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM};
+use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM, kind};
 use farshore_common::object::{is_deleted, labels, name};
 use farshore_common::text::is_name;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
@@ -280,6 +280,22 @@ pub(super) async fn dependencies(
     }
 }
 
+/// The kinds of policies that add up in a namespace.
+const POLICIES: [Kind; 4] = [
+    POLICY,
+    kind(
+        "cilium.io/v2",
+        "CiliumNetworkPolicy",
+        "ciliumnetworkpolicies",
+    ),
+    kind(
+        "crd.projectcalico.org/v1",
+        "NetworkPolicy",
+        "networkpolicies",
+    ),
+    kind("crd.antrea.io/v1beta1", "NetworkPolicy", "networkpolicies"),
+];
+
 /// Finds what the VM refers to, and asks the site's admission.
 async fn add_needs(
     cluster: &ClusterClient,
@@ -297,10 +313,26 @@ async fn add_needs(
             .insert(ObjectRef::new(kind.kind, &namespace, name(&object)).to_string());
     }
     if seen.request.spec.copy.is_some() && here.has_namespace {
-        let policies = cluster.unwatched().live().json(POLICY, &namespace);
-        let all = policies.look_all("").await.known()?.unwrap_or_default();
-        let opening = all.iter().filter(|it| manifests.is_opened_by(it));
-        found.opening_policies = opening.map(|it| name(it).to_owned()).collect();
+        for kind in POLICIES {
+            // Without a permission, a kind that is not served is forbidden too.
+            let group = format!("/apis/{}", kind.api_version);
+            if kind != POLICY && cluster.at(&group).await?.is_none() {
+                continue;
+            }
+            let policies = cluster.unwatched().live().json(kind, &namespace);
+            match policies.look_if_served("").await.known() {
+                Ok(all) => {
+                    let opening = all.iter().flatten().filter(|it| manifests.is_opened_by(it));
+                    found
+                        .opening_policies
+                        .extend(opening.map(|it| name(it).to_owned()));
+                }
+                Err(why) if why.kind == CauseKind::Forbidden => {
+                    found.unread_policies.push(kind.api_version);
+                }
+                Err(why) => return Err(why),
+            }
+        }
     }
     let needed = needs::of(&machine);
     for need in &needed {

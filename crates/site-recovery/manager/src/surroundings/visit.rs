@@ -232,7 +232,9 @@ impl Visit<'_> {
         // A first verdict may rest on the inventories of a VM that was protected a moment ago, unless they may lack a policy.
         let waits = matches!(hub.findings.get(request).objects, Some(Ok(_)))
             || progress.copies
-                && (is_fresh(&primary) || may_have_policies(source, &spec.vm_namespace).await);
+                && (is_fresh(&primary)
+                    || surroundings::serves_other_policies(&rules, &primary)
+                    || may_have_policies(source, &spec.vm_namespace).await);
         if waits && !is_fresh(&primary) {
             return Ok(primary.read_at + INVENTORY_PAUSE);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::doubt::{DOUBTED, is_doubt};
 use farshore_common::words::{self};
 use farshore_common::{Seen, credential, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request, resource};
@@ -203,6 +204,7 @@ impl Hub<'_> {
         self.set(condition::SYNCED, synced);
         self.set(condition::MEMBERS_PROTECTED, protected);
         self.set(condition::RECOVERABLE, recoverable);
+        self.report_doubts(members);
         self.set(condition::READY, ready);
     }
 
@@ -270,6 +272,22 @@ impl Hub<'_> {
         }
     }
 
+    /// Keeps the condition `Doubted`.
+    fn report_doubts(&mut self, members: &[Member]) {
+        let doubted = Vec::from_iter(members.iter().filter_map(|m| {
+            let found = m.request?.condition(DOUBTED)?;
+            Some((m.request?.vm(), found.reason.clone()))
+        }));
+        let Some((_, reason)) = doubted.first().cloned() else {
+            return conditions::remove(&mut self.decision.status.conditions, DOUBTED);
+        };
+        let message = format!(
+            "The replicas of some members are in doubt: {}.",
+            message::by_cause(doubted)
+        );
+        self.set(DOUBTED, NewCondition::met(&reason, message));
+    }
+
     /// False if a member reports that a failover would leave something behind. That does not keep the group from failing over.
     fn recoverable(&self, members: &[Member]) -> NewCondition {
         let told = Vec::from_iter(members.iter().filter_map(|m| {
@@ -282,7 +300,7 @@ impl Hub<'_> {
         };
         let (lacking, namespace) = (with("False"), self.namespace());
         let mut doubted = with("Unknown");
-        doubted.retain(|(_, reason)| farshore_common::doubt::is_doubt(reason));
+        doubted.retain(|(_, reason)| is_doubt(reason));
         let has_only_doubts = doubted.len() + with("True").len() == members.len();
         if let Some((_, first)) = lacking.first() {
             let reason = match lacking

@@ -143,7 +143,7 @@ fn remedy(ctx: &RequestContext, run: Option<VerifyRun>, problem: Problem) -> Pro
     let (source, target) = (ctx.source, ctx.target);
     if !run.is_some_and(|run| run.resync) {
         problem
-            .advise(format!("DRBD cannot know which side is right, so check the storage on {source} first. A resync overwrites the differing blocks on {target}"))
+            .advise(format!("DRBD cannot know which side is right, so check the storage on {source} first. If that is damaged, back up the volumes on {target} now: any reconnect overwrites the differing blocks there, as the command does"))
             .run(ctx.annotate_command(RESYNC_FROM, source))
     } else if ctx.s.options().strict {
         problem

@@ -26,6 +26,7 @@ use crate::surroundings::Comparison;
 pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies: &Findings) {
     track_state(ctx, decision);
     checks::report(ctx, decision);
+    track_doubts(ctx, decision);
     let all = &decision.status.conditions;
     if !conditions::is_true(all, condition::PROTECTED) {
         return;
@@ -80,11 +81,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
     let not_carried = objects
         .filter(|it| it.status == "True")
         .map(|it| &*it.message);
-    let doubted = doubt::unsettled(
-        &doubts(ctx),
-        "protectionrequest",
-        &ctx.seen.request.metadata,
-    );
+    let doubted = conditions::get(all, doubt::DOUBTED).cloned();
     let (truth, reason, mut sentences) = match (found.first(), objects) {
         (Some((reason, _)), _) => {
             let clauses = Vec::from_iter(found.iter().map(|(_, text)| text.as_str())).join("; ");
@@ -108,7 +105,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
             vec![pending.message.clone()],
         ),
         (None, None) if doubted.is_some() => {
-            let reason = doubted.as_ref().map_or(type_, |it| it.reason);
+            let reason = doubted.as_ref().map_or(type_, |it| it.reason.as_str());
             (Truth::Unknown, reason, Vec::new())
         }
         (None, None) => {
@@ -135,8 +132,9 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
     // A graver finding keeps the message, so that it ends with one command.
     sentences.extend(
         doubted
+            .iter()
             .filter(|it| it.reason == reason)
-            .map(|it| it.message),
+            .map(|it| it.message.clone()),
     );
     let message = sentences.join(" ");
     let told = conditions::get(all, type_).is_some_and(|c| c.reason == reason);
@@ -145,6 +143,18 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, dependencies
         decision.notes.push(Note::warning(reason, &message));
     }
     ctx.set(decision, type_, truth, reason, message);
+}
+
+/// Keeps the condition `Doubted`. It outlasts the loss of a site, when it matters most.
+fn track_doubts(ctx: &RequestContext, decision: &mut Decision) {
+    let (type_, request) = (doubt::DOUBTED, &ctx.seen.request.metadata);
+    match doubt::unsettled(&doubts(ctx), "protectionrequest", request) {
+        Some(found) => ctx.set(decision, type_, Truth::True, found.reason, found.message),
+        None if ctx.resources().count() == 2 => {
+            conditions::remove(&mut decision.status.conditions, type_);
+        }
+        None => {}
+    }
 }
 
 /// One for each release of DRBD on the pair's nodes that is known to leave replicas different.

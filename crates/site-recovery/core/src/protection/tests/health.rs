@@ -946,6 +946,11 @@ fn a_drbd_with_known_divergence_is_a_doubt_until_it_is_accepted() {
     assert_eq!(verdict(&on_drbd("9.3.4")), "True Recoverable");
     let mut world = on_drbd("9.3.3");
     assert_eq!(verdict(&world), "Unknown KnownDivergence");
+    world.seen.checks.shortages = Some(vec!["its node is full".into()]);
+    assert_eq!(verdict(&world), "False InsufficientCapacity");
+    let all = decide(&world.seen, world.now).status.conditions;
+    assert!(conditions::is_true(&all, "Doubted"));
+    world.seen.checks.shortages = None;
     let accepted = ("farshore.io/accept".into(), "KnownDivergence/9.3.3".into());
     world.seen.request.metadata.annotations = Some([accepted].into());
     assert_eq!(verdict(&world), "True Recoverable");

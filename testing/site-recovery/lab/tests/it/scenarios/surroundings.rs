@@ -278,6 +278,8 @@ async fn a_policy_that_is_not_copied_blocks_a_planned_failover_and_an_earlier_re
 
     // As an earlier release has left it.
     let requests = user(&lab).hub("ProtectionRequest");
+    let unowned = json!({"metadata": {"managedFields": [{}]}});
+    requests.patch("db01", unowned).await.unwrap();
     let unmarked = json!({"migrated": null});
     requests.merge_status("db01", unmarked).await.unwrap();
     pass(330).await;
