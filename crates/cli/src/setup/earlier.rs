@@ -106,8 +106,8 @@ const TURNED_ON: &[Rule] = &[
     Rule {
         component: SiteRecovery,
         resource: "drbdreplicationpolicies",
-        applies: |it| policy::patch(it).is_some(),
-        text: "blocks are compared by SHA-256",
+        applies: |it| policy::patch(it, &Value::Null).is_some(),
+        text: "blocks are compared by SHA-256, unless the zone has chosen another algorithm",
     },
     Rule {
         component: Testudo,

@@ -73,9 +73,9 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         group::RECOVERABLE,
         CheckResult::Warning,
     );
-    let found = farshore_common::conditions::get(&status.conditions, group::RECOVERABLE);
+    let verdict = farshore_common::conditions::get(&status.conditions, group::RECOVERABLE);
     // A doubt blocks no run.
-    if found.is_some_and(|it| farshore_common::doubt::is_doubt(&it.reason)) {
+    if verdict.is_some_and(|it| farshore_common::doubt::is_doubt(&it.reason)) {
         recoverable.1 = CheckResult::Warning;
     }
     let mut findings = vec![
