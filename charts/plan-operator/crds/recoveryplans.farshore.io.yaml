@@ -330,8 +330,8 @@ spec:
                       type: boolean
                     testWithoutIsolation:
                       description: >-
-                        Tests the workload without network isolation. The present state of a Testudo
-                        workload is tested only with this. A recovery point is always isolated.
+                        Tests the workload without network isolation, so that its copy can reach
+                        production. A recovery point is always isolated.
                       type: boolean
                     timeoutSeconds:
                       default: 900

@@ -415,7 +415,7 @@ spec:
               volSync:
                 description: >-
                   For the PVCs that VolSync replicates. It needs the annotation
-                  ramendr.openshift.io/enable-volsync.
+                  ramendr.openshift.io/enable-volsync, which the hub sets.
                 nullable: true
                 properties:
                   disabled:
@@ -1079,9 +1079,6 @@ spec:
                             nullable: true
                             type: string
                         type: object
-                      ignoredSpec:
-                        description: Checksum of the kubeObjectProtection that release 0.1.0 has ignored.
-                        type: string
                       notReverted:
                         description: Hooks that may have left pods quiesced.
                         items:
@@ -1278,6 +1275,10 @@ spec:
                   - volumeName
                   type: object
                 type: array
+              linkReported:
+                description: "On a primary with the interval `0m`: whether the storage reports the state of its link for every PVC."
+                nullable: true
+                type: boolean
               needs:
                 description: "On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for."
                 nullable: true
@@ -1598,6 +1599,11 @@ spec:
                 nullable: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              unselectedPVCs:
+                description: "On a primary: up to 50 PVCs of its namespaces, as `namespace/name`, that nothing protects and that are not accepted."
+                items:
+                  type: string
+                type: array
               unsyncedPVCs:
                 description: "On a primary: the PVCs, as `namespace/name`, whose replication has begun and has never reported a sync."
                 items:

@@ -66,7 +66,7 @@ spec:
                   pingIntervalSeconds: 10
                   pingTimeoutTenths: 5
                   timeoutTenths: 60
-                  verifyAlgorithm: crc32c
+                  verifyAlgorithm: sha256
                 description: Network parameters of DRBD.
                 properties:
                   connectIntervalSeconds:
@@ -78,7 +78,7 @@ spec:
                     type: integer
                   csumsAlgorithm:
                     default: sha256
-                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is the fastest that is strong enough."
+                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is faster, but a guest can craft a block that it skips."
                     type: string
                   pingIntervalSeconds:
                     default: 10
@@ -115,8 +115,10 @@ spec:
                     minimum: 1.0
                     type: integer
                   verifyAlgorithm:
-                    default: crc32c
-                    description: Checksum of online verification.
+                    default: sha256
+                    description: >-
+                      Checksum of online verification. With one that is not cryptographic, a guest
+                      can craft a block that it misses.
                     type: string
                 type: object
               networkMappings:
@@ -232,7 +234,7 @@ spec:
                 nullable: true
                 type: boolean
               verifySchedule:
-                description: "When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, only on request."
+                description: "When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, each VM is verified every 30 days, four at a time. With `never`, only on request."
                 nullable: true
                 type: string
             type: object
@@ -298,6 +300,11 @@ spec:
                 minimum: -2147483648.0
                 nullable: true
                 type: integer
+              migrated:
+                description: >-
+                  Whether the spec has the defaults of this release. Earlier releases stored
+                  their own in it.
+                type: boolean
               observedGeneration:
                 description: The generation of the spec that was last observed.
                 format: int64

@@ -135,7 +135,7 @@ spec:
                   pingIntervalSeconds: 10
                   pingTimeoutTenths: 5
                   timeoutTenths: 60
-                  verifyAlgorithm: crc32c
+                  verifyAlgorithm: sha256
                 description: Network parameters, from the policy.
                 properties:
                   connectIntervalSeconds:
@@ -147,7 +147,7 @@ spec:
                     type: integer
                   csumsAlgorithm:
                     default: sha256
-                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is the fastest that is strong enough."
+                    description: "Checksum algorithm for resyncs. Blocks with equal checksums are not copied, so it must be strong: with crc32c, one in sixteen resyncs of 1 TiB would miss a block. xxhash64 is faster, but a guest can craft a block that it skips."
                     type: string
                   pingIntervalSeconds:
                     default: 10
@@ -184,8 +184,10 @@ spec:
                     minimum: 1.0
                     type: integer
                   verifyAlgorithm:
-                    default: crc32c
-                    description: Checksum of online verification.
+                    default: sha256
+                    description: >-
+                      Checksum of online verification. With one that is not cryptographic, a guest
+                      can craft a block that it misses.
                     type: string
                 type: object
               nodeHint:
@@ -712,6 +714,10 @@ spec:
                 type: string
               message:
                 description: What the resource is waiting for, or why it failed.
+                nullable: true
+                type: string
+              moduleVersion:
+                description: The version of the node's DRBD module.
                 nullable: true
                 type: string
               observedGeneration:

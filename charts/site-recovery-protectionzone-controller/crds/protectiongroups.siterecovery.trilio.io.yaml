@@ -216,10 +216,15 @@ spec:
                 type: array
               nodeFailover:
                 description: >-
-                  Restarts a VM on another node of its site, once its node has the taint
-                  node.kubernetes.io/out-of-service. Its storage must be attachable there.
+                  A VM restarts on another node of its site once its node has the taint
+                  node.kubernetes.io/out-of-service, if its storage can be attached there. This turns that
+                  off, or makes a witness wait for it.
                 nullable: true
                 properties:
+                  enabled:
+                    default: true
+                    description: With false, a VM stays down until its node returns or you fail it over.
+                    type: boolean
                   waitSeconds:
                     default: 300
                     description: >-

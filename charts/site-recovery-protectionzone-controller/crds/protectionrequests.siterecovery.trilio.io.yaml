@@ -58,18 +58,18 @@ spec:
               zone.
             properties:
               copyDependencies:
-                default: false
+                default: true
                 description: >-
                   Copies the Secrets, ConfigMaps, instance types and preferences that the VM
-                  refers to in its namespace, and the Services that select it, to the standby cluster.
-                  Later changes follow from whichever side is primary. An object that was created
-                  or changed on the standby cluster is not overwritten, unless it is such a copy.
-                  Without it, the condition Recoverable lists what the standby lacks.
+                  refers to in its namespace, and its Services, network policies and routes, to the
+                  standby cluster. Later changes follow from whichever side is primary. An object that
+                  was created or changed on the standby cluster is not overwritten, unless it is
+                  such a copy. With false, the condition Recoverable lists what the standby lacks.
                 type: boolean
               copyNetworking:
                 description: >-
                   Whether copyDependencies also copies network policies, Ingresses, Routes and
-                  LoadBalancers.
+                  LoadBalancers. By default it does.
                 nullable: true
                 type: boolean
               paused:
@@ -220,12 +220,6 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
-              copyNetworkingDefault:
-                description: >-
-                  The default of spec.copyNetworking. It is absent if an earlier release
-                  protected the VM.
-                nullable: true
-                type: boolean
               copyRanOn:
                 description: >-
                   The cluster where the VM was seen running although the annotation
@@ -424,6 +418,11 @@ spec:
                 - pvc
                 - sizeBytes
                 type: object
+              migrated:
+                description: >-
+                  Whether the spec has the defaults of this release. Earlier releases stored
+                  their own in it.
+                type: boolean
               nodes:
                 additionalProperties:
                   type: string

@@ -647,6 +647,9 @@ spec:
                 items:
                   description: A PVC of the backup, and its restore.
                   properties:
+                    backupHook:
+                      description: Whether the backup has a hook that runs in that pod before its files are read.
+                      type: boolean
                     backupTime:
                       description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
                       format: date-time

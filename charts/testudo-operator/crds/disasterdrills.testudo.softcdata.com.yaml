@@ -68,11 +68,21 @@ spec:
                   Maps each protected namespace to a namespace for the drill, which must not
                   exist yet. On the instance's own clusters, every protected namespace needs an entry.
                 type: object
+              networkIsolation:
+                description: >-
+                  With Isolated, the default, the copy's pods reach only each other and DNS, no
+                  other pod reaches them, and they may not be privileged. With None, the copy can
+                  reach production, with the application's Secrets.
+                enum:
+                - Isolated
+                - None
+                - null
+                nullable: true
+                type: string
               point:
                 description: >-
-                  The name of one of the instance's status.recoveryPoints. A drill starts it
-                  behind NetworkPolicies. The operation `restore` makes it production, on the point's
-                  site.
+                  The name of one of the instance's status.recoveryPoints. A drill starts a copy
+                  of it. The operation `restore` makes it production, on the point's site.
                 maxLength: 63
                 minLength: 1
                 nullable: true

@@ -56,13 +56,14 @@ spec:
                 type: string
               copyUnmountedVolumes:
                 description: >-
-                  Whether a sync mounts the PVCs that no pod mounts, to copy them, and updates
-                  the labels of the standby's PVCs. The default is true, except for an instance that
-                  release 0.2.0 or an earlier one has created.
+                  Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is
+                  true.
                 nullable: true
                 type: boolean
               dataSyncPolicy:
-                description: DisasterPolicy of the data sync. Overrides the config's.
+                description: >-
+                  DisasterPolicy of the data sync. Overrides the config's. Without either, it
+                  runs every 15 minutes.
                 nullable: true
                 type: string
               holdKinds:
@@ -188,7 +189,9 @@ spec:
                 description: >-
                   Deletes an object on the standby when it is deleted on the primary. Only
                   objects that a sync has created are deleted and, after a failover, their originals. A
-                  PVC or a namespace never is.
+                  PVC or a namespace never is. The default is true. With false, a failover brings
+                  deleted objects back.
+                nullable: true
                 type: boolean
               recoveryPointThinning:
                 description: >-
@@ -283,7 +286,9 @@ spec:
                         \xa0]?s').find('[0-9]+')) * 1)].all(s, s >= 3600 && s <= 9999 * 3600)
                 type: object
               resourceSyncPolicy:
-                description: DisasterPolicy of the resource sync. Overrides the config's.
+                description: >-
+                  DisasterPolicy of the resource sync. Overrides the config's. Without either, it
+                  runs every 15 minutes.
                 nullable: true
                 type: string
               restorePolicy:
@@ -971,9 +976,12 @@ spec:
                 type: object
               runRestoreHooks:
                 description: >-
-                  Runs the command in a pod's annotation `post.hook.restore.velero.io/command`
-                  once, when a failover or drill has started the pod from a backup whose backup hooks
-                  ran. It needs the permission for `pods/exec` on both clusters.
+                  Whether the command in a pod's annotation `post.hook.restore.velero.io/command`
+                  runs once, when a failover or drill has started the pod from a backup whose
+                  backup hooks ran. By default it does, if the credential has the permission for
+                  `pods/exec`. With true, a planned failover that needs the hooks is refused without that
+                  permission.
+                nullable: true
                 type: boolean
               skipPodReadyCheck:
                 description: Whether a failover completes without waiting for ready pods.
@@ -981,9 +989,11 @@ spec:
                 type: boolean
               syncFromSnapshots:
                 description: >-
-                  Copies each PVC from a CSI snapshot, so that it is crash-consistent without
-                  hooks. PVCs that no pod mounts are copied too. Their drivers need a
-                  VolumeSnapshotClass with deletionPolicy Delete.
+                  Whether each PVC is copied from a CSI snapshot, so that it is crash-consistent
+                  without hooks. By default a sync does that if every PVC's driver has a
+                  VolumeSnapshotClass with deletionPolicy Delete, and no pod has a hook. With true, it fails
+                  otherwise. With false, it always copies live files.
+                nullable: true
                 type: boolean
               veleroHooks:
                 description: Velero hooks of the data sync.
@@ -1072,9 +1082,6 @@ spec:
                   - type
                   type: object
                 type: array
-              copiesUnmountedVolumesByDefault:
-                description: The default of spec.copyUnmountedVolumes for this instance.
-                type: boolean
               currentOperation:
                 description: The only operation that may currently act on the instance.
                 nullable: true

@@ -72,6 +72,17 @@ spec:
                       type: string
                     description: Maps each protected namespace to a namespace for the drill.
                     type: object
+                  networkIsolation:
+                    description: >-
+                      With Isolated, the default, the copy's pods reach only each other and DNS, no
+                      other pod reaches them, and they may not be privileged. With None, the copy can
+                      reach production, with the application's Secrets.
+                    enum:
+                    - Isolated
+                    - None
+                    - null
+                    nullable: true
+                    type: string
                   restorePolicy:
                     description: Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
                     nullable: true
@@ -821,7 +832,8 @@ spec:
                         \xa0]?s').find('[0-9]+')) * 1)].all(s, s >= 3600 && s <= 9999 * 3600)
                 type: object
               lossless:
-                description: "Makes a failover sync once more after the source has stopped, so that no write is lost. The application is down for that sync: see the instance's condition `ExpectedDowntime`. With `force`, the failover continues if that sync cannot be made."
+                description: "Whether a failover syncs once more after the source has stopped, so that no write is lost. The application is down for that sync: see the instance's condition `ExpectedDowntime`. The default is true, except with `force`, `skipFinalSync` or `skipScaleDownSource`. With both this and `force`, the failover continues if that sync cannot be made."
+                nullable: true
                 type: boolean
               operationType:
                 description: The operation to run.
@@ -842,9 +854,8 @@ spec:
                 type: string
               point:
                 description: >-
-                  The name of one of the instance's status.recoveryPoints. A drill starts it
-                  behind NetworkPolicies. The operation `restore` makes it production, on the point's
-                  site.
+                  The name of one of the instance's status.recoveryPoints. A drill starts a copy
+                  of it. The operation `restore` makes it production, on the point's site.
                 maxLength: 63
                 minLength: 1
                 nullable: true
@@ -870,7 +881,9 @@ spec:
                 type: object
               skipFinalSync:
                 default: false
-                description: Skips the step `FinalSync`. A restore then takes no undo point.
+                description: >-
+                  Skips the step `FinalSync`, and the last sync unless `lossless` is set. A
+                  restore then takes no undo point.
                 type: boolean
               skipPodReadyCheck:
                 description: Skips waiting for ready pods. Overrides the instance's setting.
@@ -1268,9 +1281,7 @@ spec:
                 nullable: true
                 type: string
               restoreHooks:
-                description: >-
-                  The restore hooks of the pods that it has started, with the instance's
-                  spec.runRestoreHooks.
+                description: The restore hooks of the pods that it has started.
                 items:
                   description: The restore hook of one pod.
                   properties:
@@ -1301,6 +1312,9 @@ spec:
                   - workload
                   type: object
                 type: array
+              restoreHooksByDefault:
+                description: "Whether it began with restore hooks as the default. One that did not runs them only with spec.runRestoreHooks: true."
+                type: boolean
               resumed:
                 default: false
                 description: >-

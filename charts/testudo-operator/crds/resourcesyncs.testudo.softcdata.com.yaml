@@ -189,6 +189,9 @@ spec:
                 maximum: 2147483647.0
                 minimum: -2147483648.0
                 type: integer
+              fromSnapshots:
+                description: Whether the run in progress copies from snapshots.
+                type: boolean
               history:
                 description: The runs that have ended, oldest first.
                 items:
@@ -775,6 +778,9 @@ spec:
                 items:
                   description: A PVC of the backup, and its restore.
                   properties:
+                    backupHook:
+                      description: Whether the backup has a hook that runs in that pod before its files are read.
+                      type: boolean
                     backupTime:
                       description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
                       format: date-time
@@ -845,6 +851,9 @@ spec:
                 items:
                   description: A PVC of the backup, and its restore.
                   properties:
+                    backupHook:
+                      description: Whether the backup has a hook that runs in that pod before its files are read.
+                      type: boolean
                     backupTime:
                       description: "In a DataSync's status: request time of the backup that the standby's PVC holds."
                       format: date-time

@@ -45,6 +45,17 @@ spec:
                 - null
                 nullable: true
                 type: string
+              allowPlainHTTP:
+                description: >-
+                  Lets an instance begin its backups although an endpoint is http://. The network
+                  can then read the application's Secrets, and change what the standby restores.
+                type: boolean
+              allowPublicPassword:
+                description: >-
+                  Lets an instance begin its backups although Velero has its publicly known
+                  repository password, or that cannot be checked. Whoever can read the bucket can then
+                  read the volumes.
+                type: boolean
               bucket:
                 description: The bucket. It is created if it does not exist initially.
                 maxLength: 253

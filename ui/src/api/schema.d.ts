@@ -4678,8 +4678,8 @@ export interface components {
         };
         /** @description A few VMs to protect at once. */
         NamedVms: {
-            /** @default false */
-            copyDependencies: boolean;
+            /** @description With false, the objects around the VMs are not copied to the standby. */
+            copyDependencies?: boolean | null;
             /** @description A new group for them. */
             group?: string | null;
             /** @description The cluster that runs them. */
@@ -4757,8 +4757,8 @@ export interface components {
         };
         /** @description The fields of `spec.rule` that the console sets. It refuses others: a misspelled selector would match every VM. */
         NewRule: {
-            /** @default false */
-            copyDependencies: boolean;
+            /** @description With false, the objects around the VMs are not copied to the standby. */
+            copyDependencies?: boolean | null;
             namespaces: string[];
             restart: components["schemas"]["Restart"];
             /** @description A label selector. Without it, all VMs of the namespaces match. */
@@ -5109,11 +5109,8 @@ export interface components {
         };
         /** @description A VM to protect. */
         Protection: {
-            /**
-             * @description Also copies the Secrets, ConfigMaps and instance types that it refers to.
-             * @default false
-             */
-            copyDependencies: boolean;
+            /** @description With false, the objects around the VM are not copied to the standby. */
+            copyDependencies?: boolean | null;
             /** @description The cluster that runs it. */
             sourceCluster: string;
             syncMode: components["schemas"]["SyncMode"];
@@ -6062,8 +6059,8 @@ export interface components {
         };
         /** @description The VMs to protect: either `vms`, or those of `namespaces` that match `selector`. */
         VmSelection: {
-            /** @default false */
-            copyDependencies: boolean;
+            /** @description With false, the objects around the VMs are not copied to the standby. */
+            copyDependencies?: boolean | null;
             group?: string | null;
             /** @default [] */
             namespaces: string[];
