@@ -73,7 +73,11 @@ fn a_lossless_failover_can_be_cancelled_or_deleted_at_any_moment() {
 #[test]
 fn whenever_the_source_is_lost_force_gets_through_and_reports_the_loss() {
     let mut verdicts = Vec::new();
-    for mut env in moments() {
+    // One that is forced before it begins has no last sync.
+    for mut env in moments()
+        .into_iter()
+        .filter(|env| !env.status(0).steps.is_empty())
+    {
         env.down.insert("east");
         env.operations[0].spec.force = true;
         env.settle();
