@@ -48,7 +48,7 @@ base:
         disk: /dev/x/data
         metaDisk: /dev/x/meta
         sizeBytes: 1048576
-        net: {pingIntervalSeconds: 10, pingTimeoutTenths: 5, connectIntervalSeconds: 10, timeoutTenths: 60, verifyAlgorithm: crc32c, csumsAlgorithm: sha256}
+        net: {pingIntervalSeconds: 10, pingTimeoutTenths: 5, connectIntervalSeconds: 10, timeoutTenths: 60, verifyAlgorithm: sha256, csumsAlgorithm: sha256}
         resyncRate: {minKiBps: 4096, maxKiBps: 0}
 cases:
   all-well: {}
