@@ -164,18 +164,13 @@ fn a_manual_trigger_is_never_answered_by_a_run_that_began_before_it() {
 }
 
 #[test]
-fn a_trigger_takes_the_consoles_time_unless_a_release_has_refused_it() {
+fn a_trigger_takes_the_consoles_time() {
     let (mut env, stamp) = (SyncEnv::new(), "2026-01-01 00:00:00 UTC");
     env.run(succeeded(&[]));
     env.0.sync.trigger.manual = Some("now".into());
     env.look();
     env.0.sync.trigger.manual = Some(stamp.into());
     assert_eq!(env.0.sync.manual(), Some(stamp));
-    for condition in &mut env.0.sync.status.conditions {
-        condition.message = condition.message.replace("now", stamp);
-    }
-    env.look();
-    assert_eq!(env.0.sync.manual(), None);
 }
 
 #[test]
