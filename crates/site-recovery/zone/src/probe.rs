@@ -307,9 +307,19 @@ async fn review(client: &ClusterClient, kind: Kind, spec: Value) -> Result<Value
 
 /// The Prometheus Operator's kinds on a site. None without `zone-monitoring-access.yaml`.
 pub async fn monitoring_apis(client: &ClusterClient) -> Result<Vec<String>> {
-    let Some(served) = client.at(farshore_chart::MONITORING_API).await? else {
+    let groups = client.at("/apis").await?.unwrap_or_default();
+    monitoring_apis_among(client, &groups).await
+}
+
+async fn monitoring_apis_among(client: &ClusterClient, groups: &Value) -> Result<Vec<String>> {
+    // The 404 for a group that is not served is no Status, and would count as an error.
+    if !items(&groups["groups"]).any(|group| group["name"] == MONITORING_GROUP) {
         return Ok(Vec::new());
-    };
+    }
+    let served = client
+        .at(farshore_chart::MONITORING_API)
+        .await?
+        .unwrap_or_default();
     for resource in ["podmonitors", "prometheusrules"] {
         let permission = Permission::new(MONITORING_GROUP, resource, "patch");
         if !allowed(client, &permission, Some("site-recovery-workload")).await? {
@@ -325,10 +335,7 @@ async fn apis(client: &ClusterClient) -> Result<(Apis, bool, Vec<String>)> {
     let find = |name: &str| items(&groups["groups"]).find(|group| group["name"] == name);
     let openshift = find("security.openshift.io").is_some();
     let has_lvms = find(lvms::GROUP).is_some();
-    let monitoring = match find(MONITORING_GROUP) {
-        Some(_) => monitoring_apis(client).await?,
-        None => Vec::new(),
-    };
+    let monitoring = monitoring_apis_among(client, &groups).await?;
     let with = |kubevirt: Option<String>| {
         (
             Apis {

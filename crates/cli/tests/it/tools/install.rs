@@ -284,7 +284,8 @@ done"#,
     // Without RamenDR, the clusters take a first installation.
     terminal.does(
         "for cluster in hub east west; do kubectl --context $cluster -n ramen-system delete deployments,configmaps --all; done
-        cp .farshore/ramen-values.yaml values.yaml",
+        cp .farshore/ramen-values.yaml values.yaml
+        printf '\\nimage: {registry: farshore}\\n' >> values.yaml",
     );
     pages.take("xtask push");
     pages.follow("-f values.yaml", &[]);

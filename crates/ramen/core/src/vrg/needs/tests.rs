@@ -63,7 +63,7 @@ fn a_capture_needs_what_it_would_start_with_and_does_not_contain() {
 
 #[test]
 fn a_bound_pvc_that_no_protection_has_is_recorded_until_it_is_accepted() {
-    let spec = json!({"pvcSelector": {"matchLabels": {"app": "shop"}}, "replicationState": "primary", "s3Profiles": []});
+    let spec = json!({"pvcSelector": {"matchLabels": {"app": "shop"}}, "replicationState": "primary", "s3Profiles": [], "sync": {}});
     let vrg = json!({"metadata": {"namespace": "shop", "name": "shop"}, "spec": spec});
     let mut o = Observed::new(typed(vrg), "ramen-system", Default::default());
     let pod =
