@@ -95,6 +95,10 @@ async fn a_schedule_is_previewed_and_then_set_by_a_user_who_may_edit_the_workloa
     let (setting, olga) = with_points().await;
     let token = format!("Bearer {}", setting.server.admin_token());
     let admin = Who::default().with("authorization", &token);
+    // With the default schedule, the instance would sync often enough and get no policy.
+    let unscheduled = json!({"spec": {"dataSyncPolicy": "deleted"}});
+    let instance = format!("{TESTUDO}/disasterinstances/shop");
+    setting.kube("PATCH", &instance, unscheduled).await;
     let asked = json!({"every": "1h", "keep": "30d"});
     for path in [GROUP, "/api/v1/points/disasterinstances/default/shop"] {
         let schedule = format!("{path}/schedule");
