@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::isolation::POLICY;
 use farshore_common::kind::{Kind, NAMESPACE, PERSISTENT_VOLUME_CLAIM as CLAIM, kind};
-use farshore_common::object::{is_deleted, labels, name};
+use farshore_common::object::{is_deleted, items, labels, name};
 use farshore_common::text::is_name;
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen};
 use farshore_runtime::frame::ClusterClient;
@@ -313,10 +313,16 @@ async fn add_needs(
             .insert(ObjectRef::new(kind.kind, &namespace, name(&object)).to_string());
     }
     if seen.request.spec.copy.is_some() && here.has_namespace {
+        let groups = cluster.at("/apis").await?.unwrap_or_default();
+        let mut served: Vec<&str> = Vec::new();
+        for group in items(&groups["groups"]) {
+            for version in items(&group["versions"]) {
+                served.extend(version["groupVersion"].as_str());
+            }
+        }
         for kind in POLICIES {
             // Without a permission, a kind that is not served is forbidden too.
-            let group = format!("/apis/{}", kind.api_version);
-            if kind != POLICY && cluster.at(&group).await?.is_none() {
+            if kind != POLICY && !served.contains(&kind.api_version) {
                 continue;
             }
             let policies = cluster.unwatched().live().json(kind, &namespace);
