@@ -206,7 +206,7 @@ fn json_fields_and_exit_codes_are_kept_and_the_configuration_opens() {
 
 const ALL_ENGINES: &str = "kubectl dr version
     kubectl dr protect database/db01 --group database --yes --wait
-    kubectl dr protect namespace/shop --data-sync-policy data-every-minute --resource-sync-policy resources-every-minute --yes --wait
+    kubectl dr protect namespace/shop --yes --wait
     kubectl dr protect placement/billing -n billing-ns --policy policy-5m --source east --yes --wait
     kubectl dr wait --for protected";
 
@@ -257,7 +257,9 @@ fn json_fields_and_exit_codes_are_kept_with_all_engines_and_a_plan() {
     t.does(
         r#"for policy in data resources; do
             kubectl -n disaster-system patch disasterpolicy $policy-every-minute --type merge -p '{"spec":{"schedule":"0 3 29 2 *"}}'
-        done"#,
+        done
+        kubectl -n disaster-system patch disasterconfig east-west --type merge \
+            -p '{"spec":{"dataSyncPolicy":"data-every-minute","resourceSyncPolicy":"resources-every-minute"}}'"#,
     );
     run(&t, ALL_ENGINES, &mut lines);
     t.does(

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, bail};
 use farshore_api::ramen;
 use farshore_chart::record::Record;
 use farshore_lab::lab::LabOptions;
-use farshore_lab::objects::{label, namespace_of};
+use farshore_lab::objects::{label, name_of, namespace_of};
 use farshore_lab::recording::Recording;
 use farshore_lab::topology::{CLUSTERS, SITES};
 use farshore_lab::upgrade::{recorded, restart_operators_on, states};
@@ -54,6 +54,14 @@ pub async fn upgraded(state: &Recording) -> Result<CombinedLab> {
     }
     hub::install(&lab.lab, hub, &releases).await?;
     restart_operators_on(&lab.lab, state, &clusters).await?;
+    // A step of the upgrade: the recorded application has neither snapshots nor hooks.
+    for instance in state.objects(hub, "DisasterInstance") {
+        let accept = json!({ "metadata": { "annotations": { "farshore.io/accept": "LiveCopy" } } });
+        let instances = lab
+            .lab
+            .objects(hub, "DisasterInstance", namespace_of(instance));
+        instances.patch(name_of(instance), accept).await?;
+    }
     Ok(lab)
 }
 
