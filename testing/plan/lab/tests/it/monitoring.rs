@@ -173,8 +173,11 @@ async fn the_zone_controller_installs_and_removes_the_monitoring_of_the_sites() 
     let series = r#"farshore_reconciles_total{process="drbd-node-agent",kind="DRBDResource"}"#;
     eventually(series, || sample(lab, "west", series)).await?;
 
-    set_workload_values(lab, json!({})).await?;
-    installed(false).await
+    set_workload_values(lab, json!({ "monitoring": { "enabled": false } })).await?;
+    installed(false).await?;
+    // Without the opt-out, the prepared sites get their alerts.
+    set_workload_values(lab, json!({ "dashboard": on })).await?;
+    installed(true).await
 }
 
 /// The objects that each cluster gets with monitoring and dashboards. The lab runs no console.
