@@ -661,5 +661,6 @@ fn the_history_has_names_counts_duration_and_result_of_each_run() {
     );
     assert!(text(&history[0]["duration"]).ends_with('s'));
     let results = Vec::from_iter(items(history).map(|run| text(&run["status"])));
-    assert_eq!(results, [&["Completed"; 7][..], &["Failed"; 2]].concat());
+    // Two of them are the failover's: before and after the stop.
+    assert_eq!(results, [&["Completed"; 8][..], &["Failed"; 2]].concat());
 }
