@@ -22,7 +22,7 @@ use farshore_plan_lab::workloads::{
 };
 use farshore_plan_lab::{CombinedLab, Engines, Options};
 use farshore_ramen_lab::Transport;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -112,6 +112,10 @@ async fn upgrade(before: &Recording) -> Result<BTreeSet<String>> {
             finish(&planner, name_of(run)).await?;
         }
     }
+    // The release copied live files. That is a warning of the plan, until the owner accepts it or a sync takes snapshots.
+    let consent = json!({"metadata": {"annotations": {"farshore.io/accept": "LiveCopy"}}});
+    let instances = lab.lab.objects(hub, "DisasterInstance", "disaster-system");
+    instances.patch(SHOP, consent).await?;
     sleep(OBSERVATION).await;
     let standby = peer_of(primary);
     ready_for(&planner, standby).await?;
