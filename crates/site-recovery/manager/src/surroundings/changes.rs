@@ -47,6 +47,8 @@ pub(super) struct Watched {
     /// Of their names, labels and specs. Only these decide which VM an object belongs to.
     pub shape: u64,
     settings: u64,
+    /// Whether any was seen.
+    pub has_objects: bool,
 }
 
 /// The kinds that both credentials may watch. A role of release 0.2.0 lists policies only, and knows no Ingress.
@@ -114,7 +116,9 @@ impl Changes {
             all.push(self.read[&key].as_ref().map(|it| it.0));
         }
         let shapes = Vec::from_iter(all.iter().map(|it| it.map(|it| it.shape)));
+        let has_objects = all.iter().flatten().any(|it| it.has_objects);
         (!all.is_empty()).then(|| Watched {
+            has_objects,
             shape: hash(shapes),
             settings: hash(all),
         })
@@ -144,7 +148,15 @@ impl Changes {
             }
         }
         let (shape, settings) = (hash(shapes), hash(&all));
-        Some((Watched { shape, settings }, all))
+        let has_objects = !all.is_empty();
+        Some((
+            Watched {
+                shape,
+                settings,
+                has_objects,
+            },
+            all,
+        ))
     }
 
     /// The hash of one object on both sites, if it is watched.

@@ -213,6 +213,14 @@ async fn round(
         let watched = changes
             .read(&request.spec.vm_namespace, &own.progress.watchable)
             .await;
+        // A watch that begins and finds nothing shows that the inventory has missed nothing.
+        if ![watched, own.watched]
+            .iter()
+            .flatten()
+            .any(|it| it.has_objects)
+        {
+            own.watched = watched;
+        }
         // A change during the wait for an inventory is noticed after it, so that the wait ends.
         if watched != own.watched && own.progress.since.is_none() {
             if watched.map(|it| it.shape) == own.watched.map(|it| it.shape) {
