@@ -1273,6 +1273,10 @@ spec:
                   The recovery points that were taken on demand, by name. Each stays until there
                   is a point after this time.
                 type: object
+              operatorVersion:
+                description: The version of the operator that wrote this status.
+                nullable: true
+                type: string
               primaryCluster:
                 description: "The cluster that runs the application: the source of syncs."
                 nullable: true

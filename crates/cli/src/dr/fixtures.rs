@@ -44,7 +44,10 @@ pub fn instance(name: &str) -> Value {
     json!({
         "apiVersion": TESTUDO, "kind": "DisasterInstance", "metadata": { "name": name, "namespace": "disaster-system" },
         "spec": { "config": "pair", "namespaces": [name], "dataSyncPolicy": "data", "resourceSyncPolicy": "resources" },
-        "status": { "fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "rpo": { "recoveryPoint": TIME } },
+        "status": {
+            "fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "rpo": { "recoveryPoint": TIME },
+            "operatorVersion": env!("CARGO_PKG_VERSION"),
+        },
     })
 }
 

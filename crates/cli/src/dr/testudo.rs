@@ -143,6 +143,8 @@ pub fn reprotect(inventory: &Inventory, object: &Object) -> Option<Proposal> {
         it.rejection
             .unwrap_or_else(|| format!("Cluster {} is unreachable.", it.cluster))
     }));
+    let outdated = instance.outdated_operator(OperationType::Reprotect, false);
+    proposal.blockers.extend(outdated);
     proposal
         .writes
         .push(operation(object, OperationType::Reprotect, json!({})));
@@ -282,6 +284,9 @@ pub fn drill(
             .blockers
             .push(format!("{open} has not been cleaned up. Run: {cleanup}"));
     }
+    let mut members = instances(inventory, object).into_iter();
+    let outdated = members.find_map(|(_, it)| it.outdated_operator(OperationType::Drill, false));
+    proposal.blockers.extend(outdated);
     let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
     let mut drill = request::<DisasterDrill>(object, "drill", spec);
     if let Some(point) = point {
@@ -370,6 +375,28 @@ mod tests {
                 .len(),
             1
         );
+    }
+
+    #[test]
+    fn an_earlier_operator_gets_only_an_unplanned_failover() {
+        let with = |version: Option<&str>| {
+            let mut shop = instance("shop");
+            shop["status"]["operatorVersion"] = json!(version);
+            [config(), shop]
+        };
+        for version in [None, Some("0.3.9"), Some("unknown")] {
+            let mut all = with(version);
+            assert!(proposed(&all, None, true).blockers[0].contains("Upgrade both"));
+            assert_eq!(spec(&proposed(&all, None, false))["force"], true);
+
+            all[1]["status"]["standbyLock"] = json!("FormerPrimary");
+            let inventory = inventory(&all);
+            let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
+            assert!(reprotect(&inventory, shop).unwrap().blockers[0].contains("Upgrade both"));
+        }
+        for later in ["0.100.0", "10.0.0-rc.1"] {
+            assert_eq!(proposed(&with(Some(later)), None, true).blockers, [""; 0]);
+        }
     }
 
     #[test]

@@ -103,8 +103,11 @@ pub async fn plan(call: Call, asked: InstanceOperation) -> Result<Plan> {
 }
 
 pub async fn start(call: Call, asked: InstanceOperation) -> Result<Written> {
-    instance(&call, &asked).await?;
+    let instance = instance(&call, &asked).await?;
     let (name, what) = (call.name("name"), asked.operation_type);
+    if let Some(why) = instance.outdated_operator(what, asked.force) {
+        return Err(ApiError::conflict(why));
+    }
     let mut spec = json!({"instanceName": name, "operationType": what, "force": asked.force});
     if let Some(lossless) = asked.lossless {
         spec["lossless"] = lossless.into();
@@ -117,6 +120,9 @@ pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     let name = call.name("name");
     let spec = json!({"instanceName": name, "namespaceMapping": asked.namespace_mapping, "confirmed": true});
     let tested: DisasterInstance = call.get().await?;
+    if let Some(why) = tested.outdated_operator(OperationType::Drill, false) {
+        return Err(ApiError::conflict(why));
+    }
     let mut metadata = call.metadata(&format!("{name}-drill"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&tested.spec).into();
     let mut drill = json!({"metadata": metadata, "spec": spec});

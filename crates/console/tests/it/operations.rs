@@ -121,7 +121,8 @@ async fn a_testudo_operation_is_refused_when_the_roles_are_not_those_that_the_us
     let setting = Setting::new().await;
     let instance = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance", "metadata": {"name": "shop"},
-        "spec": {"config": "c", "namespaces": ["shop"]}, "status": {"fsmState": "Protected", "primaryCluster": "west", "secondaryCluster": "east"},
+        "spec": {"config": "c", "namespaces": ["shop"]},
+        "status": {"fsmState": "Protected", "primaryCluster": "west", "secondaryCluster": "east", "operatorVersion": env!("CARGO_PKG_VERSION")},
     });
     setting
         .put(
@@ -147,6 +148,34 @@ async fn a_testudo_operation_is_refused_when_the_roles_are_not_those_that_the_us
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_earlier_testudo_gets_only_an_unplanned_failover() {
+    const SHOP: &str = "/api/v1/testudo/instances/default/shop";
+    let setting = Setting::new().await;
+    let instance = json!({
+        "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance", "metadata": {"name": "shop"},
+        "spec": {"config": "c", "namespaces": ["shop"]},
+        "status": {"fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west"},
+    });
+    let instances = "/apis/testudo.softcdata.com/v1/namespaces/default/disasterinstances";
+    setting.put(instances, instance).await;
+    let olga = setting.user("olga", OPERATOR).await;
+    let operation =
+        |what, force| json!({"operationType": what, "primaryCluster": "east", "force": force});
+    for (path, asked, code) in [
+        ("plan", operation("failover", false), 200),
+        ("operations", operation("failover", false), 409),
+        ("operations", operation("reprotect", false), 409),
+        ("drills", json!({"namespaceMapping": {"shop": "copy"}}), 409),
+        ("operations", operation("failover", true), 201),
+    ] {
+        let path = format!("{SHOP}/{path}");
+        let answer = setting.ask(&olga, "POST", &path, asked).await;
+        let is_refused = answer.json.to_string().contains("Upgrade both");
+        assert_eq!((answer.code, is_refused), (code, code != 201), "{path}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failover_is_lossless_by_default_and_planned_with_its_downtime_and_what_the_standby_lacks()
  {
     const SHOP: &str = "/api/v1/testudo/instances/default/shop";
@@ -159,6 +188,7 @@ async fn a_failover_is_lossless_by_default_and_planned_with_its_downtime_and_wha
         "spec": {"config": "c", "namespaces": ["shop"]},
         "status": {
             "fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "rpo": {"recoveryPoint": time},
+            "operatorVersion": env!("CARGO_PKG_VERSION"),
             "conditions": [
                 condition("ExpectedDowntime", "True", "Measured", "About 95 s."),
                 condition("Recoverable", "False", "StandbyIncomplete", "No class.\nNo port."),

@@ -33,7 +33,7 @@ async fn with_points() -> (Setting, Who) {
     let instance = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance", "metadata": {"name": "shop"},
         "spec": {"config": "c", "namespaces": ["shop"]},
-        "status": {"fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "recoveryPoints": [point]},
+        "status": {"fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west", "recoveryPoints": [point], "operatorVersion": env!("CARGO_PKG_VERSION")},
     });
     setting
         .put(&format!("{TESTUDO}/disasterinstances"), instance)

@@ -179,6 +179,9 @@ pub struct DisasterInstanceStatus {
     /// The current state or problem, and what to do next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The version of the operator that wrote this status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator_version: Option<String>,
     /// `Protected`, `Recoverable`, `RoleDrift`, `Overlap` and further warnings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
@@ -285,6 +288,34 @@ impl DisasterInstance {
     pub fn current_operation(&self) -> Option<&CurrentOperation> {
         self.status.as_ref()?.current_operation.as_ref()
     }
+
+    /// Why this program must not request the operation, if the operator or its CRDs are of an earlier release. A request
+    /// relies on the operator's defaults, and an earlier one may lose writes or leave a drill open. What ends an outage
+    /// is never refused.
+    pub fn outdated_operator(&self, what: OperationType, force: bool) -> Option<String> {
+        let (operation, risk) = match what {
+            OperationType::Failover if !force => ("planned failover", "lose writes"),
+            OperationType::Reprotect => ("reprotect", "lose writes"),
+            OperationType::Drill => ("drill", "reach production"),
+            _ => return None,
+        };
+        // An earlier operator does not write the version, and earlier CRDs drop it.
+        let found = self.status.as_ref()?.operator_version.as_deref();
+        (found.and_then(release) < release(VERSION)).then(|| {
+            format!(
+                "Testudo's operator or its CRDs are older than {VERSION}, so a {operation} could {risk}. Upgrade both: docs/install/upgrade.md"
+            )
+        })
+    }
+}
+
+/// The version of this program.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The major and minor number. A patch release changes no default.
+fn release(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.split('.').map(|it| it.parse().ok());
+    numbers.next()?.zip(numbers.next()?)
 }
 
 /// The schedule of a sync for which neither the instance nor its DisasterConfig names a DisasterPolicy.

@@ -67,6 +67,9 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unusable: &[Unusable]
             format!("The instance is {state}, which does not allow {what}. {why}"),
         );
     }
+    if let Some(why) = instance.outdated_operator(what, asked.force) {
+        out.add(Refused, why);
+    }
     check_queue(&mut out, &status);
     match what {
         Failover | Undo => out.check_reachable(unusable, Some(primary), !asked.force),

@@ -181,7 +181,10 @@ fn instance(name: &str, source: &str, target: &str) -> Value {
     });
     let mut app = json!({
         "apiVersion": testudo::API_VERSION, "kind": "DisasterInstance", "spec": {"config": name, "namespaces": [name]},
-        "status": {"fsmState": "Protected", "primaryCluster": source, "secondaryCluster": target, "rpo": {"recoveryPoint": THEN}},
+        "status": {
+            "fsmState": "Protected", "primaryCluster": source, "secondaryCluster": target, "rpo": {"recoveryPoint": THEN},
+            "operatorVersion": env!("CARGO_PKG_VERSION"),
+        },
     });
     for type_ in ["Protected", "Recoverable"] {
         set(&mut app, type_, "True", type_);

@@ -46,6 +46,7 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         return vec![scope.arrived(&key, running(scope, at))];
     }
     let mut findings = vec![scope.sites(&key, &clusters)];
+    findings.extend(outdated_operator(scope, &instance));
     if scope.mode == Mode::Failback && instance.lacks_standby() && !scope.is_last_check {
         let message = format!(
             "The failback first overwrites the volumes of {} on {}, after saving them as a recovery point.",
@@ -83,11 +84,24 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
     findings
 }
 
+fn outdated_operator(scope: &Scope, instance: &DisasterInstance) -> Option<Finding> {
+    let what = match scope.mode {
+        Mode::Planned | Mode::Failback => OperationType::Failover,
+        Mode::Test => OperationType::Drill,
+        _ => return None,
+    };
+    let why = instance.outdated_operator(what, false)?;
+    Some(("Operator", CheckResult::Failed, why))
+}
+
 pub(super) fn point_check(scope: &Scope, at: &ObjectRef, point: &str) -> Finding {
     let found = match scope.find::<Extended<DisasterInstance>>(&Key::of(INSTANCE, at)) {
         Ok(instance) => instance,
         Err(finding) => return finding,
     };
+    if let Some(finding) = outdated_operator(scope, &found.object) {
+        return finding;
+    }
     let instance = InstancePoints::from(&found);
     let usable = match scope.mode {
         Mode::Test => instance.testable(point),

@@ -725,6 +725,33 @@ fn each_failure_policy_decides_what_still_runs() {
 }
 
 #[test]
+fn an_earlier_testudo_gets_only_an_unplanned_failover() {
+    let on_west = json!({ "fsmState": "Active", "primaryCluster": "west", "secondaryCluster": "east", "standbyLock": "FormerPrimary" });
+    for (mode, status) in [
+        ("Planned", json!({})),
+        ("Failback", on_west),
+        ("Test", json!({})),
+        ("Unplanned", json!({})),
+    ] {
+        let mut world = World::new([step("it", &[], web())]);
+        world.put(INSTANCE, json!({ "status": status }));
+        world.put(
+            INSTANCE,
+            json!({ "status": { "operatorVersion": "0.3.0" } }),
+        );
+        world.start(mode);
+        world.pass(60);
+        let (states, record) = (world.states(), world.record());
+        if mode == "Unplanned" {
+            assert_eq!(world.only("DisasterOperation")["spec"]["force"], true);
+        } else {
+            assert!(states.starts_with("Failed"), "{mode}: {states}");
+            assert!(record.contains("Upgrade both"), "{mode}: {record}");
+        }
+    }
+}
+
+#[test]
 fn a_run_does_nothing_before_it_may() {
     let dns = || vec![step("dns", &[], job(json!({})))];
     let asks = |approval| {

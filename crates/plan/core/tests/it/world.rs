@@ -163,7 +163,7 @@ impl World {
         );
         let status = json!({
             "fsmState": "Protected", "primaryCluster": "east", "secondaryCluster": "west",
-            "conditions": healthy(&["Protected", "Recoverable"]),
+            "operatorVersion": env!("CARGO_PKG_VERSION"), "conditions": healthy(&["Protected", "Recoverable"]),
         });
         world.put(
             "hub DisasterInstance dr/web",

@@ -174,6 +174,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             .last_stable_fsm_state
             .unwrap_or(seen.instance.state())
     });
+    status.operator_version = Some(farshore_testudo_api::instance::VERSION.into());
     status.fsm_state = Some(state);
     status.reason = reason;
     status.message = Some(message);
