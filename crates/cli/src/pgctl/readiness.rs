@@ -4,6 +4,9 @@ use farshore_common::{conditions, meta, spelling, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Check, CheckResult, condition, reason};
 use farshore_plan_core::checks;
+use farshore_workloads::board::Board;
+use farshore_workloads::board::rows::Engine;
+use jiff::Timestamp;
 use serde::Serialize;
 
 use super::plans;
@@ -11,6 +14,7 @@ use super::session::Hub;
 use crate::cluster::host;
 use crate::exit::Exit;
 use crate::output::Format;
+use crate::resources::Resources;
 use crate::table::table;
 
 #[derive(clap::Args)]
@@ -80,6 +84,31 @@ pub async fn entries(hub: &Hub) -> anyhow::Result<Vec<Entry>> {
     Ok(plans.into_iter().map(of_plan).chain(workloads).collect())
 }
 
+/// The checks are made from statuses, which stay as they were when their operator stopped.
+fn check_operators(entries: &mut [Entry], resources: &Resources, now: Timestamp) {
+    let board = Board::of(resources, now);
+    let unread = resources.unread.iter().find(|it| it.kind == "leases");
+    for entry in entries {
+        let engine = match entry.kind {
+            "RecoveryPlan" => Engine::Plans,
+            "ProtectionGroup" => Engine::SiteRecovery,
+            "DRPlacementControl" => Engine::Ramen,
+            _ => Engine::Testudo,
+        };
+        let is_seen = board.operators(engine, &entry.namespace).next().is_some();
+        let (result, message) = match (board.operator_down(engine, &entry.namespace), unread) {
+            (Some(why), _) => (CheckResult::Failed, why.clone()),
+            (None, Some(leases)) if !is_seen => (
+                CheckResult::Warning,
+                format!("The status may be stale, because {}.", leases.error()),
+            ),
+            _ => continue,
+        };
+        let check = Check::new("", "Operator", result, message);
+        entry.checks.push(check);
+    }
+}
+
 impl Readiness {
     pub async fn run(self, hub: &Hub) -> anyhow::Result<()> {
         let mut entries = entries(hub).await?;
@@ -92,6 +121,8 @@ impl Readiness {
         if entries.is_empty() {
             anyhow::bail!("found no such plan, group or application{hint}");
         }
+        let resources = Resources::read(&hub.cluster, hub.namespace(), None).await?;
+        check_operators(&mut entries, &resources, host::clock().now());
         let worst = |entry: &Entry| entry.checks.iter().map(|check| check.result).min();
         entries.sort_by_key(|entry| worst(entry).unwrap_or(CheckResult::Passed));
         hub.print(&entries, &text(&entries, hub.format == Format::Wide))?;
@@ -156,4 +187,48 @@ pub fn line(check: &Check) -> String {
     format!("{:7}  {step}{}. {message}", check.result, check.name)
         .trim_end()
         .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::resources::Unread;
+
+    #[test]
+    fn nothing_passes_on_the_status_of_an_operator_that_is_down() {
+        let lease = |name: &str, renewed: &str| {
+            json!({
+                "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": { "name": name, "namespace": "system" },
+                "spec": { "renewTime": format!("2030-01-01T00:{renewed}.000000Z"), "leaseDurationSeconds": 15 },
+            })
+        };
+        let mut resources = Resources::of(&[
+            lease(farshore_plan_api::OPERATOR, "00:00"),
+            lease(farshore_api::testudo::meta::LEASE, "09:59"),
+        ]);
+        let results = |resources: &Resources| {
+            let kinds = ["RecoveryPlan", "DisasterInstance", "DRPlacementControl"];
+            let mut entries = kinds.map(|kind| Entry {
+                kind,
+                namespace: "dr".into(),
+                name: "shop".into(),
+                checks: Vec::new(),
+            });
+            let now = "2030-01-01T00:10:00Z".parse().unwrap();
+            check_operators(&mut entries, resources, now);
+            entries.map(|entry| entry.checks.first().map(|check| check.result))
+        };
+        let failed = Some(CheckResult::Failed);
+        assert_eq!(results(&resources), [failed, None, None]);
+
+        resources.unread.push(Unread {
+            kind: "leases".into(),
+            cause: "you lack the permission".into(),
+            forbidden: true,
+        });
+        let warning = Some(CheckResult::Warning);
+        assert_eq!(results(&resources), [failed, None, warning]);
+    }
 }

@@ -3,7 +3,7 @@
 use anyhow::{Context, ensure};
 use serde_json::json;
 
-use super::user::{INSTANCE, command, completed, object, protected_on, time};
+use super::user::{INSTANCE, apply_policies, command, completed, object, protected_on, time};
 use super::{application, manual};
 use crate::api::{items, text};
 use crate::layout::Cluster::{self, East, West};
@@ -19,14 +19,7 @@ pub async fn take_first() -> anyhow::Result<()> {
     shop.query("CREATE TABLE IF NOT EXISTS customers AS SELECT 1 AS id")
         .await?;
     manual::install_without_instance().await?;
-    for (name, type_) in [("data", "DataSync"), ("resources", "ResourceSync")] {
-        let policy = json!({
-            "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterPolicy",
-            "metadata": {"name": name, "namespace": "disaster-system"},
-            "spec": {"type": type_, "schedule": "@yearly", "state": "Enabled"},
-        });
-        command(&format!("kubectl apply -f - <<<'{policy}'")).await?;
-    }
+    apply_policies("@yearly").await?;
     let instance = json!({
         "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterInstance",
         "metadata": {"name": SHOP, "namespace": "disaster-system"},

@@ -38,11 +38,23 @@ pub fn step(operation: &Value, name: &str) -> anyhow::Result<Range<Timestamp>> {
     period(found.with_context(|| format!("the operation has no step {name}"))?)
 }
 
+/// Creates or changes the policies `data` and `resources`.
+pub async fn apply_policies(schedule: &str) -> anyhow::Result<()> {
+    for (name, type_) in [("data", "DataSync"), ("resources", "ResourceSync")] {
+        let policy = json!({
+            "apiVersion": "testudo.softcdata.com/v1", "kind": "DisasterPolicy",
+            "metadata": {"name": name, "namespace": "disaster-system"},
+            "spec": {"type": type_, "schedule": schedule, "state": "Enabled"},
+        });
+        command(&format!("kubectl apply -f - <<<'{policy}'")).await?;
+    }
+    Ok(())
+}
+
 pub async fn set_schedules(schedule: &str) -> anyhow::Result<()> {
-    let patch = json!({"spec": {"schedule": schedule}});
-    let line = format!(
-        "kubectl -n disaster-system patch disasterpolicy data resources --type merge -p '{patch}'"
-    );
+    apply_policies(schedule).await?;
+    let patch = json!({"spec": {"dataSyncPolicy": "data", "resourceSyncPolicy": "resources"}});
+    let line = format!("kubectl -n disaster-system patch {INSTANCE} --type merge -p '{patch}'");
     command(&line).await.map(drop)
 }
 
