@@ -10,6 +10,7 @@ metadata: { name: database, namespace: dr-metro }
 spec:
   members: [{ protectionRequestRef: db01 }]
 ---
+# These two policies are optional. Without them, the instance syncs every 15 minutes.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterPolicy
 metadata: { name: shop-data, namespace: disaster-system }

@@ -1,4 +1,5 @@
-# On the hub, after the Clusters east and west and the StorageRepository lab: the pair, and two schedules.
+# On the hub, after the Clusters east and west and the StorageRepository lab: the pair, and two optional schedules.
+# Without them, an instance syncs every 15 minutes.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterConfig
 metadata:

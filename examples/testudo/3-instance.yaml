@@ -1,4 +1,4 @@
-# On the hub: keep a standby of the namespace shop on west.
+# On the hub: keep a standby of the namespace shop on west. The two policies are optional.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterInstance
 metadata:

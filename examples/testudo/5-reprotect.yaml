@@ -1,4 +1,4 @@
-# On the hub: make the former primary the standby. This overwrites its volumes.
+# On the hub: make the former primary the standby. This overwrites its volumes, after saving any writes that only it has.
 apiVersion: testudo.softcdata.com/v1
 kind: DisasterOperation
 metadata:
