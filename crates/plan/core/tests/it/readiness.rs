@@ -438,6 +438,22 @@ fn a_group_on_a_drained_node_can_fail_over() {
 }
 
 #[test]
+fn a_doubt_about_a_ramen_application_is_a_warning() {
+    let told = judge(vec![(
+        "a PVC is not selected",
+        one(apps(&["one"])),
+        |w| {
+            let mut all = w.get(&drpc("one"))["status"]["conditions"].clone();
+            let doubt = condition("Doubted", "True", "UnselectedPVC");
+            all.as_array_mut().unwrap().push(doubt);
+            w.put(&drpc("one"), json!({ "status": { "conditions": all } }));
+        },
+        "Recoverable=Warning",
+    )]);
+    assert!(told.contains("UnselectedPVC"), "{told}");
+}
+
+#[test]
 fn each_workload_is_judged_by_itself() {
     const GROUP: &str = "hub ProtectionGroup dr/db";
     fn rename(world: &mut World, site: &str) {

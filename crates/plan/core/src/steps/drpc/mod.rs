@@ -3,13 +3,14 @@
 mod pods;
 pub(crate) mod test;
 
+use farshore_common::doubt::DOUBTED;
 use farshore_common::hold::{HELD, HOLD_UNTIL};
 use farshore_common::{CauseKind, Seen, conditions, meta, words};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, ROLLED_BACK,
+    AVAILABLE, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, RECOVERABLE, ROLLED_BACK,
 };
 use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::meta::annotations::{RELOCATION_TIMEOUT, STEP_TIMEOUT};
@@ -110,6 +111,12 @@ fn checks_of_one(scope: &Scope, step: &Step, key: &Key, drpc: &DRPlacementContro
     }
     let mut findings = vec![sites(scope, key, drpc)];
     findings.extend([AVAILABLE, PEER_READY, PROTECTED].map(own));
+    if let Some(doubt) = conditions::get(drpc.conditions(), DOUBTED)
+        && doubt.status == "True"
+    {
+        let message = with_command(key, &quote(key, Some(&doubt.message)));
+        findings.push((RECOVERABLE, CheckResult::Warning, message));
+    }
     for (name, why) in drpc.refusals(action(scope), &scope.target.name) {
         let message = with_command(key, &quote(key, Some(&why)));
         findings.push((name, CheckResult::Failed, message));
