@@ -40,6 +40,10 @@ rules:
   - apiGroups: ["storage.k8s.io"]
     resources: ["storageclasses"]
     verbs: ["list"]
+  # A recovery point keeps those that select its VM.
+  - apiGroups: ["networking.k8s.io"]
+    resources: ["networkpolicies"]
+    verbs: ["list"]
   # A restore imports a recovery point's snapshots, and gives their clones to the VM's claims.
   - apiGroups: [""]
     resources: ["persistentvolumes"]

@@ -54,7 +54,7 @@ function TestFailover({ group, point }: { group: Schema["Group"]; point?: Schema
   const [isolated, setIsolated] = useState(true);
   const request = {
     params: { path: { zone: group.zone, group: group.name } },
-    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? "Isolated" : "None", point: point?.name },
+    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? undefined : "None", point: point?.name },
   } as const;
   return (
     <Dialog
@@ -83,7 +83,7 @@ function ApplicationTest({ application }: { application: Schema["Application"] }
   const [isolated, setIsolated] = useState(true);
   const request = {
     params: { path: { namespace: application.namespace, name: application.name } },
-    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? "Isolated" : "None" },
+    body: { ttlSeconds: Number(ttl), networkIsolation: isolated ? undefined : "None" },
   } as const;
   return (
     <Dialog

@@ -61,7 +61,7 @@ export function selection(form: Form): Schema["VmSelection"] {
     restart: follows(form) ? restart : null,
     window: follows(form) && restart === "InWindow" ? { schedule, duration } : null,
     syncMode,
-    copyDependencies,
+    copyDependencies: copyDependencies ? null : false,
   };
 }
 

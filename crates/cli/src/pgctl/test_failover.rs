@@ -170,10 +170,12 @@ impl TestOptions {
     ) -> anyhow::Result<TestFailover> {
         session.get::<ProtectionGroup>(group).await?;
         let ttl = self.ttl_seconds()?;
-        let spec = json!({
+        let mut spec = json!({
             "protectionGroupRef": { "name": group }, "ttlSeconds": ttl, "vmNames": self.vms,
-            "networkIsolation": if self.no_isolation { NetworkIsolation::None } else { NetworkIsolation::Isolated },
         });
+        if self.no_isolation {
+            spec["networkIsolation"] = json!(NetworkIsolation::None);
+        }
         let mut metadata = json!({ "generateName": format!("{group}-test-") });
         if let Some(point) = point {
             metadata["annotations"][restore::POINT] = json!(point);

@@ -97,7 +97,8 @@ fn lasting(report: &str) -> Value {
     ])
 }
 
-fn the_console_has_the_same(t: &Terminal) {
+/// Installs the console in a lab. Returns the `curl` command of an administrator, which a path completes.
+pub fn console(t: &Terminal) -> String {
     // `farshore up --console` would need the built pages.
     let address = TcpListener::bind("127.0.0.1:0")
         .unwrap()
@@ -108,14 +109,20 @@ fn the_console_has_the_same(t: &Terminal) {
         "kubectl dr install console --registry registry.example/dr",
     );
     t.does(&install.replace("127.0.0.1:0", &address.to_string()));
-    let curl = format!("curl -fsS --noproxy '*' http://{address}");
-    until(t, &format!("{curl}/readyz"));
     let token = t.does("kubectl config view --raw --minify -o jsonpath='{.users[0].user.token}'");
+    let curl =
+        format!("curl -fsS --noproxy '*' -H 'Authorization: Bearer {token}' http://{address}");
+    until(t, &format!("{curl}/readyz"));
+    curl
+}
+
+fn the_console_has_the_same(t: &Terminal) {
+    let curl = console(t);
     let both = |format: &str| {
         let since = "2020-01-01T00:00:00Z";
         [
             format!("kubectl dr report --since {since} -o {format}"),
-            format!("{curl}'/api/v1/report?since={since}&format={format}' -H 'Authorization: Bearer {token}'"),
+            format!("{curl}'/api/v1/report?since={since}&format={format}'"),
         ]
         .map(|command| t.does(&command))
     };

@@ -116,6 +116,9 @@ pub mod annotations {
     pub const VERIFY: &str = "siterecovery.trilio.io/verify";
     /// On a ProtectionRequest, the primary cluster: overwrites the standby's blocks that a verification found to differ.
     pub const RESYNC_FROM: &str = "siterecovery.trilio.io/resync-from";
+    /// On a protected VM, `true`: its VirtualMachineSnapshots may lack its TPM and EFI state. The standby gets it too, as
+    /// it would not under our own prefix.
+    pub const SNAPSHOT_WITHOUT_STATE: &str = "farshore.io/snapshot-without-state";
     /// On a node agent's Lease: JSON of what the agent reports of its node.
     pub const NODE_REPORT: &str = "siterecovery.trilio.io/node-report";
     /// On a node agent's Lease: the `address:port` on the other cluster to which the agent measures the link.

@@ -73,6 +73,14 @@ impl Need {
         }
     }
 
+    /// A NetworkPolicy that selects the VM.
+    pub fn policy(namespace: &str, name: &str) -> Self {
+        Self {
+            kind: farshore_common::isolation::POLICY,
+            ..Self::service(namespace, name, true)
+        }
+    }
+
     /// A network that the VM is attached to.
     pub fn network(network: &Network) -> Self {
         Self {
@@ -195,7 +203,7 @@ pub fn of(vm: &Value) -> Vec<Need> {
     found.into_iter().map(need).collect()
 }
 
-/// Whether a Service's selector matches the pod of this VM.
+/// Whether the selector of a Service or a NetworkPolicy matches the pod of this VM.
 pub fn selects(service: &Value, vm: &Value) -> bool {
     Inventory::selects(service, VM.kind, vm)
 }

@@ -395,8 +395,10 @@ fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let is_open = cx.step.test_without_isolation && cx.scope.points.is_none();
         let mut spec = json!({
             "protectionGroupRef": { "name": at.name }, "targetCluster": cx.scope.target.name,
-            "networkIsolation": if is_open { "None" } else { "Isolated" },
         });
+        if is_open {
+            spec["networkIsolation"] = "None".into();
+        }
         if let Some(seconds) = timeout::test_lifetime(cx.scope.plan, cx.step) {
             spec["ttlSeconds"] = seconds.into();
         }

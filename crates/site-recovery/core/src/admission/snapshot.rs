@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 use super::virtual_machine::Protection;
 use super::{Asked, Change, Denial, Reason, Reviewed, Verdict, verdict};
 use crate::binding;
-use crate::drbd::options::{Options, Origin};
 use crate::kinds::VM_SNAPSHOT;
 use crate::protection::STATE_LABEL;
 use crate::protection::manifest::copy;
@@ -36,7 +35,7 @@ pub fn vm_named_by(new: &Value) -> Option<(&str, &str)> {
     (!name.is_empty()).then_some((namespace(new), name))
 }
 
-/// Answers for a new snapshot, clone or restore.
+/// Answers for a new snapshot, clone or restore. A snapshot that would lack a disk is refused, because KubeVirt would call it ready.
 pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
     let (Some((namespace, name)), Change::Create { new }) = (subject(asked), &asked.change) else {
         return Verdict::default();
@@ -53,16 +52,10 @@ pub fn judge(asked: &Asked<Value>, facts: &Facts) -> Verdict {
             );
             return verdict(Err(Denial::forbidden("spec.target", message)), Vec::new());
         }
-        Protection::Yes => match facts.disks() {
-            Err(why) if new["kind"] == "VirtualMachineClone" => return refuse(&why),
-            Err(why) => format!("the snapshot holds no replicated disk of {title}: {why}"),
-            Ok(_) if has_state(facts) => {
-                format!(
-                    "{title} is protected by Site Recovery: the snapshot lacks its TPM and EFI state. A VirtualMachineRestore is refused; restore its VolumeSnapshots as claims"
-                )
-            }
-            Ok(_) => return Verdict::default(),
-        },
+        Protection::Yes => {
+            let obstacle = facts.disks().err();
+            return obstacle.map(|why| refuse(&why)).unwrap_or_default();
+        }
     };
     verdict(Ok(()), vec![warning])
 }
@@ -94,16 +87,6 @@ pub fn judge_restore(snapshot: &Seen<Value>) -> Verdict {
     verdict(Ok(()), Vec::from_iter(warning))
 }
 
-fn has_state(facts: &Facts) -> bool {
-    let options = facts
-        .resource
-        .present()
-        .map(Options::of)
-        .unwrap_or_default();
-    let mut all = options.volumes.values();
-    all.any(|volume| matches!(volume.origin, Some(Origin::State { .. })))
-}
-
 fn refuse(why: &Obstacle) -> Verdict {
     let reason = match why {
         Obstacle::Unknown(_) => Reason::Unavailable,
@@ -117,8 +100,8 @@ fn refuse(why: &Obstacle) -> Verdict {
 fn disks(facts: &Facts) -> Result<Vec<Disk<'_>>, Verdict> {
     match facts.disks() {
         Ok(all) if !all.is_empty() => Ok(all),
-        Err(why @ Obstacle::Unknown(_)) => Err(refuse(&why)),
-        _ => Err(Verdict::default()),
+        Ok(_) => Err(Verdict::default()),
+        Err(why) => Err(refuse(&why)),
     }
 }
 
@@ -188,10 +171,10 @@ pub fn pending_clone(reviewed: &Value, stored: Seen<Value>) -> Result<Value, Ver
 /// The VirtualMachineSnapshot for a pending clone. KubeVirt creates none for a VM on frontends, but goes on with one that the
 /// clone's status names, and deletes it afterwards.
 pub fn for_clone(clone: &Value, facts: &Facts) -> Result<Value, Verdict> {
-    disks(facts)?;
     if clone.is_leaving() {
         return Err(Verdict::default());
     }
+    disks(facts)?;
     let (name, uid) = (object::name(clone), object::uid(clone));
     Ok(VM_SNAPSHOT.manifest(json!({
         "metadata": {

@@ -55,6 +55,9 @@ pub struct Options {
     /// On the primary: the verification that is asked for, until it is complete.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verify: Option<VerifyRun>,
+    /// What becomes of the blocks that a verification has found to differ.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub difference: Option<Difference>,
     /// By `pvcName` of the volume.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, VolumeOptions>,
@@ -68,6 +71,27 @@ pub struct VerifyRun {
     /// Whether the blocks that differ are overwritten on the standby.
     #[serde(default)]
     pub resync: bool,
+}
+
+/// The manager's decision about a verification that has found a difference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Difference {
+    /// When that verification was asked for.
+    pub run: Timestamp,
+    /// What becomes of the standby's blocks.
+    pub blocks: Blocks,
+}
+
+/// Whether a resync may overwrite the standby's differing blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Blocks {
+    /// It may not: they may be the only good copy.
+    Kept,
+    /// It may, because this side has a recovery point of them.
+    Saved,
+    /// It may, by a consent or the peer's point.
+    Released,
 }
 
 /// The options of one volume.

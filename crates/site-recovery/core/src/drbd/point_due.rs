@@ -11,6 +11,18 @@ use jiff::Timestamp;
 /// Annotation of a DRBDResource: the last request that the site has answered. Without it the agent asks for no point.
 pub(crate) const ANSWER: &str = "siterecovery.trilio.io/point-taken";
 
+/// Whether the site has saved these disks in a `BeforeDiscard` point since that time.
+pub(crate) fn is_saved_since(resource: &DRBDResource, time: Timestamp) -> bool {
+    let answer = meta::annotation(&resource.metadata, ANSWER);
+    let Some((reason, attempt)) = answer.split_once('/') else {
+        return false;
+    };
+    reason == PointReason::BeforeDiscard.as_str()
+        && attempt
+            .parse::<i64>()
+            .is_ok_and(|it| it >= time.as_second())
+}
+
 /// A request for a point.
 #[derive(Clone, Copy)]
 pub(crate) struct Due {

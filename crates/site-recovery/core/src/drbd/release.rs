@@ -15,6 +15,12 @@ pub(crate) fn of(resource: &DRBDResource) -> Option<&str> {
     resource.status.as_ref()?.module_version.as_deref()
 }
 
+/// Whether a side has disks in DRBD, and no version that can be judged.
+pub(crate) fn is_unreported(resource: &DRBDResource) -> bool {
+    let is_up = (resource.status.as_ref()).is_some_and(|it| it.connection_state.is_some());
+    is_up && of(resource).is_none_or(|it| numbers(it).len() < 3)
+}
+
 /// Whether it can leave replicas different, and call both UpToDate.
 pub(crate) fn may_diverge(version: &str) -> bool {
     matches!(

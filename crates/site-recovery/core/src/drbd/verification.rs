@@ -4,8 +4,9 @@ use farshore_common::conditions;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource::VERIFYING;
 use farshore_site_recovery_api::drbd_resource::Verification;
+use jiff::Timestamp;
 
-use super::options::{Options, VerifyRun};
+use super::options::{Blocks, Options, VerifyRun};
 
 /// The run that this side is asked for and has not completed.
 pub(crate) fn pending(resource: &DRBDResource) -> Option<VerifyRun> {
@@ -39,4 +40,22 @@ pub(crate) fn differing<'a>(sides: impl IntoIterator<Item = &'a DRBDResource>) -
     Some(format!(
         "verification found a difference of at least {bytes}"
     ))
+}
+
+/// When the newest run was asked for, if it has found a difference.
+pub(crate) fn differing_run<'a>(
+    sides: impl IntoIterator<Item = &'a DRBDResource>,
+) -> Option<Timestamp> {
+    let found = latest(sides).filter(|v| v.differing_bytes > 0)?;
+    Some(found.requested_at.0)
+}
+
+/// Whether this side must accept no new connection, whose resync would overwrite the differing blocks.
+///
+/// That falls to the side which found them, whatever its role is now: it knows of them without the hub, also after a reboot.
+pub(crate) fn refuses_peer(resource: &DRBDResource) -> bool {
+    differing_run([resource]).is_some_and(|run| {
+        let decided = Options::of(resource).difference;
+        decided.is_none_or(|it| it.run < run || it.blocks == Blocks::Kept)
+    })
 }

@@ -4,6 +4,7 @@
 //! owner of it, and Kubernetes deletes it with the last.
 
 use farshore_common::converge::{Decided, Reads, Write};
+use farshore_common::isolation::POLICY;
 use farshore_common::kind::{Kind, SECRET, SERVICE};
 use farshore_common::object::{items, labels, name, resource_version, uid};
 use k8s_openapi::ByteString;
@@ -32,6 +33,12 @@ pub(super) fn capture(
         let object = reads.get::<Value>(need.kind, &need.namespace, &need.name)?;
         if object.is_some() || !need.optional {
             found.push((need, object));
+        }
+    }
+    // Before the Services, which must not take their room.
+    for policy in reads.list::<Value>(POLICY, &of.vm.namespace, "")? {
+        if needs::selects(&policy, &of.manifest) {
+            found.push((Need::policy(&of.vm.namespace, name(&policy)), Some(policy)));
         }
     }
     for service in reads.list::<Value>(SERVICE, &of.vm.namespace, "")? {
@@ -141,7 +148,7 @@ pub fn read(of: &VmRecord, secret: &Value) -> Option<Vec<(Kind, Value)>> {
     let needed = needs::of(&of.manifest)
         .into_iter()
         .filter(Need::is_portable);
-    let kinds = Vec::from_iter(needed.map(|it| it.kind).chain([SERVICE]));
+    let kinds = Vec::from_iter(needed.map(|it| it.kind).chain([POLICY, SERVICE]));
     all.into_iter()
         .map(|it| Some((*kinds.iter().find(|kind| it["kind"] == kind.kind)?, it)))
         .collect()

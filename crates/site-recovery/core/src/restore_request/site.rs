@@ -106,7 +106,8 @@ pub fn create(
     });
     let mut missing = Vec::new();
     for (kind, object) in dependencies.iter().cloned().chain(accounts) {
-        let is_wanted = kind != SERVICE || !manifests.is_copy();
+        // Production's policies would add to the one that isolates a copy.
+        let is_wanted = ![SERVICE, POLICY].contains(&kind) || !manifests.is_copy();
         if is_wanted
             && reads
                 .get::<Value>(kind, &to.namespace, name(&object))?

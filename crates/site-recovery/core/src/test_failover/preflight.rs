@@ -236,7 +236,7 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
         });
         if differs {
             let message = format!(
-                "Cannot test VM {vm}: its replicas differ, and the resync after a test would overwrite the standby's blocks, which may be the right ones. See the condition ReplicasVerified of its ProtectionRequest."
+                "Cannot test VM {vm}: its replicas differ, so replication would not resume after the test's snapshots. See the condition ReplicasVerified of its ProtectionRequest."
             );
             return Next::Fail(Failure::new(REPLICAS_DIFFER, message));
         }

@@ -339,9 +339,9 @@ impl State {
                     "cannot switch tls while connected".into(),
                 ));
             }
+            // A new secret is only a net option, and counts from the next handshake.
             let reconnect = resource.config.local != config.local
                 || resource.config.peer != config.peer
-                || resource.config.shared_secret != config.shared_secret
                 || resource.config.protocol != config.protocol;
             let requorum = resource.config.strict != config.strict
                 || resource.config.two_copies != config.two_copies

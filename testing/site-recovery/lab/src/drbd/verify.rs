@@ -14,6 +14,7 @@ use super::state::{Key, State, refused};
 
 /// The least that it takes.
 const DURATION: Duration = Duration::from_secs(10);
+const DAMAGE: [u8; BLOCK_BYTES] = [0xa5; BLOCK_BYTES];
 
 impl Drbd {
     /// Overwrites the last blocks of a disk below DRBD. One alone could be rewritten by the guest.
@@ -22,10 +23,21 @@ impl Drbd {
         for ((place, _), own) in &state.resources {
             if place.cluster == cluster && own.config.minor == minor {
                 for block in own.blocks.saturating_sub(8)..own.blocks {
-                    own.data.write(block, vec![0xa5_u8; BLOCK_BYTES].into());
+                    own.data.write(block, DAMAGE.to_vec().into());
                 }
             }
         }
+    }
+
+    /// Whether a disk still has one of those blocks.
+    pub fn is_corrupt(&self, cluster: &str, minor: i32) -> bool {
+        let state = self.shared.lock();
+        state.resources.iter().any(|((place, _), own)| {
+            let mut last = own.blocks.saturating_sub(8)..own.blocks;
+            place.cluster == cluster
+                && own.config.minor == minor
+                && last.any(|block| own.data.read(block).as_deref() == Some(&DAMAGE[..]))
+        })
     }
 }
 

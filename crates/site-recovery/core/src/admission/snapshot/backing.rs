@@ -2,13 +2,16 @@
 
 use std::fmt;
 
-use farshore_common::object::{name, phase, text};
+use farshore_common::object::{annotation, name, namespace, phase, text};
 use farshore_common::snapshot::DEFAULT_CLASS;
+use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::meta::annotations::SNAPSHOT_WITHOUT_STATE;
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
+use crate::drbd::options::{Options, Origin};
 use crate::drbd::{is_promoted, volume_lost};
 use crate::protection::manifest::disks::unprotected_volumes;
 use crate::vm::{self, Source};
@@ -47,6 +50,7 @@ pub(super) enum Obstacle {
     Standby { primary: String },
     NotCurrent,
     NoSnapshotClass { class: String },
+    State { vm: String },
 }
 
 impl fmt::Display for Obstacle {
@@ -57,6 +61,7 @@ impl fmt::Display for Obstacle {
             Self::Standby { primary } => write!(f, "this is the standby. Use the VM on cluster {primary}"),
             Self::NotCurrent => f.write_str("the disks on this cluster are not Primary and UpToDate. Check the ProtectionRequest"),
             Self::NoSnapshotClass { class } => write!(f, "the driver of StorageClass {class} has no default VolumeSnapshotClass. Create one"),
+            Self::State { vm } => write!(f, "the snapshot would lack the TPM and EFI state, which a recovery point has. The command accepts that, so keep BitLocker's recovery key. Run: kubectl annotate {vm} {SNAPSHOT_WITHOUT_STATE}=true"),
         }
     }
 }
@@ -83,6 +88,14 @@ impl Facts {
         });
         if !is_current || !is_promoted(resource) || volume_lost(resource).is_some() {
             return Err(Obstacle::NotCurrent);
+        }
+        if has_state(resource) && annotation(machine, SNAPSHOT_WITHOUT_STATE) != "true" {
+            let vm = format!(
+                "-n {} vm {}",
+                shell(namespace(machine)),
+                shell(name(machine))
+            );
+            return Err(Obstacle::State { vm });
         }
         let storage = self.storage.as_ref().map_err(|why| match why.kind {
             CauseKind::Forbidden => Obstacle::NotPermitted,
@@ -136,6 +149,12 @@ impl Storage {
                 .iter()
                 .any(|it| it["metadata"]["annotations"][DEFAULT_CLASS].is_string())
     }
+}
+
+fn has_state(resource: &DRBDResource) -> bool {
+    let options = Options::of(resource);
+    let mut all = options.volumes.values();
+    all.any(|volume| matches!(volume.origin, Some(Origin::State { .. })))
 }
 
 fn named<'a>(all: &'a [Value], wanted: &str) -> Option<&'a Value> {

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::meta;
+use farshore_common::{digest, meta};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, names};
 
 use super::super::model::{Host, ResourceConfig, Secret, Series};
+use super::super::verification;
 use super::{Claimed, Observed, VolumeSeen, kernel_name};
 
 /// Longest name of a host that the kernel takes.
@@ -55,7 +56,7 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
         owner: seen.resource.metadata.uid.clone().unwrap_or_default(),
         minor: names::minor(volume.port),
         protocol: spec.protocol,
-        shared_secret: seen.secret.clone()?,
+        shared_secret: shared_secret(seen, volume)?,
         local: Host {
             cluster: spec.cluster.clone(),
             node: local.node_name.clone(),
@@ -76,6 +77,17 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
         net: super::witness::net(seen),
         resync_rate: spec.resync_rate.clone(),
     })
+}
+
+/// DRBD reconnects and resyncs by itself, sooner than the agent could stop it. So a side that refuses its peer gets a secret
+/// that the peer lacks. DRBD checks it only in a handshake, and keeps the connection that it has.
+fn shared_secret(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<Secret> {
+    let shared = seen.secret.as_ref()?;
+    if !verification::refuses_peer(&seen.resource) || is_joining(seen, volume) {
+        return Some(shared.clone());
+    }
+    let own = serde_json::json!([shared.reveal(), seen.resource.spec.cluster]);
+    Some(digest::of(&own).into())
 }
 
 /// Whether a volume was added to the VM and is not in sync yet.

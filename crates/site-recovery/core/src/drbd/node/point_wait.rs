@@ -13,6 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Finding, Observed, Plan, Step, WAITING, kernel_name, was_up_to_date};
 use crate::drbd::model::ResourceState;
+use crate::drbd::options::Blocks;
 use crate::drbd::point_due::{ANSWER, Due};
 use crate::drbd::restore::is_half_restored;
 use crate::drbd::skew::{Alignment, is_usable};
@@ -32,6 +33,13 @@ enum Wait {
     Over(PointReason),
 }
 
+/// Whether this is a standby whose blocks may be the only good copy. Its pair does not reconnect without the point.
+fn keeps_differing_blocks(seen: &Observed) -> bool {
+    let difference = seen.options().difference;
+    seen.resource.spec.role != Role::Primary
+        && difference.is_some_and(|it| it.blocks == Blocks::Kept)
+}
+
 fn of(seen: &Observed, now: Timestamp) -> Wait {
     let (resource, spec) = (&seen.resource, &seen.resource.spec);
     if meta::annotation(&resource.metadata, ANSWER).is_empty() || !was_up_to_date(resource) {
@@ -44,9 +52,10 @@ fn of(seen: &Observed, now: Timestamp) -> Wait {
     );
     let count = |is: fn(&ResourceState) -> bool| states.iter().filter(|s| is(s)).count();
     let connected = count(|s| s.connection_state == ConnectionState::Connected);
-    let discards = count(|s| s.split_brain) > 0
+    let loses_split_brain = count(|s| s.split_brain) > 0
         && meta::annotation(&resource.metadata, annotations::RESOLVE_SPLIT_BRAIN)
             == spec.peer_cluster;
+    let discards = loses_split_brain || keeps_differing_blocks(seen);
     // A strict VM's writes would wait too.
     if connected == spec.volumes.len()
         || (!discards && (spec.role == Role::Primary || seen.options().strict))
@@ -104,7 +113,7 @@ fn of(seen: &Observed, now: Timestamp) -> Wait {
 pub(super) fn waits(seen: &Observed, now: Timestamp, plan: &mut Plan) -> bool {
     let is_reported = Due::stored(&seen.resource).is_some_and(|(_, waits)| waits);
     match of(seen, now) {
-        Wait::Due(BeforeDiscard) => plan.hold(
+        Wait::Due(BeforeDiscard) if !keeps_differing_blocks(seen) => plan.hold(
             "SplitBrain",
             "Waiting for a recovery point of the data that will be discarded. The workload manager of this cluster must be running. To discard the data without a point, remove spec.recoveryPoints from the ProtectionGroup.".into(),
         ),

@@ -16,6 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::super::model::{ResourceConfig, ResourceState, Series};
 use super::super::point_due::Due;
 use super::super::skew::{Alignment, Interruption};
+use super::super::verification;
 use super::config::known;
 use super::{
     DISK_DETACHED, Decision, Finding, Observed, Plan, SETTLED, SLOW, Step, WAITING, anchor, events,
@@ -569,6 +570,9 @@ fn connection_message(seen: &Observed, status: &DRBDResourceStatus, connected: b
         _ if spec.paused => "Replication is paused by spec.paused.".into(),
         _ if status.held_until.is_some() => {
             "Replication is held for snapshots until spec.heldUntil at the latest.".into()
+        }
+        _ if verification::refuses_peer(&seen.resource) => {
+            "The disks stay disconnected, because a resync would overwrite blocks that differ. See the condition ReplicasVerified of the ProtectionRequest.".into()
         }
         _ if Due::of(&seen.resource).is_some() => {
             "The disks stay disconnected for a recovery point.".into()

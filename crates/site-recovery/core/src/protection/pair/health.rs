@@ -369,11 +369,16 @@ fn trouble(ctx: &RequestContext, health: &Health, epoch: i64) -> Option<Degradat
         if let Some(fault) = fault(target, t).or_else(|| fault(source, s)) {
             cause = format!("{cause}; {}", fault.cause);
         }
+        let advice = if ctx.resources().any(verification::refuses_peer) {
+            "It stays disconnected, because the replicas differ. See the condition ReplicasVerified"
+        } else {
+            "It resyncs when it reconnects"
+        };
         return Some(Degradation::new(
             condition::PEER_DISCONNECTED,
             cause,
             s,
-            "It resyncs when it reconnects",
+            advice,
         ));
     }
     if health.in_sync {

@@ -110,6 +110,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
                 options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
                 drain::set_options(ctx, which, live, options);
                 options.verify = verify::run(ctx, which);
+                options.difference = verify::difference(ctx, which, live);
                 options.shares_storage = shared_storage::is_found(ctx);
             }));
         verify::report(ctx, decision);

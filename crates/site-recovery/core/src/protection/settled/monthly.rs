@@ -1,9 +1,9 @@
 //! The verification of a VM whose policy has no schedule. Each reads both sites' disks, so only a few run at a time.
 
 use farshore_common::meta;
-use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{REPLICAS_VERIFIED, VERIFYING};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::activity::Activity;
@@ -42,19 +42,41 @@ pub(super) fn begins(ctx: &RequestContext) -> bool {
     ctx.seen.verifying_others.is_some_and(|it| it < AT_ONCE) && is_due(ctx)
 }
 
-fn is_due(ctx: &RequestContext) -> bool {
-    let request = &ctx.seen.request;
-    let created = meta::time_or(&request.metadata.creation_timestamp, ctx.now);
+/// Why a verification that is due does not begin by itself, as sentences.
+pub(super) fn left_out(ctx: &RequestContext) -> Option<String> {
+    let side = ctx.resources().find(|side| !is_safe(side))?;
+    if !has_interval_passed(ctx) {
+        return None;
+    }
+    let release =
+        release::of(side).map_or("an unknown DRBD release".into(), |it| format!("DRBD {it}"));
+    Some(format!(
+        "The monthly verification is skipped: the node on {} runs {release}, which may crash in it. Upgrade the node agent, and DRBD to {}.",
+        side.spec.cluster,
+        release::FIXED
+    ))
+}
+
+/// An agent that reports no release may run one that crashes.
+fn is_safe(side: &DRBDResource) -> bool {
+    release::of(side).is_some_and(|it| !release::may_crash_in_verification(it))
+}
+
+fn has_interval_passed(ctx: &RequestContext) -> bool {
+    let created = meta::time_or(&ctx.seen.request.metadata.creation_timestamp, ctx.now);
     let since = latest(ctx.resources()).map_or(created, |it| it.requested_at.0);
-    // An agent that reports no version may run one that crashes. A run would also keep the policy's algorithm from the pair.
+    ctx.seen.verify_schedule.is_none() && ctx.now.duration_since(since) >= INTERVAL
+}
+
+fn is_due(ctx: &RequestContext) -> bool {
+    // A run would keep the policy's algorithm from the pair.
     let ready = ctx.resources().filter(|side| {
-        release::of(side).is_some_and(|it| !release::may_crash_in_verification(it))
+        is_safe(side)
             && ctx.policy.is_some_and(|it| it.spec.net == side.spec.net)
             && pending(side).is_none()
     });
-    ctx.seen.verify_schedule.is_none()
-        && ctx.now.duration_since(since) >= INTERVAL
-        && is_protected(request)
+    has_interval_passed(ctx)
+        && is_protected(&ctx.seen.request)
         && ready.count() == 2
         && ctx.blocker(Activity::Verify).is_none()
 }

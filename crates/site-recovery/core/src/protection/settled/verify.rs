@@ -1,10 +1,12 @@
 //! Online verification: when a run is asked of the primary, and the condition `ReplicasVerified`.
 //!
 //! A resync is never automatic. DRBD cannot know which side is right, and the replica may be the only good one.
+//! Every reconnect begins one too, so a pair that differs reconnects only with a consent, or a point of the standby.
 
 use farshore_common::conditions::{self, Truth, whole_second};
 use farshore_common::schedule::Schedule;
 use farshore_common::{Note, Problem, meta, words};
+use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
 use farshore_site_recovery_api::policy_settings::NEVER;
@@ -12,8 +14,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::monthly;
 use crate::activity::Activity;
-use crate::drbd::options::VerifyRun;
-use crate::drbd::verification::{differing, latest, pending, progress};
+use crate::drbd::options::{Blocks, Difference, Options, VerifyRun};
+use crate::drbd::verification::{differing, differing_run, latest, pending, progress};
+use crate::drbd::{point_due, restore};
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::pair::shared_storage;
 use crate::protection::{Decision, Step};
@@ -44,6 +47,43 @@ pub(crate) fn run(ctx: &RequestContext, which: Which) -> Option<VerifyRun> {
         Which::Source => new_run(ctx).or_else(|| pending(ctx.s.resource.present()?)),
         Which::Target => None,
     }
+}
+
+/// Whether the standby's site has a point from after that run.
+fn is_saved(ctx: &RequestContext, run: Timestamp) -> bool {
+    // The site's answer lasts only until its next point.
+    let recorded = Difference {
+        run,
+        blocks: Blocks::Saved,
+    };
+    ctx.t.resource.present().is_some_and(|standby| {
+        Options::of(standby).difference == Some(recorded) || point_due::is_saved_since(standby, run)
+    })
+}
+
+/// What a side is told about differing blocks.
+pub(crate) fn difference(
+    ctx: &RequestContext,
+    which: Which,
+    live: &DRBDResource,
+) -> Option<Difference> {
+    if !sees_both_sides(ctx) {
+        return Options::of(live).difference;
+    }
+    let Some(found) = differing_run(ctx.resources()) else {
+        // The other side has since found them equal.
+        let blocks = Blocks::Released;
+        return differing_run([live]).map(|run| Difference { run, blocks });
+    };
+    let has_consent = run(ctx, Which::Source).is_some_and(|it| it.resync)
+        || ctx.s.resource.present().is_some_and(restore::awaits_resync);
+    let blocks = match (is_saved(ctx, found), which) {
+        (true, Which::Target) => Blocks::Saved,
+        (true, Which::Source) => Blocks::Released,
+        (false, _) if has_consent => Blocks::Released,
+        (false, _) => Blocks::Kept,
+    };
+    Some(Difference { run: found, blocks })
 }
 
 /// The run that begins now, if one does.
@@ -126,6 +166,9 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
     if let Some(message) = invalid {
         return Some((Truth::Unknown, condition::SCHEDULE_INVALID, message));
     }
+    if let Some(why) = monthly::left_out(ctx) {
+        return Some((Truth::Unknown, condition::NOT_SCHEDULED, why));
+    }
     if let Some(at) = latest(ctx.resources()).and_then(|v| v.completed_at.as_ref()) {
         let message = format!("No difference remained at {}.", words::moment(at.0));
         return Some((Truth::True, condition::REPLICAS_EQUAL, message));
@@ -142,8 +185,15 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
 fn remedy(ctx: &RequestContext, run: Option<VerifyRun>, problem: Problem) -> Problem {
     let (source, target) = (ctx.source, ctx.target);
     if !run.is_some_and(|run| run.resync) {
+        let meanwhile = if differing_run(ctx.resources()).is_some_and(|it| is_saved(ctx, it)) {
+            format!("A BeforeDiscard point on {target} has the blocks there, until it expires")
+        } else {
+            format!(
+                "If the replicas disconnect, they stay disconnected until a recovery point has the blocks on {target}"
+            )
+        };
         problem
-            .advise(format!("DRBD cannot know which side is right, so check the storage on {source} first. If that is damaged, back up the volumes on {target} now: any reconnect overwrites the differing blocks there, as the command does"))
+            .advise(format!("{meanwhile}. DRBD cannot know which side is right, so check the storage on {source} first. The command overwrites the differing blocks on {target}"))
             .run(ctx.annotate_command(RESYNC_FROM, source))
     } else if ctx.s.options().strict {
         problem

@@ -157,7 +157,7 @@ fn track_doubts(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// One for each release of DRBD on the pair's nodes that is known to leave replicas different.
+/// One for each release of DRBD on the pair's nodes that is known to leave replicas different, or is unknown.
 fn doubts(ctx: &RequestContext) -> Vec<Doubt> {
     let mut versions = Vec::from_iter(ctx.resources().filter_map(release::of));
     versions.retain(|it| release::may_diverge(it));
@@ -168,7 +168,17 @@ fn doubts(ctx: &RequestContext) -> Vec<Doubt> {
             .advise(format!("Upgrade DRBD to {}", release::FIXED));
         Doubt::new(doubt::Kind::KnownDivergence, version, problem)
     };
-    versions.into_iter().map(doubt_of).collect()
+    let mut all = Vec::from_iter(versions.into_iter().map(doubt_of));
+    if let Some(side) = ctx.resources().find(|it| release::is_unreported(it)) {
+        let cause = format!(
+            "the node on {} reports no DRBD release, so they get no monthly verification",
+            side.spec.cluster
+        );
+        let problem = Problem::new("The replicas may differ", cause)
+            .advise("Upgrade its node agent, and check that it can read /proc/drbd");
+        all.push(Doubt::new(doubt::Kind::KnownDivergence, "unknown", problem));
+    }
+    all
 }
 
 /// The fact of the condition `InsufficientCapacity`, as a clause.

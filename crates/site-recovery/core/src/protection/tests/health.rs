@@ -955,3 +955,23 @@ fn a_drbd_with_known_divergence_is_a_doubt_until_it_is_accepted() {
     world.seen.request.metadata.annotations = Some([accepted].into());
     assert_eq!(verdict(&world), "True Recoverable");
 }
+
+#[test]
+fn an_unknown_drbd_is_a_doubt_and_its_skipped_verification_is_reported() {
+    let mut world = on_drbd("9.3.4");
+    let Seen::Present(resource) = &mut world.side(WEST).resource else {
+        panic!("no replica")
+    };
+    resource.status.as_mut().unwrap().module_version = None;
+    world.seen.verifying_others = Some(0);
+    let later = world.now + jiff::SignedDuration::from_hours(31 * 24);
+    let all = decide(&world.seen, later).status.conditions;
+    for (type_, reason, part) in [
+        ("Recoverable", "KnownDivergence", "KnownDivergence/unknown"),
+        ("ReplicasVerified", "NotScheduled", "the node on west"),
+    ] {
+        let found = conditions::get(&all, type_).unwrap();
+        assert_eq!((&*found.status, &*found.reason), ("Unknown", reason));
+        assert!(found.message.contains(part), "{}", found.message);
+    }
+}

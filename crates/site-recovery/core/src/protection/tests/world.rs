@@ -579,6 +579,7 @@ impl World {
                 DiskState::Inconsistent
             }
         };
+        status.module_version.get_or_insert("9.3.4".into());
         status.connection_state = Some(if connected {
             ConnectionState::Connected
         } else {

@@ -1,6 +1,7 @@
 //! KubeVirt's snapshots, clones and restores of a protected VM.
 
 use farshore_common::Seen;
+use farshore_site_recovery_api::meta::annotations::{OPTIONS, SNAPSHOT_WITHOUT_STATE};
 use farshore_site_recovery_core::admission::snapshot::{self, Facts, Storage};
 use farshore_site_recovery_core::admission::{Reason, Verdict};
 use serde_json::{Value, json};
@@ -85,14 +86,31 @@ fn disks_that_are_stale_or_have_no_snapshot_class_are_not_copied() {
                 .push(json!({"metadata": {"name": "block"}, "status": {"snapshotClass": "gone"}}))
         }),
     ] {
-        assert_eq!(
-            judge("Clone", &facts).refusal.unwrap().reason,
-            Reason::Forbidden
-        );
-        let warned = judge("Snapshot", &facts);
-        assert!(warned.is_allowed() && warned.warnings.len() == 1);
-        assert_eq!(complete(&facts), Err(Verdict::default()));
+        let content = complete(&facts).unwrap_err();
+        for verdict in [judge("Clone", &facts), judge("Snapshot", &facts), content] {
+            assert_eq!(verdict.refusal.unwrap().reason, Reason::Forbidden);
+        }
     }
+}
+
+#[test]
+fn a_snapshot_without_the_tpm_state_needs_a_consent() {
+    let mut facts = primary(|_| {});
+    let (Seen::Present(vm), Seen::Present(resource)) = (&facts.vm, &mut facts.resource) else {
+        panic!("not protected")
+    };
+    let origin = json!({"state": {"claim": "state", "storageClass": "block"}});
+    let options = json!({"volumes": {"tpm": {"origin": origin}}}).to_string();
+    resource.metadata.annotations = Some([(OPTIONS.into(), options)].into());
+    let mut consenting = vm.clone();
+    consenting["metadata"]["annotations"][SNAPSHOT_WITHOUT_STATE] = "true".into();
+    for verdict in [judge("Snapshot", &facts), complete(&facts).unwrap_err()] {
+        let message = verdict.refusal.unwrap().message;
+        assert!(message.contains(SNAPSHOT_WITHOUT_STATE), "{message}");
+    }
+    facts.vm = Seen::Present(consenting);
+    assert_eq!(judge("Snapshot", &facts), Verdict::default());
+    assert!(complete(&facts).is_ok());
 }
 
 #[test]

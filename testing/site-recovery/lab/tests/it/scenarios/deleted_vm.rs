@@ -111,6 +111,12 @@ async fn a_point_brings_back_a_copy_and_then_the_vms_of_a_deleted_namespace() {
     group_of(lab, &vms, claim, tpm).await;
     let services = lab.objects("west", "Service", "shop");
     services.create(json!({"metadata": {"name": "db"}, "spec": {"selector": {"vm": "db01"}, "ports": [{"port": 5432}]}})).await.unwrap();
+    let policies = lab.objects("west", "NetworkPolicy", "shop");
+    let closed = json!({"podSelector": {}, "policyTypes": ["Ingress"]});
+    policies
+        .create(json!({"metadata": {"name": "closed"}, "spec": closed}))
+        .await
+        .unwrap();
     points::allow(lab).await.unwrap();
     write(lab, GOOD).await;
     let settings =
@@ -186,6 +192,7 @@ async fn a_point_brings_back_a_copy_and_then_the_vms_of_a_deleted_namespace() {
     }
     assert!(booted.is_string() && booted == instance_uid(lab, "west", &vms[0]).await);
     assert!(services.get("db").await.unwrap().is_object());
+    assert_eq!(policies.get("closed").await.unwrap()["spec"], closed);
 
     without_the_group_and_the_other_site(
         lab,

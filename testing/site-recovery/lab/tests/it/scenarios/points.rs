@@ -36,7 +36,7 @@ async fn reports(lab: &SiteRecoveryLab, reason: &str) {
 }
 
 /// Waits for a point of both VMs, and returns the name of the oldest.
-async fn point(lab: &SiteRecoveryLab, site: &str, reason: &str) -> String {
+pub(super) async fn point(lab: &SiteRecoveryLab, site: &str, reason: &str) -> String {
     let find = |group: &Value| {
         let mut all = items(&group["status"]["recoveryPoints"]);
         let found =

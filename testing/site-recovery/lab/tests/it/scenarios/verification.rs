@@ -1,11 +1,12 @@
 //! Online verification of the replicas.
 
-use farshore_lab::objects::condition;
+use farshore_lab::objects::{condition, items};
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
 use farshore_site_recovery_api::names;
-use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
 
+use super::points::point;
 use super::{
     assert_no_data_loss, instance_uid, lab_with_group, lab_with_vm, pass, port, request_says, user,
 };
@@ -71,9 +72,59 @@ async fn a_difference_blocks_a_planned_failover_until_it_is_resynced_on_request(
     assert_no_data_loss(&lab, "west", &vms).await;
 }
 
+/// Breaks the link until DRBD has noticed, and gives the pair time to reconnect.
+async fn interrupt(lab: &SiteRecoveryLab) {
+    lab.drbd.link(false);
+    pass(30).await;
+    lab.drbd.link(true);
+    pass(60).await;
+}
+
 #[tokio::test(start_paused = true)]
-async fn an_unplanned_failover_reports_the_difference() {
+async fn replicas_that_differ_reconnect_only_with_a_consent() {
+    let (lab, vms) = lab_with_vm(2).await;
+    let before = instance_uid(&lab, "east", &vms[0]).await;
+    find_difference(&lab).await;
+    pass(30).await;
+    assert_eq!(reason(&lab, "Protected").await, "ReplicasDiffer");
+    let minor = names::minor(port(&lab, "db01", 1).await.into());
+    lab.cluster("hub").server.set_down(true);
+    interrupt(&lab).await;
+    lab.cluster("hub").server.set_down(false);
+    request_says(&lab, "db01", ("Protected", "False"), "stays disconnected").await;
+    assert!(lab.drbd.is_corrupt("west", minor));
+
+    annotate(&lab, RESYNC_FROM, "east").await;
+    request_says(&lab, "db01", EQUAL, "").await;
+    assert!(!lab.drbd.is_corrupt("west", minor));
+    interrupt(&lab).await;
+    user(&lab).protected(&vms[0]).await.unwrap();
+    assert_eq!(instance_uid(&lab, "east", &vms[0]).await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_that_differ_reconnect_once_a_point_has_the_standby() {
     let (lab, _) = lab_with_vm(2).await;
+    points::allow(&lab).await.unwrap();
+    let spec = json!({"recoveryPoints": {"schedule": "@yearly", "retention": "1d"}});
+    let groups = user(&lab).hub("ProtectionGroup");
+    groups.patch("shop", json!({"spec": spec})).await.unwrap();
+    point(&lab, "west", "Scheduled").await;
+    find_difference(&lab).await;
+    for _ in 0..2 {
+        interrupt(&lab).await;
+        let is_connected = ("Protected", "False");
+        request_says(&lab, "db01", is_connected, "found a difference").await;
+    }
+    request_says(&lab, "db01", DIFFER, "A BeforeDiscard point on west").await;
+    let group = groups.get("shop").await.unwrap();
+    let all = items(&group["status"]["recoveryPoints"]);
+    assert_eq!(all.filter(|it| it["reason"] == "BeforeDiscard").count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unplanned_failover_reports_the_difference_and_the_former_primary_keeps_its_blocks() {
+    let (lab, vms) = lab_with_vm(2).await;
     find_difference(&lab).await;
     lab.set_site("east", false).await.unwrap();
     pass(60).await;
@@ -83,6 +134,11 @@ async fn an_unplanned_failover_reports_the_difference() {
         .unwrap();
     let status = json!(ended.status).to_string();
     assert!(status.contains("The replicas differ"), "{status}");
+    lab.set_site("east", true).await.unwrap();
+    pass(60).await;
+    request_says(&lab, "db01", ("Protected", "False"), "stays disconnected").await;
+    annotate(&lab, RESYNC_FROM, "west").await;
+    user(&lab).protected(&vms[0]).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
