@@ -466,6 +466,11 @@ spec:
                 required:
                 - itemsDone
                 type: object
+              cephPools:
+                description: "Ceph RBD pools, as `<cluster ID>/<pool ID>`. On a primary: those in its volumes' handles. On a secondary: those that ceph-csi maps."
+                items:
+                  type: string
+                type: array
               comparison:
                 description: "On a secondary: how its cluster differs from the primary's inventory."
                 nullable: true
@@ -1276,7 +1281,7 @@ spec:
                   type: object
                 type: array
               linkReported:
-                description: "On a primary with the interval `0m`: whether the storage reports the state of its link for every PVC."
+                description: "On a primary with the interval `0m`: whether the storage reports the state of its link, and a sync, for every PVC."
                 nullable: true
                 type: boolean
               needs:

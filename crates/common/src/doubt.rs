@@ -24,6 +24,8 @@ pub enum Kind {
     LiveCopy,
     /// The DRBD release can leave replicas different.
     KnownDivergence,
+    /// The standby's Ceph driver may not find the replicas.
+    UnmappedPool,
     /// A PVC beside the application belongs to no protection.
     UnselectedPvc,
     /// The storage reports no syncs, so a broken link would go unnoticed.
@@ -33,10 +35,11 @@ pub enum Kind {
 }
 
 impl Kind {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::MissedSyncs,
         Self::LiveCopy,
         Self::KnownDivergence,
+        Self::UnmappedPool,
         Self::UnselectedPvc,
         Self::UnseenLink,
         Self::ClearText,
@@ -48,6 +51,7 @@ impl Kind {
             Self::MissedSyncs => "MissedSyncs",
             Self::LiveCopy => "LiveCopy",
             Self::KnownDivergence => "KnownDivergence",
+            Self::UnmappedPool => "UnmappedPool",
             Self::UnselectedPvc => "UnselectedPVC",
             Self::UnseenLink => "UnseenLink",
             Self::ClearText => "ClearText",

@@ -1,8 +1,13 @@
 //! The commands of Ramen's pages.
 
-use farshore_needs::needs;
+use std::net::TcpListener;
 
+use farshore_needs::needs;
+use serde_json::{Value, json};
+
+use crate::night::until;
 use crate::reader::Reader;
+use crate::setup::CONSOLE;
 use crate::terminal::{Terminal, says};
 
 const TEST_BY_RELOCATION: &str = "docs/ramen/test.md#Test with a relocation";
@@ -61,9 +66,9 @@ fn the_commands_of_the_ramen_pages_work_as_they_stand() {
     assert!(terminal.close());
 }
 
-#[needs(kubectl)]
+#[needs(kubectl, curl)]
 #[test]
-fn an_application_on_volsync_is_tested_as_its_page_stands() {
+fn an_application_on_volsync_is_tested_as_its_page_stands_and_every_front_end_agrees() {
     let terminal = Terminal::open_with(&["--ramen", "--volsync", "--view-interval", "2"]);
     terminal.does("kubectl apply -f examples/ramen/1-policy.yaml");
     terminal.does(
@@ -77,11 +82,91 @@ fn an_application_on_volsync_is_tested_as_its_page_stands() {
     page.follow("test drpc/shop --wait", &["1 PVC and 1 ready pod"]);
     let copies = || terminal.does("kubectl --context west get deployments -A");
     says(&copies(), &["shop-test-"]);
+    says(
+        &terminal.does("kubectl --context west get networkpolicies -A"),
+        &["shop-test-"],
+    );
+    let isolated = terminal.does("kubectl -n ramen-ops get drtests -o jsonpath='{.items[0].spec}'");
     page.follow("--cleanup", &["The copy is removed."]);
     assert!(!copies().contains("shop-test-"));
+    front_ends_agree(&terminal, &isolated);
     page.follow("kind: DRTest", &["created"]);
     page.finish();
     assert!(terminal.close());
+}
+
+/// The smallest manifest, the CLI and the console have the same defaults. `isolated` is the spec of a test that the CLI has
+/// started without options, and whose copy had a NetworkPolicy.
+fn front_ends_agree(t: &Terminal, isolated: &str) {
+    let address = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap();
+    let install = "kubectl dr install console --registry registry.example/dr";
+    t.does(
+        &CONSOLE
+            .replace("INSTALL", install)
+            .replace("127.0.0.1:0", &address.to_string()),
+    );
+    let curl = format!("curl -fsS --noproxy '*' http://{address}");
+    until(t, &format!("{curl}/readyz"));
+    let token = t.does("kubectl config view --raw --minify -o jsonpath='{.users[0].user.token}'");
+    let console = |path: &str, body: Value| {
+        let headers =
+            format!("-H 'Authorization: Bearer {token}' -H 'Content-Type: application/json'");
+        let path = format!("/api/v1/ramen/applications/ramen-ops/shop/{path}");
+        t.does(&format!("{curl}{path} {headers} -d '{body}'"))
+    };
+
+    // A PVC leaves, and another is not selected.
+    let wait = "kubectl -n ramen-ops wait drpc/shop --timeout=3m --for=condition";
+    t.does(&format!(
+        "kubectl --context east -n shop label pvc shop-0 app- && {wait}=RemovedPVCsKept"
+    ));
+    let cache = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "cache"},
+        "spec": {"storageClassName": "sc-snapshots", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    });
+    t.does(&format!(
+        "echo '{cache}' | kubectl --context east -n shop create -f -"
+    ));
+    t.does(&format!("{wait}=Doubted && {wait}=Protected"));
+    t.does("kubectl --context west -n shop get pvc shop-0-vs-replica");
+    let plan = console(
+        "plan",
+        json!({"action": "Relocate", "targetCluster": "west"}),
+    );
+    assert_eq!(
+        serde_json::from_str::<Value>(&plan).unwrap()["blockers"],
+        json!([]),
+        "{plan}"
+    );
+    let preview = t.does("kubectl dr failover drpc/shop --to west --dry-run -o json");
+    for shown in [
+        t.does("kubectl -n ramen-ops get drpc shop -o json"),
+        preview,
+        plan,
+    ] {
+        says(
+            &shown,
+            &[
+                "PVC shop/cache is not replicated",
+                "UnselectedPVC/shop/cache",
+            ],
+        );
+    }
+
+    t.does("kubectl -n ramen-ops delete drtests --all");
+    console("tests", json!({}));
+    let smallest = json!({
+        "apiVersion": "ramendr.openshift.io/v1alpha1", "kind": "DRTest", "metadata": {"name": "smallest"}, "spec": {"drpcName": "shop"},
+    });
+    for command in [
+        "kubectl -n ramen-ops get drtests -o jsonpath='{.items[0].spec}'".to_owned(),
+        format!("echo '{smallest}' | kubectl -n ramen-ops create -f - -o jsonpath='{{.spec}}'"),
+    ] {
+        assert_eq!(t.does(&command), isolated, "{command}");
+    }
 }
 
 /// Ends with a global group of two applications on east.

@@ -101,9 +101,12 @@ pub struct VrgStatusExtension {
         skip_serializing_if = "Vec::is_empty"
     )]
     pub unselected_pvcs: Vec<String>,
-    /// On a primary with the interval `0m`: whether the storage reports the state of its link for every PVC.
+    /// On a primary with the interval `0m`: whether the storage reports the state of its link, and a sync, for every PVC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link_reported: Option<bool>,
+    /// Ceph RBD pools, as `<cluster ID>/<pool ID>`. On a primary: those in its volumes' handles. On a secondary: those that ceph-csi maps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ceph_pools: Vec<String>,
 }
 
 /// The last two syncs of a PVC on Ceph RBD.

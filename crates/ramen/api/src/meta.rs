@@ -96,6 +96,8 @@ pub mod annotations {
     pub const INACTIVE_KUBE_OBJECTS: &str = "ramendr.openshift.io/inactive-kube-object-protection";
     /// On a secondary VRG: the epoch and the DRPC's generation for which a relocation has checked that the cluster responds.
     pub const RELOCATION_CHECK: &str = "ramendr.openshift.io/relocation-check";
+    /// On a VRG: the global group to which the hub has admitted its DRPC.
+    pub const ADMITTED_GROUP: &str = "ramendr.openshift.io/admitted-group";
     /// On a VRG: the cluster that was promoted in that epoch.
     pub const PRIMARY_CLUSTER: &str = "ramendr.openshift.io/primary-cluster";
     /// "true" on a VRG that a move is promoting, until the application is placed there. It may yet prove to lack PVCs.
@@ -125,7 +127,7 @@ pub mod annotations {
     pub const PROTECTED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-protected";
     /// "retained" on a PV whose reclaim policy was Delete.
     pub const RETAINED: &str = "volumereplicationgroups.ramendr.openshift.io/vr-retained";
-    /// "True" on a PV or PVC that came from the store.
+    /// "True" on a PV or PVC that came from the store or, without one, is known as a replica.
     pub const RESTORED: &str = "volumereplicationgroups.ramendr.openshift.io/ramen-restore";
     /// On a DRCluster: the peer that has its NetworkFences.
     pub const FENCED_FROM: &str = "ramendr.openshift.io/fenced-from";

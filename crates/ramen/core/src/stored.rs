@@ -49,6 +49,8 @@ pub struct Stored {
     pub objects: Vec<Value>,
     /// Whether these were read.
     pub whole: bool,
+    /// The keys of objects that an upload neither writes nor deletes.
+    pub withheld: Vec<String>,
 }
 
 /// What each S3 profile holds.

@@ -178,6 +178,7 @@ impl Store<'_> {
             added: added.unwrap_or_default(),
             objects: Vec::new(),
             whole: reading != Reading::Heads,
+            withheld: Vec::new(),
         };
         if stored.whole {
             for (key, kind) in own_keys(&bucket, vrg).await? {
@@ -199,6 +200,7 @@ impl Store<'_> {
     pub async fn replace(&self, profile: &str, vrg: &str, stored: &Stored) -> Result<(), String> {
         let bucket = self.bucket(profile).await?;
         let mut stale = own_keys(&bucket, vrg).await?;
+        stale.retain(|(key, _)| !stored.withheld.contains(key));
         for object in &stored.objects {
             let key = stored::key(object);
             bucket

@@ -9,6 +9,13 @@ apiVersion: v1
 kind: Namespace
 metadata: {name: ceph-csi}
 ---
+# Ramen looks for the manual's mapping here. The driver has it as a file.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: ceph-csi-config, namespace: ceph-csi}
+data:
+  cluster-mapping.json: '[{"clusterIDMapping": {"east": "west"}, "RBDPoolIDMapping": [{"1": "1"}]}]'
+---
 apiVersion: v1
 kind: Pod
 metadata: {name: csi-addons, namespace: peers}

@@ -259,7 +259,7 @@ pub(super) fn is_secondary(primary: &Primary, peer: &Site) -> bool {
     peer.has_reached(&secondary(primary, peer)) && peer.is_true(DATA_PROTECTED)
 }
 
-/// Makes the other cluster the secondary. Returns whether its VRG has taken that in.
+/// Makes the other cluster the secondary. Returns whether the application may be removed from there.
 fn follow(pass: &mut Pass, primary: &Primary, home: &Site, peer: &Site) -> bool {
     let want = secondary(primary, peer);
     // A former primary is all there is until the new one runs, and again when that is lost. So no order to demote it is
@@ -268,7 +268,9 @@ fn follow(pass: &mut Pass, primary: &Primary, home: &Site, peer: &Site) -> bool 
     if peer.role() != Some(Role::Primary) || (primary.stage == Stage::Placed && both_answer) {
         desired_vrg::send(pass, peer, &want);
     }
-    peer.is_retired() || peer.answer(&want).is_some()
+    // Open Cluster Management keeps an order for a cluster that it has not yet missed. The application then stays there while
+    // the new primary is lost, and its pods keep the volumes from being demoted.
+    peer.is_retired() || (peer.answer(&want).is_some() && home.view.unknown().is_none())
 }
 
 /// What the placement shall say.

@@ -84,6 +84,7 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
     let repeated = repeated(o, site, want);
     let marks = (marks.into_iter())
         .chain(repeated.iter().map(|(key, value)| (*key, value.as_str())))
+        .chain(o.group().map(|group| (annotations::ADMITTED_GROUP, group)))
         .chain((!want.check.is_empty()).then_some((annotations::RELOCATION_CHECK, &*want.check)));
     // The secondary has no PVC to learn its group from.
     let own = [(labels::CREATED_BY_RAMEN, "true")]

@@ -61,7 +61,7 @@ use farshore_ramen_api::drpc::{
     DRPlacementControlStatus, Phase, PreferredDecision, Primary, Progression, Stage,
 };
 use farshore_ramen_api::extension::DrpcStatusExtension;
-use farshore_ramen_api::meta::annotations;
+use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -169,6 +169,15 @@ pub struct Decision {
     pub notes: Vec<Note>,
     /// When to look again at the latest.
     pub requeue: Duration,
+}
+
+impl Decision {
+    /// Whether it labels the DRPC as a member of a global group.
+    pub fn joins_group(&self) -> bool {
+        self.steps.iter().any(|step| {
+            matches!(step, Step::PatchMetadata(marks) if marks["labels"][labels::GLOBAL_VGR].is_string())
+        })
+    }
 }
 
 impl Observed {

@@ -29,7 +29,7 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
     let was_different = conditions::get(&pass.report.conditions, RECOVERABLE)
         .is_some_and(|it| it.reason == OBJECTS_NOT_CARRIED);
     let with_differences = |lines: &str| format!("{lines}\n{differences}").trim().to_owned();
-    let doubted = doubt::unsettled(&doubts(home), "drpc", &pass.o.drpc.metadata);
+    let doubted = doubt::unsettled(&doubts(home, standby), "drpc", &pass.o.drpc.metadata);
     match &doubted {
         Some(it) => pass.report.set(DOUBTED, true, it.reason, &it.message),
         None => pass.report.remove(DOUBTED),
@@ -79,7 +79,7 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
     }
 }
 
-fn doubts(home: &Site) -> Vec<Doubt> {
+fn doubts(home: &Site, standby: &Site) -> Vec<Doubt> {
     let unselected = home.unselected_pvcs.iter().map(|pvc| {
         let problem = Problem::new(
             format!("PVC {pvc} is not replicated"),
@@ -88,7 +88,27 @@ fn doubts(home: &Site) -> Vec<Doubt> {
         let advice = "Give it the labels that select PVCs";
         Doubt::new(Kind::UnselectedPvc, pvc, problem.advise(advice))
     });
-    Vec::from_iter(unselected.chain(unseen_link(home)))
+    let mut all = unmapped_pools(home, standby);
+    all.extend(unselected.chain(unseen_link(home)));
+    all
+}
+
+/// It is only a doubt: ceph-csi needs no mapping if both sites happen to have the same IDs.
+fn unmapped_pools(home: &Site, standby: &Site) -> Vec<Doubt> {
+    let doubt = |pool: &String| {
+        let problem = Problem::new(
+            format!("Ceph may fail to promote the volumes on {}", standby.name),
+            format!(
+                "that cluster reports no mapping of ceph-csi for their cluster and pool ID {pool}"
+            ),
+        );
+        let advice = "List the cluster in config.json of ceph-csi's ConfigMap there, and both IDs in cluster-mapping.json";
+        Doubt::new(Kind::UnmappedPool, pool, problem.advise(advice))
+    };
+    // Protected is not True without the standby's view.
+    let pools = (home.ceph_pools.iter()).filter(|_| standby.view.present().is_some());
+    let unmapped = pools.filter(|pool| !standby.ceph_pools.contains(pool));
+    unmapped.map(doubt).collect()
 }
 
 /// Whether it replicates PVCs without a schedule, so that only the storage could report a broken link.
@@ -106,12 +126,12 @@ fn unseen_link(home: &Site) -> Option<Doubt> {
         return None;
     }
     let problem = Problem::new(
-        "A broken replication link would go unnoticed",
+        "A broken replication link or an unfinished first sync would go unnoticed",
         format!(
-            "the interval is {UNSCHEDULED}, and the storage does not report the condition Replicating"
+            "the interval is {UNSCHEDULED}, and the storage does not report both the condition Replicating and a sync of every PVC"
         ),
     );
-    let advice = "Monitor the link in the storage system";
+    let advice = "Monitor the link and each new volume in the storage system";
     Some(Doubt::new(Kind::UnseenLink, "", problem.advise(advice)))
 }
 

@@ -44,7 +44,7 @@ pub(super) fn decide<'a>(
         }
         _ => report.remove(ROLLED_BACK),
     }
-    if let Some(home) = home(&o.drpc).filter(|home| returns_first(o, home, report.now)) {
+    if let Some(home) = home(&o.drpc).filter(|home| returns_first(o, home)) {
         // Without the condition, it would report Relocated when it is back.
         if spec.target() != home {
             let message = "The relocation was rolled back because the DRPC is being deleted.";
@@ -100,17 +100,20 @@ fn relocating_to(o: &Observed, target: &str) -> Observed {
 }
 
 /// Whether a DRPC that is being deleted brings back the application that its relocation has stopped. A member of a global
-/// group cannot return alone.
-fn returns_first(o: &Observed, home: &str, now: Timestamp) -> bool {
-    let deleted = o.drpc.metadata.deletion_timestamp.as_ref();
+/// group cannot return without the others.
+fn returns_first(o: &Observed, home: &str) -> bool {
+    let own = path(&o.drpc.metadata);
+    // A target that was told to promote must be demoted first, which one that was given up never confirms.
+    let promoted = o.primary().and_then(|primary| o.site(&primary.cluster));
     let is_stopped = o.primary().is_some_and(|primary| match primary.stage {
         Stage::Vacating => true,
         Stage::Promoting => primary.action == Some(Action::Relocate),
         Stage::Placed => false,
     });
-    deleted.is_some_and(|since| now < since.0 + GRACE)
+    o.drpc.metadata.deletion_timestamp.is_some()
         && is_stopped
-        && o.group().is_none()
+        && (o.group().is_none() || o.peers.iter().all(|peer| peer.path == own))
+        && !promoted.is_some_and(Site::is_retired)
         && !recover::is_needed(o)
         && checks::fault(o).is_none()
         && !o

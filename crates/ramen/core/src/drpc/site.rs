@@ -118,6 +118,8 @@ pub struct Site {
     pub unselected_pvcs: Vec<String>,
     /// `status.linkReported` of the view.
     pub link_reported: Option<bool>,
+    /// `status.cephPools` of the view.
+    pub ceph_pools: Vec<String>,
     /// `status.volSync` of the view.
     pub volsync: Option<VolSyncStatus>,
     /// `status.rdInfo` of the view.

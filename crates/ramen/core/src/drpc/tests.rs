@@ -60,6 +60,7 @@ impl DrpcEnv {
             rbd_syncs: Vec::new(),
             unselected_pvcs: Vec::new(),
             link_reported: Some(true),
+            ceph_pools: Vec::new(),
             volsync: None,
             destinations: Vec::new(),
             namespaces: Default::default(),
@@ -294,6 +295,20 @@ fn a_failover_removes_the_application_from_the_source_only_after_its_vrg_is_seco
     env.deaf.clear();
     assert_eq!(env.run(), ["east secondary", "place west"]);
     assert_eq!(env.status().progression, Some(Progression::Completed));
+}
+
+#[test]
+fn a_demotion_that_was_left_waiting_removes_nothing_while_the_new_primary_is_lost() {
+    let mut env = DrpcEnv::deployed();
+    // Its view still shows the last result.
+    env.deaf.push("east");
+    env.ask(FAILOVER, "west");
+    assert!(env.run().contains(&"east secondary".into()));
+    env.deaf.clear();
+    env.lose("west");
+    assert_eq!(env.run(), NOTHING);
+    env.deaf.clear();
+    assert_eq!(env.run(), ["place west"]);
 }
 
 #[test]

@@ -15,9 +15,12 @@ pub(super) const FLATTEN: &str = "Ceph mirrors a cloned or restored volume only 
 /// under way would then destroy the promoted image.
 pub(super) const RETAIN_VOLUME: &str = "ceph-csi deletes the PV of a replica only while the other site is primary. If this lasts, stop its provisioner, set the PV's reclaim policy to Retain, and start the provisioner again";
 
-/// Whether a PV is an image of Ceph RBD. Rook puts its namespace in front of the driver's name.
+/// The end of the driver's name. Rook puts its namespace in front.
+pub(super) const RBD_DRIVER: &str = "rbd.csi.ceph.com";
+
+/// Whether a PV is an image of Ceph RBD.
 pub(super) fn is_rbd(volume: &Pv) -> bool {
-    volume.spec.csi.driver.ends_with("rbd.csi.ceph.com")
+    volume.spec.csi.driver.ends_with(RBD_DRIVER)
 }
 
 fn mentions(replication: &Value, phrases: &[&str]) -> bool {

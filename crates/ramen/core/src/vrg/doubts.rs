@@ -1,14 +1,15 @@
-//! What only a primary's cluster can see of the hub's [doubts](farshore_common::doubt).
+//! What only a cluster can see of the hub's [doubts](farshore_common::doubt).
 
 use farshore_common::doubt::{self, Kind};
 use farshore_common::inventory::Id;
-use farshore_common::object::{name, namespace, path};
+use farshore_common::object::{annotation, creation_time, name, namespace, path};
 use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::meta::annotations::RESTORED;
 
 use super::replication::ReplicationRef;
 use super::verdict::condition;
-use super::{Observed, Pass, other_engine, pvc};
+use super::{Observed, Pass, other_engine, pools, pvc, summary};
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::stored::Pvc;
 
@@ -22,7 +23,8 @@ pub(super) fn record(pass: &mut Pass, named: &[String]) {
     let applies = o.is_home() && o.vrg.condition(CRD_CURRENT).is_none();
     // With a schedule, a late sync shows a broken link.
     let is_unscheduled = (o.vrg.spec.async_.iter()).any(|it| it.scheduling_interval == UNSCHEDULED);
-    pass.added.link_reported = (applies && is_unscheduled).then(|| is_link_reported(o));
+    pass.added.link_reported = (applies && is_unscheduled).then(|| is_link_reported(pass));
+    pools::record(pass);
     pass.added.unselected_pvcs = if applies {
         unselected(o, named)
     } else {
@@ -30,7 +32,15 @@ pub(super) fn record(pass: &mut Pass, named: &[String]) {
     };
 }
 
-fn is_link_reported(o: &Observed) -> bool {
+fn is_link_reported(pass: &Pass) -> bool {
+    let o = pass.o;
+    // A global group has one sync time, which may be older than a new PVC. A restored PVC has come with its data.
+    let has_synced = |claim: &Pvc| {
+        let last = summary::entry(pass, claim).and_then(|it| it.last_sync_time.as_ref());
+        last.is_some_and(|last| {
+            !annotation(claim, RESTORED).is_empty() || Some(last.0) >= creation_time(claim)
+        })
+    };
     let is_reported = |claim: &Pvc| {
         let replication = ReplicationRef::of_held(o, claim);
         let answer = (replication.find(o)).map(|it| replication.inner(o, it).unwrap_or(it));
@@ -38,7 +48,8 @@ fn is_link_reported(o: &Observed) -> bool {
         // csi-addons reports Unknown for every driver that does not tell.
         replicating.is_some_and(|it| it["status"] != "Unknown")
     };
-    o.mirrored().all(is_reported)
+    o.mirrored()
+        .all(|claim| is_reported(claim) && has_synced(claim))
 }
 
 fn unselected(o: &Observed, named: &[String]) -> Vec<String> {

@@ -1,12 +1,14 @@
 //! PVCs that match the selector on a cluster where the application does not run. One that the store has, with the same
 //! PV, is the application's and left over. Any other is foreign: it is named and left alone, also after a promotion.
+//! Without a store, a PVC is foreign if its volume was provisioned on this cluster and never protected.
 
 use std::time::Duration;
 
-use farshore_common::object::{creation_time, is_deleted, name, namespace, path};
+use farshore_common::object::{annotation, creation_time, is_deleted, name, namespace, path};
 use farshore_common::words::{list, list_by};
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::{CLUSTER_DATA_READY, FOREIGN_PVCS, NO_CLUSTER_DATA_CONFLICT};
+use farshore_ramen_api::meta::annotations::RESTORED;
 
 use super::{Observed, Pass, pvc, restore, summary};
 use crate::stored;
@@ -65,6 +67,14 @@ pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Pvc> {
     foreign
 }
 
+/// Whether a VRG without a store takes a PVC for a replica. A user has then bound it to its volume, or a demotion has marked it.
+fn is_prepared(o: &Observed, claim: &Pvc) -> bool {
+    let is_new = pvc::volume_name(claim).is_empty()
+        || o.volume(claim)
+            .is_some_and(|it| it.is_provisioned_for(claim));
+    o.store_profiles().is_empty() && (!is_new || !annotation(claim, RESTORED).is_empty())
+}
+
 /// The foreign PVCs of a primary: those that were here before the application was. Sets ForeignPVCs, and returns the
 /// same problem.
 pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Pvc>, Option<Problem>) {
@@ -72,7 +82,8 @@ pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Pvc>, Option<Probl
     let said = |type_| conditions::get(&pass.status.conditions, type_);
     // They cannot be marked. So the condition records that there are some, and their age tells which.
     let named = said(FOREIGN_PVCS).is_some();
-    let others = unheld(o).filter(|claim| summary::entry(pass, claim).is_none());
+    let others =
+        unheld(o).filter(|claim| summary::entry(pass, claim).is_none() && !is_prepared(o, claim));
     let foreign: Vec<&Pvc> = match restore::last(o) {
         Some(restored) => {
             let is_older = |claim: &&Pvc| {
@@ -81,13 +92,13 @@ pub(super) fn on_primary<'a>(pass: &mut Pass<'a>) -> (Vec<&'a Pvc>, Option<Probl
             };
             others.filter(|_| named).filter(is_older).collect()
         }
-        // Nothing is marked before a store is read. Without one, users create the PVCs by hand.
+        // Nothing is marked before a store is read.
         None if !is_known(o) && !o.stores.is_empty() => return (Vec::new(), None),
         None => {
             let was_secondary = said(CLUSTER_DATA_READY).is_some_and(|c| c.reason == "Unused");
             let ran_elsewhere = stored::newest(&o.stores).is_some_and(|copy| !o.has_written(copy));
             let arrives = o.vrg.spec.action.is_some()
-                && is_known(o)
+                && (is_known(o) || o.store_profiles().is_empty())
                 && (named || was_secondary || ran_elsewhere);
             others
                 .filter(|claim| arrives && !is_stored(o, claim))
@@ -105,11 +116,18 @@ fn report(pass: &mut Pass, foreign: &[&Pvc]) -> Option<Problem> {
     };
     let names = list_by(foreign, path);
     let describe = format!("-n {} describe pvc {}", namespace(first), name(first));
+    let (cause, remedy) = if pass.o.store_profiles().is_empty() {
+        let remedy = format!("If it has the application's data, annotate it with {RESTORED}=True");
+        ("its volume was provisioned on this cluster", remedy)
+    } else {
+        ("the primary cluster has not stored it", String::new())
+    };
     let problem = Problem::new(
         format!("PVC {names} matches the selector but is not one of the application's volumes"),
-        "the primary cluster has not stored it",
+        cause,
     )
     .advise("It is left alone and not replicated. Change its labels so that it no longer matches")
+    .advise(remedy)
     .run(pass.o.kubectl(&describe));
     pass.report
         .set(FOREIGN_PVCS, true, "SelectorMatches", problem.clone());

@@ -3,15 +3,17 @@
 //!
 //! A VRG that is being deleted stays until the others are, so it has no vote: it would block their failover for ever.
 
-use farshore_common::meta::path;
+use farshore_common::meta::{annotation, path};
 use farshore_common::object::{self, name, namespace, text};
 use farshore_common::projection::Pod;
 use farshore_common::words::{list, list_by};
 use farshore_ramen_api::conditions::{GLOBAL_SECONDARY, GLOBAL_STATE};
+use farshore_ramen_api::meta::annotations::{ADMITTED_GROUP, PRIMARY_CLUSTER};
 use farshore_ramen_api::vrg::Role;
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
 use serde_json::Value;
 
+use super::replication::ReplicationRef;
 use super::{Observed, Pass, pvc};
 use crate::stored::Pvc;
 
@@ -79,6 +81,25 @@ pub(super) fn agree(pass: &mut Pass, role: Role) -> Result<(), String> {
         "the group does not agree on {role} ({})",
         list_by(&pending, wish)
     ))
+}
+
+/// Whether a primary may create the shared VGR. Only its hub can see that the other cluster is about to do the same. A
+/// failover or relocation is of a group that exists.
+pub(super) fn is_admitted(o: &Observed) -> Result<(), String> {
+    let Some(unit) = ReplicationRef::shared(o).filter(|unit| unit.find(o).is_none()) else {
+        return Ok(());
+    };
+    let has_hub = !annotation(&o.vrg.metadata, PRIMARY_CLUSTER).is_empty();
+    if has_hub
+        && o.vrg.spec.action.is_none()
+        && annotation(&o.vrg.metadata, ADMITTED_GROUP) != unit.name
+    {
+        return Err(format!(
+            "the hub has not admitted the application to group {} yet",
+            unit.name
+        ));
+    }
+    Ok(())
 }
 
 /// Whether the others let the VGR become secondary. An error says who does not.

@@ -24,6 +24,7 @@ mod left_out;
 mod localize;
 pub mod needs;
 mod outsiders;
+mod pools;
 mod primary;
 mod pvc;
 mod rbd_syncs;
@@ -95,6 +96,8 @@ pub struct Observed {
     pub claims: Vec<Pvc>,
     /// The cluster's classes, for a primary.
     pub classes: Classes,
+    /// The ConfigMaps of [`Self::ceph_configs_to_read`] that could be read.
+    pub ceph_configs: Vec<Value>,
     /// The stores, as far as [`Self::reads_stores`] says.
     pub stores: Stores,
     /// The stores of [`Self::former_profiles`].
@@ -197,6 +200,7 @@ impl Observed {
             config,
             claims: Vec::new(),
             classes: Classes::default(),
+            ceph_configs: Vec::new(),
             stores: Vec::new(),
             former_stores: Vec::new(),
             volumes: Vec::new(),

@@ -35,7 +35,7 @@ pub(super) fn run(pass: &mut Pass) {
     if o.global().is_some() {
         pass.report
             .unused(GLOBAL_SECONDARY, "Not applicable when Primary");
-        agreed = global::agree(pass, Role::Primary);
+        agreed = global::agree(pass, Role::Primary).and_then(|()| global::is_admitted(o));
     }
     let foreign = foreign::on_primary(pass);
     let restored = restore::run(pass);
@@ -245,7 +245,10 @@ fn select<'a>(
         .partition(|claim| removed::may_release(o, claim));
     let mut listed = kept.clone();
     if o.is_vacated() {
-        listed.extend(stay.iter().filter(|claim| removed::is_listed(pass, claim)));
+        let is_removed = |claim: &&&Pvc| {
+            removed::is_listed(pass, claim) || (o.begins_last_capture() && is_deleted(**claim))
+        };
+        listed.extend(stay.iter().filter(is_removed));
     }
     removed::report(pass, &listed, &leave);
     stay.extend(kept);

@@ -158,9 +158,12 @@ pub(super) fn release(o: &Observed, claim: &Pvc, volume: Volume) -> Vec<Write> {
     let others = object::finalizers(claim)
         .into_iter()
         .filter(|f| !ours.contains(f));
+    // Without a store, only this tells the next promotion that the PVC is the application's.
+    let is_replica = !o.is_primary() && !o.is_deleted() && o.store_profiles().is_empty();
+    let restored = is_replica.then_some("True");
     let unmarked = json!({"metadata": {
         "labels": {labels::OWNER_NAMESPACE: null, labels::OWNER_NAME: null, labels::CONSISTENCY_GROUP: null, labels::VGR_OWNER: null},
-        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: null, annotations::ARCHIVED: null, annotations::STATEFUL_SET: null, mark::OVERWRITE: null},
+        "annotations": {annotations::PROTECTED: null, annotations::RESTORED: restored, annotations::ARCHIVED: null, annotations::STATEFUL_SET: null, mark::OVERWRITE: null},
         "finalizers": Vec::from_iter(others),
     }});
     let as_before = o.volume(claim).filter(|_| volume == Volume::AsBefore);

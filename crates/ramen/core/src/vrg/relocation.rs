@@ -69,6 +69,16 @@ impl Observed {
             && !status.any(|status| status.prepare_for_final_sync_complete)
     }
 
+    /// Whether this is the first look at a relocation that needs a last capture. A PVC that is deleted by now does not go with
+    /// the application: GitOps has not been told yet, and a user is asked to remove it only later.
+    pub(super) fn begins_last_capture(&self) -> bool {
+        let (spec, mut status) = (&self.vrg.spec, self.vrg.status.iter());
+        self.is_preparing()
+            && self.is_captured()
+            && (!spec.run_final_sync || !spec.protected_namespaces.is_empty())
+            && status.any(|it| it.observed_generation != self.vrg.metadata.generation)
+    }
+
     /// Whether the shared VGR is still to be demoted for a relocation. After a failover only members are waited for, because
     /// the group has no replica until then.
     pub fn demotes_group_for_relocation(&self) -> bool {

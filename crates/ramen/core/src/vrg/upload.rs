@@ -35,9 +35,9 @@ pub(super) fn run(pass: &mut Pass, mut withheld: Vec<String>) -> bool {
         let why = ReplicationRef::of_held(o, claim).lacks(o, claim)?;
         Some(format!("PVC {}: {why}", path(claim)))
     }));
-    // The stores keep what they have: leaving a PVC out would delete its last good copy.
     if !withheld.is_empty() {
-        let wait = Problem::new("The PVs and PVCs are not uploaded", list(&withheld));
+        upload_the_rest(pass);
+        let wait = Problem::new("Not all PVs and PVCs are uploaded", list(&withheld));
         pass.wait(CLUSTER_DATA_PROTECTED, "Uploading", wait);
         return true;
     }
@@ -56,15 +56,7 @@ pub(super) fn run(pass: &mut Pass, mut withheld: Vec<String>) -> bool {
     }
     let wanted = contents(pass);
     let behind = o.stores.iter().filter(|(_, seen)| match seen {
-        Seen::Present(stored) => {
-            stored.digest() != wanted.digest()
-                || stored.added.unsynced_pvcs != wanted.added.unsynced_pvcs
-                || (stored.whole
-                    && wanted
-                        .objects
-                        .iter()
-                        .any(|object| !stored.objects.contains(object)))
-        }
+        Seen::Present(stored) => is_outdated(stored, &wanted),
         Seen::Absent => true,
         Seen::Unknown(_) => false,
     });
@@ -113,6 +105,40 @@ pub(super) fn run(pass: &mut Pass, mut withheld: Vec<String>) -> bool {
     !uploading || !unreadable.is_empty() || o.last_error.is_some()
 }
 
+fn is_outdated(stored: &Stored, wanted: &Stored) -> bool {
+    let lacks = |object: &Value| !stored.objects.contains(object);
+    stored.digest() != wanted.digest()
+        || stored.added.unsynced_pvcs != wanted.added.unsynced_pvcs
+        || (stored.whole && wanted.objects.iter().any(lacks))
+}
+
+/// Keeps the other PVCs up to date while some are withheld. Only a store that this primary has written is changed: a
+/// restore reads every stored handle from the side of the VRG's writer.
+fn upload_the_rest(pass: &mut Pass) {
+    let o = pass.o;
+    if o.awaits_application() || superseded(o).is_some() {
+        return;
+    }
+    let wanted = contents(pass);
+    let is_own = |copy: &Stored| o.has_written(copy) && copy.epoch() == epoch(&o.vrg.metadata);
+    for (profile, seen) in &o.stores {
+        if (seen.present()).is_some_and(|it| is_own(it) && is_outdated(it, &wanted)) {
+            let upload = Step::Store(profile.clone(), Box::new(wanted.clone()));
+            pass.steps.push(upload);
+        }
+    }
+}
+
+/// The replications with a PVC whose handle on the other cluster is unknown. A group is restored as a whole.
+fn withheld_replications(o: &Observed) -> Vec<ReplicationRef> {
+    let withheld = |claim: &Pvc| {
+        let unit = ReplicationRef::of_held(o, claim);
+        let is_unknown = o.selects(claim) && super::destination::handle(o, claim).is_err();
+        (is_unknown || unit.lacks(o, claim).is_some()).then_some(unit)
+    };
+    o.mirrored().filter_map(withheld).collect()
+}
+
 /// Of the added status, only what the other cluster needs is stored.
 fn stored_status(pass: &Pass) -> VrgStatusExtension {
     let mut stored = VrgStatusExtension::default();
@@ -127,13 +153,15 @@ fn stored_status(pass: &Pass) -> VrgStatusExtension {
 
 pub(super) fn contents(pass: &Pass) -> Stored {
     let o = pass.o;
-    let mut objects = Vec::new();
+    let (mut objects, mut withheld) = (Vec::new(), Vec::new());
+    let incomplete = withheld_replications(o);
     let inside = |claim: &&Pvc| o.namespaces().contains(&namespace(claim));
     for claim in o.mirrored().filter(inside).filter(|it| !has_left(o, it)) {
         let Some(volume) = o.volume(claim) else {
             continue;
         };
-        let replication = ReplicationRef::of_held(o, claim).find(o);
+        let unit = ReplicationRef::of_held(o, claim);
+        let replication = unit.find(o);
         // An offloaded group is made anew on the other side.
         let group = replication
             .filter(|found| found["kind"] == kinds::VGR.kind && found["spec"]["external"] != true);
@@ -149,14 +177,20 @@ pub(super) fn contents(pass: &Pass) -> Stored {
         if quantity::bytes(claim.request()) > quantity::bytes(text(has)) {
             pvc["spec"]["resources"]["requests"]["storage"] = has.clone();
         }
-        objects.extend([pv, pvc]);
+        // The stores keep what they have of a withheld PVC, which may be its last good copy.
+        let list = if incomplete.contains(&unit) {
+            &mut withheld
+        } else {
+            &mut objects
+        };
+        list.extend([pv, pvc]);
         for object in content
             .map(portable_content)
             .into_iter()
             .chain(group.map(|vgr| portable(kinds::VGR, vgr)))
         {
-            if !objects.contains(&object) {
-                objects.push(object);
+            if !list.contains(&object) {
+                list.push(object);
             }
         }
     }
@@ -175,6 +209,7 @@ pub(super) fn contents(pass: &Pass) -> Stored {
         added: stored_status(pass),
         objects,
         whole: true,
+        withheld: withheld.iter().map(stored::key).collect(),
     }
 }
 

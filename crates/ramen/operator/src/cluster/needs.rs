@@ -9,14 +9,14 @@ use farshore_common::inventory::{Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::added::Capture;
-use farshore_ramen_core::kinds::{DEFINITION, POD, SELF_ACCESS_REVIEW, VRG};
+use farshore_ramen_core::kinds::{DEFINITION, POD, SECRET, SELF_ACCESS_REVIEW, VRG};
 use farshore_ramen_core::permission::Permission;
 use farshore_ramen_core::vrg::Observed;
 use farshore_ramen_core::vrg::needs::{Captured, reference};
 use farshore_runtime::frame::{Frame, lock};
 use farshore_runtime::needs::{lacks, unserved};
 use farshore_velero::stored::{each_file, resource_at};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -126,6 +126,16 @@ async fn read_details(frame: &Frame, o: &mut Observed) -> Result<(), Cause> {
         let objects = frame.home().of_kind(&entry.resource(), &entry.namespace);
         let copy = objects.get_if_served(&entry.name).await?;
         o.inventory.copies.insert(entry.id(), copy);
+    }
+    for id in o.secrets_to_check() {
+        // The operator may create Secrets, and not read them. Only a dry run that is admitted proves the name to be free.
+        let metadata = json!({"namespace": id.namespace, "name": id.name});
+        let empty =
+            json!({"apiVersion": SECRET.api_version, "kind": SECRET.kind, "metadata": metadata});
+        let secrets = frame.local::<Value>(SECRET, &id.namespace);
+        if matches!(secrets.dry_run_admitted(&empty).await, Ok(Some(_))) {
+            o.inventory.absent_secrets.insert(id);
+        }
     }
     for name in o.definitions_to_read() {
         let definition = frame.local::<Value>(DEFINITION, "").get(&name).await?;

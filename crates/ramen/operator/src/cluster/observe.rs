@@ -114,9 +114,24 @@ pub(super) async fn vrg(
     if o.reads_outsiders() {
         Box::pin(outsiders(frame, &mut o)).await?;
     }
+    if o.reads_ceph_configs() {
+        Box::pin(ceph_configs(frame, &mut o)).await?;
+    }
     Box::pin(unreplicated(frame, &mut o)).await?;
     Box::pin(super::relocation::observe(frame, &mut o)).await?;
     Ok(o)
+}
+
+/// A ConfigMap that cannot be read maps nothing, which leaves a doubt and holds up no demotion.
+async fn ceph_configs(frame: &Frame, o: &mut Observed) -> Result<()> {
+    let frame = frame.unwatched();
+    let classes = frame.cached().local::<Value>(kinds::STORAGE_CLASS, "");
+    o.classes.storage = classes.list("").await?;
+    for (namespace, name) in o.ceph_configs_to_read() {
+        let maps = frame.live().local::<Value>(kinds::CONFIG_MAP, &namespace);
+        o.ceph_configs.extend(maps.get(name).await.ok().flatten());
+    }
+    Ok(())
 }
 
 /// Those of these namespaces that are being deleted.

@@ -84,7 +84,17 @@ async fn once(
     if let Some(pause) = cx.state.polling.adjust(cx.state.transport, &o).await {
         return Ok(pause);
     }
-    let decision = decide(&o, frame.now());
+    let mut decision = decide(&o, frame.now());
+    let mut _first_member_lock = None;
+    if decision.joins_group()
+        && o.peers.iter().all(|peer| peer.deleted)
+        && let Some(group) = o.asks_group()
+    {
+        // The first member decides on which cluster the group is primary. So one at a time, and on what is true now.
+        _first_member_lock = Some(cx.state.first_member_lock.lock().await);
+        o.peers = cx.state.peers.live(frame, &group).await?;
+        decision = decide(&o, frame.now());
+    }
     // All that a status is made from is this process's own write, a user's edit, or a view, which may be of any age.
     if decision.steps.is_empty() {
         frame.rests_on(Evidence::NONE).await;

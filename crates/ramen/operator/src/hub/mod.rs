@@ -41,6 +41,8 @@ struct SharedState {
     claims: Claims,
     polling: Polling,
     peers: GroupMembers<DRPlacementControl, Peer>,
+    /// Held by a DRPC that is about to be the first member of a global group.
+    first_member_lock: tokio::sync::Mutex<()>,
     transport: Transport,
 }
 
@@ -71,6 +73,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             peers,
             polling,
             claims: Claims::default(),
+            first_member_lock: Default::default(),
             transport,
         });
         let cx = Context::new(frame, HUB, state);

@@ -132,6 +132,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
             .map(|it| it.unselected_pvcs.clone())
             .unwrap_or_default(),
         link_reported: added.and_then(|it| it.link_reported),
+        ceph_pools: added.map(|it| it.ceph_pools.clone()).unwrap_or_default(),
         volsync: added.and_then(|it| it.vol_sync.clone()),
         destinations: added.map(|it| it.rd_info.clone()).unwrap_or_default(),
         view: view.map_into(|vrg| vrg.object),

@@ -177,6 +177,18 @@ fn a_doubt_is_named_until_it_is_accepted_and_holds_nothing() {
 }
 
 #[test]
+fn a_ceph_pool_is_a_doubt_until_the_standby_maps_it() {
+    let mut env = DrpcEnv::deployed();
+    env.site("east").ceph_pools = vec!["east/1".into()];
+    env.site("west").ceph_pools = vec!["east/2".into()];
+    env.run();
+    env.assert_says(RECOVERABLE, "Unknown UnmappedPool", "UnmappedPool/east/1");
+    env.site("west").ceph_pools.push("east/1".into());
+    env.run();
+    assert_eq!(env.says(RECOVERABLE), "");
+}
+
+#[test]
 fn another_finding_hides_no_doubt() {
     let mut env = DrpcEnv::deployed();
     env.site("east").unselected_pvcs = vec!["ns/cache".into()];

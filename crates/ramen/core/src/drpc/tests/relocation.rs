@@ -205,6 +205,35 @@ fn deleting_the_drpc_at_any_moment_leaves_the_application_placed() {
 }
 
 #[test]
+fn a_deletion_waits_for_a_slow_return_unless_the_promoted_target_is_given_up() {
+    for is_given_up in [false, true] {
+        let mut env = DrpcEnv::deployed();
+        env.ask(RELOCATE, "west");
+        env.run_to("west", Stage::Promoting);
+        env.deaf.push("west");
+        env.o.drpc.metadata.deletion_timestamp = Some(Time(env.now));
+        env.run();
+        env.now += SignedDuration::from_hours(1);
+        env.run();
+        assert!(env.o.sites.iter().all(|site| site.role().is_some()));
+        if is_given_up {
+            let retired = Some(Time(env.now));
+            env.site("west")
+                .cluster
+                .as_mut()
+                .unwrap()
+                .metadata
+                .deletion_timestamp = retired;
+        } else {
+            env.deaf.clear();
+        }
+        env.run();
+        assert!(env.site("east").sent.is_absent());
+        assert_eq!(env.o.placement.active() == ["east"], !is_given_up);
+    }
+}
+
+#[test]
 fn a_failover_takes_over_from_a_relocation_whose_source_is_lost() {
     let mut env = DrpcEnv::deployed();
     env.ask(RELOCATE, "west");

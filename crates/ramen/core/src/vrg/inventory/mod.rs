@@ -45,6 +45,8 @@ pub struct Check {
     pub objects: Option<Arc<Inventory>>,
     /// The objects of [`Observed::copies_to_read`], or None for one that is absent. One that could not be read is left out.
     pub copies: BTreeMap<Id, Option<Value>>,
+    /// Those of [`Observed::secrets_to_check`] that are known not to exist.
+    pub absent_secrets: BTreeSet<Id>,
     /// Those of [`Observed::definitions_to_read`] that exist.
     pub definitions: Vec<Value>,
     /// Those of [`Observed::permissions_to_review`] that the operator has.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::inventory::{Class, Entry, Inventory, Resource};
+use farshore_common::inventory::{Class, Entry, Id, Inventory, Resource};
 use serde_json::json;
 
 use super::super::contents::Contents;
@@ -35,14 +35,29 @@ pub(super) fn record(pass: &mut Pass) {
     pass.added.restored_objects = all;
 }
 
+impl Observed {
+    /// The restored Secrets that the last capture lacks, once that is read.
+    pub fn secrets_to_check(&self) -> Vec<Id> {
+        let Some(captured) = &self.needs.captured else {
+            return Vec::new();
+        };
+        let secrets = (self.added.restored_objects.iter()).filter(|it| it.resource().is_secret());
+        let lacking = secrets
+            .map(Entry::id)
+            .filter(|id| !captured.contents.has(id));
+        lacking.take(MOST_DELETED).collect()
+    }
+}
+
 /// The restored objects that neither the capture nor the cluster has, as `Kind namespace/name`.
 pub(super) fn deleted(o: &Observed, here: &Inventory, contents: &Contents) -> Vec<String> {
     let emptied = emptied(o, contents);
     let is_deleted = |object: &&Entry| {
         let resource = object.resource();
         let is_it = |it: &Resource| it.name() == resource.name();
-        // Secrets are never read, but Velero always knows their kind.
-        (resource.is_secret() || here.site.discovery.readable.iter().any(is_it))
+        // No inventory has Secrets, and a capture also lacks one that was excluded.
+        (o.inventory.absent_secrets.contains(&object.id())
+            || (!resource.is_secret() && here.site.discovery.readable.iter().any(is_it)))
             && !contents.has(&object.id())
             && here.find(object).is_none()
             && !emptied.contains(object.namespace.as_str())

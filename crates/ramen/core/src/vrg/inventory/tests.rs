@@ -121,6 +121,12 @@ fn look(o: &mut Observed, objects: &[Value]) {
         let copy = objects.iter().find(|it| it["kind"] == wanted.kind);
         o.inventory.copies.insert(wanted.id(), copy.cloned());
     }
+    let is_absent = |id: &Id| {
+        !objects
+            .iter()
+            .any(|it| it["kind"] == id.kind && it["metadata"]["name"] == id.name)
+    };
+    o.inventory.absent_secrets = o.secrets_to_check().into_iter().filter(is_absent).collect();
     grant(o, &map("any", ""));
     o.inventory.differences = o.differences();
     let mut pass = Pass {
@@ -517,6 +523,24 @@ fn what_never_arrived_or_has_a_finalizer_is_named_and_not_deleted() {
             "leftover Widget/late",
             "leftover Secret/key"
         ]
+    );
+}
+
+#[test]
+fn a_secret_that_is_only_excluded_from_captures_is_named_and_not_deleted() {
+    let all = [
+        map("kept", "x"),
+        secret("deleted", None),
+        secret("excluded", None),
+    ];
+    let mut west = after_restore(&all, &all[..1]);
+    look(&mut west, &[all[0].clone(), all[2].clone()]);
+    assert_eq!(status(&west).objects.deleted, ["Secret shop/deleted"]);
+    let mut east = primary_with(&all);
+    grant(&mut east, &all[1]);
+    assert_eq!(
+        compare(&mut east, &all, &west),
+        ["leftover Secret/excluded"]
     );
 }
 

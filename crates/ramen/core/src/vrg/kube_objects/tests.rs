@@ -323,9 +323,17 @@ fn a_relocation_waits_for_a_last_capture() {
 
 #[test]
 fn a_pvc_that_was_deleted_before_a_relocation_does_not_cancel_its_last_capture() {
-    for (was_kept, expected) in [(true, "0/ db/lock db/unlock"), (false, "")] {
+    for moment in ["long before", "just before", "during"] {
         let mut world = World::new(recipe("any-error"));
         world.after(0);
+        let relocate = |world: &mut World| {
+            world.o.vrg.spec.prepare_for_final_sync = true;
+            world.o.vrg.metadata.generation = Some(2);
+        };
+        if moment == "during" {
+            relocate(&mut world);
+            world.reconcile();
+        }
         let metadata = json!({
             "namespace": "shop", "name": "old", "deletionTimestamp": world.now,
             "labels": vrg::pvc::owner_labels(&world.o), "finalizers": [farshore_ramen_api::meta::finalizers::PVC],
@@ -333,12 +341,14 @@ fn a_pvc_that_was_deleted_before_a_relocation_does_not_cancel_its_last_capture()
         let claim = json!({"metadata": metadata, "spec": {"volumeName": "pv"}, "status": {"phase": "Bound"}});
         world.o.claims = vec![typed(claim)];
         world.o.volumes = vec![typed(json!({"metadata": {"name": "pv"}}))];
-        if was_kept {
+        if moment == "long before" {
             world.reconcile();
         }
-        world.o.vrg.spec.prepare_for_final_sync = true;
-        world.o.vrg.metadata.generation = Some(2);
-        assert_eq!(world.after(1), expected);
+        relocate(&mut world);
+        world.after(1);
+        // An application that is half removed must not replace its last capture.
+        let expected = i64::from(moment == "during");
+        assert_eq!(world.number(), Some(expected), "{moment}");
     }
 }
 

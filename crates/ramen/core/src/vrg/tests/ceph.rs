@@ -332,3 +332,15 @@ fn only_a_relocation_makes_the_first_sync_of_rbd_safe() {
         assert_eq!(after_sync(&mut o, 1), expected, "{action}");
     }
 }
+
+#[test]
+fn a_primary_reports_the_pools_in_the_handles_of_its_images() {
+    for (driver, expected) in [("rbd.csi.ceph.com", &["east/2"][..]), ("csi", &[])] {
+        let mut o = running(false);
+        edit(&mut o.volumes[0], |it| {
+            let handle = "0001-0004-east-0000000000000002-b0285c97-a0ce-11eb-8c66-0242ac110002";
+            it["spec"]["csi"] = json!({"driver": driver, "volumeHandle": handle})
+        });
+        assert_eq!(decide(&o, now()).added.ceph_pools, expected);
+    }
+}

@@ -95,9 +95,16 @@ pub(super) fn assert_says(decision: &Decision, type_: &str, start: &str, parts: 
 }
 
 #[test]
-fn without_a_schedule_the_link_is_seen_only_if_the_storage_reports_it() {
+fn without_a_schedule_the_link_is_seen_only_if_the_storage_reports_it_and_a_sync_of_each_pvc() {
     let mut o = member(Role::Primary, None);
+    report(&mut o, "Replicating", "True");
     assert_eq!(decide(&o, now()).added.link_reported, Some(false));
+    o.replications[0]["status"]["lastSyncTime"] = json!(now());
+    let mut joined = o.clone();
+    edit(&mut joined.claims[0], |claim| {
+        claim["metadata"]["creationTimestamp"] = json!(now() + Duration::from_secs(1))
+    });
+    assert_eq!(decide(&joined, now()).added.link_reported, Some(false));
     for (status, is_reported) in [
         ("Unknown", Some(false)),
         ("True", Some(true)),
@@ -247,7 +254,7 @@ fn a_pvc_must_be_listed_by_its_group_unless_that_is_external() {
 }
 
 #[test]
-fn nothing_is_uploaded_until_a_volumes_handle_on_the_other_cluster_is_known() {
+fn a_first_upload_waits_until_a_volumes_handle_on_the_other_cluster_is_known() {
     let mut global = member(Role::Primary, None);
     global.vrg.status = Some(decide(&global, now()).status);
     global.stores = vec![("west".into(), Seen::Absent)];

@@ -95,6 +95,7 @@ fn stored(o: &Observed, epoch: i64) -> Stored {
     Stored {
         added: Default::default(),
         whole: true,
+        withheld: Vec::new(),
         vrg: Some(vrg),
         objects: vec![
             portable(kinds::PERSISTENT_VOLUME, &o.volumes[0].json()),
@@ -167,6 +168,24 @@ fn the_shared_vgr_is_demoted_only_when_nothing_at_all_is_in_the_way() {
             "no PVC is released before the storage has answered"
         );
         assert_eq!(decision.status.state, Some(State::Unknown));
+    }
+}
+
+#[test]
+fn a_first_deployment_creates_the_shared_vgr_only_once_its_hub_has_admitted_it() {
+    for (primary, admitted, action, creates) in [
+        ("east", "", None, false),
+        ("east", GROUP, None, true),
+        ("east", "", Some(Action::Failover), true),
+        ("", "", None, true),
+    ] {
+        let mut o = member(Role::Primary, action);
+        o.replications.clear();
+        let marks = o.vrg.metadata.annotations.get_or_insert_default();
+        marks.insert(annotations::PRIMARY_CLUSTER.into(), primary.into());
+        marks.insert(annotations::ADMITTED_GROUP.into(), admitted.into());
+        let decision = decide(&o, now());
+        assert_eq!(shared(&decision).is_some(), creates, "{decision:?}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use farshore_ramen_api::conditions::{FOREIGN_PVCS, NOT_REPLICATED};
 
-use super::csi_addons::{assert_says, failed_over, on, running, upload};
+use super::csi_addons::{assert_says, failed_over, on, report, running, upload};
 use super::*;
 
 const CLAIM: Kind = kinds::PERSISTENT_VOLUME_CLAIM;
@@ -160,6 +160,83 @@ fn a_pvc_that_nothing_replicates_is_named_and_the_others_are_stored() {
             "False Error",
             &["PVC ns/cache", why],
         );
+    }
+}
+
+#[test]
+fn an_unknown_handle_withholds_only_its_own_pvc_from_a_store_that_this_cluster_wrote() {
+    let mut o = running(false);
+    o.stores[0].1 = Seen::Present(upload(&o).unwrap());
+    let [claim, volume, replication] = [
+        o.claims[0].json(),
+        o.volumes[0].json(),
+        o.replications[0].clone(),
+    ]
+    .map(|it| {
+        it.to_string()
+            .replace("\"data\"", "\"logs\"")
+            .replace("\"pv\"", "\"pv2\"")
+    });
+    o.claims.push(serde_json::from_str(&claim).unwrap());
+    o.volumes.push(serde_json::from_str(&volume).unwrap());
+    o.replications
+        .push(serde_json::from_str(&replication).unwrap());
+    report(&mut o, "DestinationInfoAvailable", "False");
+    let stored = upload(&o).unwrap();
+    assert_eq!(Vec::from_iter(stored.of(CLAIM).map(object::name)), ["logs"]);
+    let kept = ["v1.PersistentVolume/pv", "v1.PersistentVolumeClaim/ns/data"];
+    assert_eq!(stored.withheld, kept);
+
+    let mut successor = o.clone();
+    on(&mut successor, "west");
+    assert_eq!(upload(&successor), None);
+    o.stores[0].1 = Seen::Present(stored);
+    assert_eq!(upload(&o), None);
+    assert_says(
+        &decide(&o, now()),
+        CLUSTER_DATA_PROTECTED,
+        "False",
+        &["PVC ns/data"],
+    );
+}
+
+#[test]
+fn without_a_store_a_promotion_takes_no_volume_that_was_provisioned_here_unless_it_was_protected() {
+    let mut o = running(false);
+    (o.vrg.spec.s3_profiles, o.stores) = (vec![NO_S3.into()], Vec::new());
+    (o.vrg.spec.replication_state, o.replications) = ("secondary".into(), Vec::new());
+    o.vrg.spec.action = Some(Action::Failover);
+    let released = decide(&o, now());
+    let marks = written(&released, CLAIM).unwrap()["metadata"]["annotations"].clone();
+    let mark = marks[annotations::RESTORED].as_str().unwrap();
+
+    (o.claims, o.volumes) = (Vec::new(), Vec::new());
+    for name in ["stranger", "leftover", "by-hand"] {
+        add_claim(&mut o, name, "sc", now());
+    }
+    for volume in &mut o.volumes[..2] {
+        edit(volume, |it| {
+            it["metadata"]["annotations"] = json!({"pv.kubernetes.io/provisioned-by": "csi"});
+            it["metadata"]["creationTimestamp"] = json!(now());
+        });
+    }
+    edit(&mut o.claims[1], |it| {
+        it["metadata"]["annotations"] = json!({annotations::RESTORED: mark})
+    });
+    let standby = decide(&o, now());
+    assert!(!has(&standby, FOREIGN_PVCS), "it would hold a failover");
+    (o.vrg.status, o.vrg.spec.replication_state) = (Some(standby.status), "primary".into());
+    for _ in 0..2 {
+        let decision = decide(&o, now());
+        let taken = ["stranger", "leftover", "by-hand"].map(|it| touches(&decision, it));
+        assert_eq!(taken, [false, true, true]);
+        assert_says(
+            &decision,
+            FOREIGN_PVCS,
+            "True",
+            &["PVC ns/stranger matches", annotations::RESTORED],
+        );
+        o.vrg.status = Some(decision.status);
     }
 }
 

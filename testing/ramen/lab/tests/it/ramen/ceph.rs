@@ -226,6 +226,25 @@ async fn an_old_pv_that_ceph_cannot_delete_names_its_remedy_in_virtual_time() ->
     user.settled(from_ref(&app), "Relocated").await
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_standby_reports_the_pools_that_the_manuals_mapping_covers_in_virtual_time() -> Result<()>
+{
+    let (user, app) = protected().await?;
+    assert!(user.vrg("west", &app).await?["status"]["cephPools"].is_null());
+    let mut page = include_str!("../../../../../../docs/ramen/ceph-setup.md").lines();
+    let mapping = page.find(|line| line.starts_with("[{\"clusterIDMapping\""));
+    // The lab's driver has this namespace in its name.
+    let namespaces = user.objects("west", "Namespace", "");
+    namespaces
+        .create(json!({"metadata": {"name": "lab"}}))
+        .await?;
+    let map =
+        json!({"metadata": {"name": "ceph-csi-config"}, "data": {"cluster-mapping.json": mapping}});
+    user.objects("west", "ConfigMap", "lab").create(map).await?;
+    let is_mapped = |vrg: &Value| vrg["status"]["cephPools"] == json!(["east/1", "west/1"]);
+    user.until_vrg("west", &app, is_mapped).await.map(drop)
+}
+
 async fn resize(user: &CheckedUser, app: &App, size: &str) -> Result<()> {
     let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
     let claims = user.objects("east", PVC, &app.namespace);

@@ -273,6 +273,32 @@ async fn a_primary_that_returns_keeps_its_deleted_pvcs_until_it_is_demoted() -> 
 }
 
 #[tokio::test(start_paused = true)]
+async fn of_two_applications_that_create_a_group_on_different_clusters_one_is_refused() -> Result<()>
+{
+    let user = registered(Transport::Ocm).await?;
+    let apps = [App::global("app-1"), App::global("app-2").on("west")];
+    user.set_operator("hub", false).await?;
+    for app in &apps {
+        user.deploy(app).await?;
+        user.apply("hub", &app.drpc()).await?;
+    }
+    user.set_operator("hub", true).await?;
+    pass(60).await;
+    let mut reasons = Vec::new();
+    for app in &apps {
+        let reason = said(&user.drpc(app).await?, "Available")[1].to_owned();
+        let has_group = user.vgr(&app.cluster).await?.is_object();
+        reasons.push((reason, has_group));
+    }
+    reasons.sort();
+    assert_eq!(
+        reasons,
+        [("Deployed".into(), true), ("WrongCluster".into(), false)]
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_joiner_on_the_wrong_cluster_is_refused_until_the_group_comes() -> Result<()> {
     let (user, apps) = (registered(Transport::Ocm).await?, pair());
     let (group, joiner) = (&apps[..1], &apps[1]);
