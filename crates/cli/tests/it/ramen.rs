@@ -1,13 +1,10 @@
 //! The commands of Ramen's pages.
 
-use std::net::TcpListener;
-
 use farshore_needs::needs;
 use serde_json::{Value, json};
 
-use crate::night::until;
+use crate::five_commands;
 use crate::reader::Reader;
-use crate::setup::CONSOLE;
 use crate::terminal::{Terminal, says};
 
 const TEST_BY_RELOCATION: &str = "docs/ramen/test.md#Test with a relocation";
@@ -98,24 +95,12 @@ fn an_application_on_volsync_is_tested_as_its_page_stands_and_every_front_end_ag
 /// The smallest manifest, the CLI and the console have the same defaults. `isolated` is the spec of a test that the CLI has
 /// started without options, and whose copy had a NetworkPolicy.
 fn front_ends_agree(t: &Terminal, isolated: &str) {
-    let address = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
-    let install = "kubectl dr install console --registry registry.example/dr";
-    t.does(
-        &CONSOLE
-            .replace("INSTALL", install)
-            .replace("127.0.0.1:0", &address.to_string()),
-    );
-    let curl = format!("curl -fsS --noproxy '*' http://{address}");
-    until(t, &format!("{curl}/readyz"));
-    let token = t.does("kubectl config view --raw --minify -o jsonpath='{.users[0].user.token}'");
+    let curl = five_commands::console(t);
     let console = |path: &str, body: Value| {
-        let headers =
-            format!("-H 'Authorization: Bearer {token}' -H 'Content-Type: application/json'");
         let path = format!("/api/v1/ramen/applications/ramen-ops/shop/{path}");
-        t.does(&format!("{curl}{path} {headers} -d '{body}'"))
+        t.does(&format!(
+            "{curl}{path} -H 'Content-Type: application/json' -d '{body}'"
+        ))
     };
 
     // A PVC leaves, and another is not selected.
