@@ -97,7 +97,7 @@ pub fn describe(refusal: &Refusal, claim: &dyn Object) -> String {
 /// Why a clone is not used, as a clause.
 pub fn not_a_clone(claim: &str, volume: &str) -> String {
     format!(
-        "PVC {claim} is bound to PersistentVolume {volume}, which was not provisioned from its snapshot. Give that volume the reclaim policy Retain, because the PVC will be deleted. Then reserve the unused volumes of its StorageClass with a claimRef, and try again"
+        "PVC {claim} is bound to PersistentVolume {volume}, which was not provisioned from its snapshot. The cleanup gives that volume the reclaim policy Retain. Reserve the unused volumes of its StorageClass with a claimRef, and try again"
     )
 }
 

@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::snapshot::is_clone;
 use farshore_common::words::{self};
 use farshore_common::{Note, Problem};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use serde_json::Value;
 
-use super::objects::{CLAIM, CONTENT, NAMESPACE, SNAPSHOT, VM, text};
+use super::objects::{CLAIM, CONTENT, NAMESPACE, SNAPSHOT, VM, text, volume_to_check};
 use super::{Decision, MOVING, STANDING, Step, TestContext, set, snapshots};
 use crate::message;
 use crate::new_condition::NewCondition;
@@ -53,6 +54,13 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
         due = made.of(SNAPSHOT).filter(at_home).collect();
     }
     due.retain(|o| o["metadata"]["deletionTimestamp"].is_null());
+    if due
+        .iter()
+        .any(|o| o["kind"] == NAMESPACE.kind || o["kind"] == CLAIM.kind)
+    {
+        let foreign = made.of(CLAIM).filter_map(|it| foreign_volume(ctx, it));
+        decision.steps.extend(foreign.map(Step::RetainVolume));
+    }
     for object in due {
         decision.steps.push(snapshots::delete(object));
         decision.notes.extend(retained(ctx, object));
@@ -72,6 +80,14 @@ pub(super) fn decide(ctx: &TestContext, decision: &mut Decision) {
         .run(look),
     );
     decision.status.leftovers = left;
+}
+
+/// An existing volume that Kubernetes has bound to a test's claim. It would be deleted with the claim.
+fn foreign_volume(ctx: &TestContext, claim: &Value) -> Option<String> {
+    let name = volume_to_check(claim)?;
+    let volume = ctx.seen.target.volumes.get(name)?;
+    let metadata = serde_json::from_value(claim["metadata"].clone());
+    (!metadata.is_ok_and(|it| is_clone(volume, &it))).then(|| name.into())
 }
 
 /// Warns of a snapshot whose data outlives it. The zone's credential may not change a content's policy.

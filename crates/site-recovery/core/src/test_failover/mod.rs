@@ -116,7 +116,7 @@ pub struct Target {
     pub made: Seen<TestObjects>,
     /// The VolumeSnapshotContents behind the test's snapshots, by name, as far as they could be read.
     pub contents: BTreeMap<String, Value>,
-    /// The same for each [`objects::volume_to_check`].
+    /// Each [`objects::volume_to_check`] that exists.
     pub volumes: BTreeMap<String, ObjectMeta>,
     /// The members' DRBDResources.
     pub resources: Seen<BTreeMap<VmRef, DRBDResource>>,
@@ -208,6 +208,8 @@ pub enum Step {
         /// Labels of the copy.
         labels: BTreeMap<String, String>,
     },
+    /// Gives the PersistentVolume of this name the reclaim policy Retain.
+    RetainVolume(String),
     /// Pins the recovery point, or marks it as verified.
     AnnotatePoint {
         /// Its ConfigMap.

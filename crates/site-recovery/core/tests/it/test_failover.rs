@@ -264,7 +264,7 @@ impl World {
                     .find(|r| r.metadata.name.as_ref() == Some(name));
                 found.unwrap().spec.held_until.clone_from(until);
             }
-            Step::CopyNeed { .. } | Step::AnnotatePoint { .. } => {}
+            Step::CopyNeed { .. } | Step::AnnotatePoint { .. } | Step::RetainVolume(_) => {}
             Step::Create(object) => self.put(object.clone()),
             Step::Delete {
                 kind,
@@ -673,6 +673,23 @@ fn a_network_that_production_takes_during_the_test_is_not_attached() {
     let creates_vm = |step: &Step| matches!(step, Step::Create(it) if it["kind"] == VM.kind);
     assert!(!world.steps.iter().any(creates_vm));
     world.left_alone();
+}
+
+#[test]
+fn an_existing_volume_that_a_clone_was_bound_to_outlives_the_test() {
+    let mut world = World::new(json!({}));
+    world.until(TestPhase::Running);
+    let mut all = world.objects.values_mut();
+    let claim = all.find(|it| it["kind"] == CLAIM.kind).unwrap();
+    claim["spec"]["volumeName"] = json!("lun-7");
+    let volume = from(json!({"name": "lun-7"}));
+    world.seen.target.volumes.insert("lun-7".into(), volume);
+    world.end();
+    let retains = |step: &Step| matches!(step, Step::RetainVolume(_));
+    let retained = Vec::from_iter(world.steps.iter().filter(|it| retains(it)));
+    assert_eq!(retained, [&Step::RetainVolume("lun-7".into())]);
+    let deletes = |step: &Step| matches!(step, Step::Delete { kind, .. } if kind == "Namespace");
+    assert!(world.steps.iter().position(retains) < world.steps.iter().position(deletes));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Carries out a step of a test; each may be repeated.
 
-use farshore_common::kind::SERVICE;
+use farshore_common::kind::{PERSISTENT_VOLUME, SERVICE};
 use farshore_common::object::{namespace, text};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
@@ -57,6 +57,11 @@ pub(super) async fn run(
                 json!({"namespace": to, "labels": labels}),
             )
             .await
+        }
+        Step::RetainVolume(name) => {
+            let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+            let volumes = there()?.json(PERSISTENT_VOLUME, "");
+            volumes.merge(name, &patch).await
         }
         Step::AnnotatePoint { name, patch } => {
             let records = point_reads::records(there()?);

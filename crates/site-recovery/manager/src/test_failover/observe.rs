@@ -115,20 +115,32 @@ pub(super) async fn observe(
                 Ok(all) => seen.target.network = all,
                 Err(cause) => seen.target.vms = Seen::Unknown(cause),
             }
-            let names: Vec<&str> = made.of(CLAIM).filter_map(volume_to_check).collect();
-            let volumes = cluster.json(PERSISTENT_VOLUME, "");
-            for name in names {
-                if let Seen::Present(volume) = volumes.look_metadata(name).await {
-                    seen.target.volumes.insert(name.into(), volume);
-                }
-            }
         }
         if matches!(phase, None | Some(TestPhase::Pending)) {
             let group = &seen.test.spec.protection_group_ref.name;
             seen.target.mirror = hub.mirrors(&cluster).look(group).await;
         }
     }
+    read_volumes(&cluster, &mut seen.target).await;
     Ok((seen, Some(cluster)))
+}
+
+/// The cleanup must know of each whether it is the test's own, so nothing is deleted while one cannot be read.
+async fn read_volumes(cluster: &ClusterClient, target: &mut Target) {
+    let Some(made) = target.made.present() else {
+        return;
+    };
+    let names = Vec::from_iter(made.of(CLAIM).filter_map(volume_to_check).map(String::from));
+    let volumes = cluster.json(PERSISTENT_VOLUME, "");
+    for name in names {
+        match volumes.look_metadata(&name).await {
+            Seen::Present(volume) => {
+                target.volumes.insert(name, volume);
+            }
+            Seen::Absent => {}
+            Seen::Unknown(cause) => target.made = Seen::Unknown(cause),
+        }
+    }
 }
 
 async fn read_target(
