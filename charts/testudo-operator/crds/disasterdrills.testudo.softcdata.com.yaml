@@ -792,8 +792,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
               waitUntilReady:
-                default: false
-                description: Waits for ready pods even if the instance has `skipPodReadyCheck`.
+                description: Waits for ready pods even if the instance has `skipPodReadyCheck`. Defaults to true.
                 type: boolean
             type: object
             x-kubernetes-validations:

@@ -287,7 +287,7 @@ pub fn drill(
     let mut members = instances(inventory, object).into_iter();
     let outdated = members.find_map(|(_, it)| it.outdated_operator(OperationType::Drill, false));
     proposal.blockers.extend(outdated);
-    let spec = json!({ "namespaceMapping": mapping, "confirmed": true, "waitUntilReady": true });
+    let spec = json!({ "namespaceMapping": mapping, "confirmed": true });
     let mut drill = request::<DisasterDrill>(object, "drill", spec);
     if let Some(point) = point {
         name_point(&mut drill, &point.name);

@@ -132,8 +132,6 @@ pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     if let Some(point) = &asked.point {
         points::find(&call, &id_of(&tested), point).await?;
         name_point(&mut drill, point);
-        // A completed drill marks the point as verified.
-        drill["spec"]["waitUntilReady"] = true.into();
     }
     Ok(vec![
         call.hub()

@@ -74,9 +74,9 @@ pub struct DisasterDrillSpec {
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,
-    /// Waits for ready pods even if the instance has `skipPodReadyCheck`.
-    #[serde(default)]
-    pub wait_until_ready: bool,
+    /// Waits for ready pods even if the instance has `skipPodReadyCheck`. Defaults to true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_until_ready: Option<bool>,
     /// Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,

@@ -277,7 +277,7 @@ impl Decision {
         let spec = DisasterOperationSpec {
             instance_name: drill.spec.instance_name.clone(),
             group_name: drill.spec.group_name.clone(),
-            wait_until_ready: drill.spec.wait_until_ready,
+            wait_until_ready: drill.spec.wait_until_ready.unwrap_or(true),
             drill_config: Some(config),
             ..DisasterOperationSpec::of(kind)
         };

@@ -430,7 +430,7 @@ fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let copies = BTreeMap::from_iter(copies.map(|name| (name, cx.unique(name, Action::Test))));
         let spec = json!({
             "instanceName": at.name, "targetCluster": cx.scope.target.name, "namespaceMapping": copies,
-            "confirmed": true, "waitUntilReady": true,
+            "confirmed": true,
         });
         let mut drill = cx.manifest(&key, task, spec);
         if let Some(point) = point {

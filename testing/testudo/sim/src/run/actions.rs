@@ -203,7 +203,7 @@ impl TestudoRun {
             self.user.files(standby, SHOP),
             self.status(kind, sync),
         );
-        let spec = json!({ "instanceName": SHOP, "namespaceMapping": { SHOP: DRILL_NAMESPACE }, "confirmed": true, "waitUntilReady": true });
+        let spec = json!({ "instanceName": SHOP, "namespaceMapping": { SHOP: DRILL_NAMESPACE }, "confirmed": true });
         self.create("DisasterDrill", &name, spec).await?;
         let status = self.ended("DisasterDrill", &name).await?;
         // The oracle compares what each start finds.
