@@ -21,6 +21,7 @@ mod sample;
 mod setup;
 mod terminal;
 mod testudo;
+mod testudo_defaults;
 mod tools;
 mod upgrade;
 mod verdicts;
