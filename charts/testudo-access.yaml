@@ -159,6 +159,13 @@ rules:
   - apiGroups: ["networking.istio.io", "traefik.io", "projectcontour.io"]
     resources: ["gateways", "virtualservices", "ingressroutes", "ingressroutetcps", "httpproxies"]
     verbs: ["patch"]
+  - apiGroups: ["externaldns.k8s.io"]
+    resources: ["dnsendpoints"]
+    verbs: ["patch"]
+  # What leads to a VM of Site Recovery is left alone.
+  - apiGroups: ["kubevirt.io"]
+    resources: ["virtualmachines"]
+    verbs: ["list"]
   # Compared between the sites, and read as the owners of other objects. `kubectl dr check` names further kinds.
   - apiGroups: [""]
     resources: ["configmaps", "serviceaccounts", "limitranges", "podtemplates", "persistentvolumeclaims"]

@@ -5,6 +5,7 @@
 //! | a sync begins to back it up | primary | `sync::source_marks` |
 //! | an operation starts the application on it | primary | [`Application::to_primary`] |
 //! | the instance finds it on the primary, or sees a pod of the application write to it | primary | `instance::mark_claims` |
+//! | the instance or a restore finds that its workload was started unseen | primary | `application::starts` |
 //! | a restore has created it, or has other proof | standby | `app_restore::proof` |
 //! | its instance is deleted | unmarked | [`removals`] |
 //!
@@ -22,6 +23,9 @@ use serde_json::{Value, json};
 /// Annotation of a standby's PVC whose instance was deleted: `<instance>/<UID of the PVC>`. It identifies the PVC, and
 /// allows no sync to overwrite it: the application may have run there since.
 pub(crate) const FORMER_OWNER: &str = "testudo.softcdata.com/former-owner";
+
+/// Annotation of a PVC: the generations that its workloads had while they were stopped. See `application::starts`.
+pub(crate) const STOPPED_AT: &str = "testudo.softcdata.com/stopped-at";
 
 /// The annotation of a Cluster that could not be reached when this instance was deleted, and so still has its marks.
 pub fn stale_marks_key(instance: &str) -> String {
@@ -46,6 +50,15 @@ impl ClaimPatch {
             name: name(claim).into(),
             patch,
         }
+    }
+
+    /// The patch that gives a PVC this mark, unless it has it. What was noted for its earlier role ends with that.
+    pub(crate) fn marking(claim: &dyn Object, mark: &Mark) -> Option<Self> {
+        let mut patch = mark.patch(claim)?;
+        if !annotation(claim, STOPPED_AT).is_empty() {
+            patch["metadata"]["annotations"][STOPPED_AT] = Value::Null;
+        }
+        Some(Self::new(claim, patch))
     }
 }
 
@@ -73,7 +86,7 @@ pub(crate) fn to_primary(claim: &Claim, instance: &str) -> Option<ClaimPatch> {
         role: Role::Primary,
         volume: before.and_then(|mark| mark.volume),
     };
-    Some(ClaimPatch::new(claim, mark.patch(claim)?))
+    ClaimPatch::marking(claim, &mark)
 }
 
 /// Whether an unmarked PVC was a standby when an instance of this name was deleted. Any later mark ends that.
@@ -90,12 +103,16 @@ pub fn removals<'a>(
     instance: &str,
 ) -> Vec<ClaimPatch> {
     let removal = |claim: &Claim| {
-        if own_mark(claim, instance)?.role == Role::Primary {
-            return Some(ClaimPatch::new(claim, mark::removal(claim)?));
+        let mut patch = if own_mark(claim, instance)?.role == Role::Primary {
+            mark::removal(claim)?
+        } else {
+            let annotations =
+                json!({mark::OWNER: null, FORMER_OWNER: format!("{instance}/{}", uid(claim))});
+            json!({"metadata": {"uid": uid(claim), "annotations": annotations}})
+        };
+        if !annotation(claim, STOPPED_AT).is_empty() {
+            patch["metadata"]["annotations"][STOPPED_AT] = Value::Null;
         }
-        let annotations =
-            json!({mark::OWNER: null, FORMER_OWNER: format!("{instance}/{}", uid(claim))});
-        let patch = json!({"metadata": {"uid": uid(claim), "annotations": annotations}});
         Some(ClaimPatch::new(claim, patch))
     };
     claims.into_iter().filter_map(removal).collect()

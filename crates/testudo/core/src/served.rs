@@ -36,7 +36,9 @@ impl Table {
     /// Whether a standby holds any objects of a resource.
     pub fn holds(&self, resource: &str) -> bool {
         let rule = self.get(resource);
-        !rule.hold.is_empty() || external_dns::is_source(resource, rule.class)
+        !rule.hold.is_empty()
+            || resource == external_dns::DNS_ENDPOINTS
+            || external_dns::is_source(resource, rule.class)
     }
 
     /// The fields that keep an object from acting on a standby, and from attracting clients to it.
@@ -51,6 +53,12 @@ impl Table {
             fields.push(HeldField {
                 path: format!("/metadata/annotations/{key}"),
                 value: UNPUBLISHED.into(),
+            });
+        }
+        if resource == external_dns::DNS_ENDPOINTS && fields.is_empty() {
+            fields.push(HeldField {
+                path: "/spec/endpoints".into(),
+                value: "[]".into(),
             });
         }
         fields

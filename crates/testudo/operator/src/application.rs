@@ -18,7 +18,7 @@ use farshore_testudo_core::application::{
 };
 use farshore_testudo_core::instance::overlap::Contents;
 use farshore_testudo_core::kinds::{self, AUTOSCALER, DEFINITION};
-use farshore_testudo_core::other_engines;
+use farshore_testudo_core::other_engines::{self, SERVICES, VmRoutes};
 use farshore_testudo_core::sync::last;
 use futures::future::{BoxFuture, join_all, try_join, try_join_all};
 use kube::ResourceExt;
@@ -136,18 +136,35 @@ async fn add_automation(
         let objects = cluster.of_kind(resource, namespace);
         lists.push(async move { objects.list_if_served("").await });
     }
+    let lists = join_all(lists).await;
     let (selector, mut outcome) = (instance.spec.label_selector.as_ref(), Ok(()));
-    for (resource, list) in resources.into_iter().zip(join_all(lists).await) {
+    let mut of_vms = Some(VmRoutes::default());
+    if let Some(kind) = other_engines::vm_kind(&served) {
+        let at = resources.iter().position(|it| it.name() == SERVICES);
+        let services = at.and_then(|at| lists[at].as_deref().ok());
+        match cluster.of_kind(kind, namespace).list_if_served("").await {
+            Ok(vms) => of_vms = Some(VmRoutes::new(&vms, services.unwrap_or_default())),
+            Err(error) => (of_vms, outcome) = (None, Err(Cause::from(error))),
+        }
+    }
+    for (resource, list) in resources.into_iter().zip(lists) {
         let own = list
             .iter()
             .flatten()
             .filter(|it| !is_deleted(*it) && selector.is_none_or(|own| matches(own, *it)));
         for object in own {
             let fields = table.held_fields(&resource.name(), object);
-            if !fields.is_empty() {
-                let read = Automation::read(resource, &fields, object);
-                application.automation.push(read);
+            if fields.is_empty() {
+                continue;
             }
+            let mut read = Automation::read(resource, &fields, object);
+            match &of_vms {
+                Some(routes) if routes.has(&table, &resource.name(), object) => continue,
+                // It may be a VM's. What Testudo has held is still released.
+                None if table.get(&resource.name()).hold.is_empty() => read.hold = None,
+                _ => {}
+            }
+            application.automation.push(read);
         }
         outcome = outcome.and(list.map(drop).map_err(Cause::from));
     }

@@ -24,7 +24,7 @@ use serde_json::{Map, Value, json};
 use crate::{ownership, vm};
 
 /// The value of [`DNS_CONTROLLER`] on the standby site, where nothing answers at the host name.
-const HELD: &str = "site-recovery-standby";
+const HELD: &str = external_dns::SITE_RECOVERY_STANDBY;
 /// OpenShift has chosen the host name of a Route with this annotation, in the domain of its cluster.
 const GENERATED_HOST: &str = "openshift.io/host.generated";
 

@@ -23,6 +23,8 @@ use super::once::Once;
 use super::origins::{self, Origins};
 use crate::services::Selecting;
 
+/// Velero's label on what it has restored.
+const RESTORED: &str = "velero.io/restore-name";
 /// Enough to release a copy, update its original and mark it, with one conflict.
 const MOST_WRITES: usize = 4;
 
@@ -111,8 +113,12 @@ impl Carrier<'_> {
         members.retain(|it| carried::is_carried(it));
         for item in members {
             let (id, kind) = (&item.id, &*item.resource);
-            if item.labels.contains_key(labels::ZONE) {
+            let is_copy = item.labels.contains_key(labels::ZONE);
+            if is_copy {
                 objects.insert(origins::key(id, kind));
+            }
+            // Testudo holds for Site Recovery what it restores of a VM.
+            if is_copy || item.labels.contains_key(RESTORED) {
                 let released = self.release_one(id, kind);
                 self.shared
                     .released

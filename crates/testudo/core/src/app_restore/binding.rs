@@ -208,7 +208,7 @@ fn demotion(observed: &Observed, plan: &Plan, target: &Target, claim: &Claim) ->
         role: Role::Standby,
         volume: find(&target.volumes, "", &claim.spec.volume_name).map(uid),
     };
-    Some(Step::MarkClaim(ClaimPatch::new(claim, mark.patch(claim)?)))
+    ClaimPatch::marking(claim, &mark).map(Step::MarkClaim)
 }
 
 /// The UID of the PV that an earlier restore has proved.
@@ -389,8 +389,7 @@ impl<'a> Binding<'a> {
         {
             steps.push(Step::RetainVolume(bound.into()));
         }
-        let patch = mark.patch(live).map(|patch| ClaimPatch::new(live, patch));
-        steps.extend(patch.map(Step::MarkClaim));
+        steps.extend(ClaimPatch::marking(live, &mark).map(Step::MarkClaim));
         Ok(steps)
     }
 

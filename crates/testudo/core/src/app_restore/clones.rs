@@ -6,15 +6,12 @@ use farshore_common::object::{Object, annotation, find, items, label, name, name
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, VolumeState, reason};
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::plan::{Contents, Plan, mapped, only_for, takes};
+use super::plan::{Contents, Plan, mapped, only_for, spare_from_hooks, takes};
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM as CLAIM, POD};
 use crate::modifiers::system::{patch, rule, volume_name_cleanup};
 use crate::readiness::Fault;
-use crate::selectors::require;
 use crate::volumes::entry;
 
 /// Annotation of a clone's pod: the fields of the application's pod that a restore goes by.
@@ -83,26 +80,12 @@ pub fn adapt(spec: &mut AppRestoreSpec, plan: &Plan) {
             .insert(0, volume_name_cleanup(&[]));
     }
     // Restore hooks would find the volumes of these pods empty.
-    let marker = format!("/metadata/labels/{}", REPLACED.replace('/', "~1"));
+    let replaced = Vec::from_iter(pods.iter().filter(|pod| is_replaced(pod, spec, plan)));
+    spare_from_hooks(spec, REPLACED, &replaced);
     let gates = json!([{"name": REPLACED}]).to_string();
-    for pod in pods {
-        if is_replaced(pod, spec, plan) {
-            let patches = vec![
-                patch("add", &marker, "true"),
-                patch("add", "/spec/schedulingGates", &gates),
-            ];
-            spec.resource_modifier_rules
-                .push(only_for(pod, rule("pods", patches)));
-        }
-    }
-    let hooks =
-        (spec.template.hooks.as_mut()).and_then(|it| it.get_mut("resources")?.as_array_mut());
-    for hook in hooks.into_iter().flatten().filter(|hook| hook.is_object()) {
-        if let Ok(selector) = Option::<LabelSelector>::deserialize(&hook["labelSelector"]) {
-            let mut selector = selector.unwrap_or_default();
-            require(&mut selector, REPLACED, "DoesNotExist", &[]);
-            hook["labelSelector"] = json!(selector);
-        }
+    for pod in replaced {
+        let gated = rule("pods", vec![patch("add", "/spec/schedulingGates", &gates)]);
+        spec.resource_modifier_rules.push(only_for(pod, gated));
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::external_dns::UNHOLDABLE;
+use farshore_common::external_dns::DNS_ENDPOINTS;
 use farshore_common::inventory::Resource;
 use farshore_common::object::{find, is_deleted, items, name, namespace, path, text, uid};
 use farshore_common::words;
@@ -16,10 +16,10 @@ use farshore_testudo_api::app_restore::{
 use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::{Value, json};
 
-use super::Target;
 use super::left_out::is_derived;
-use super::plan::{Contents, is_drill, last_patch, mapped, only_for, takes_resource};
-use crate::application::automation;
+use super::plan::{Contents, is_drill, last_patch, mapped, only_for, patched, takes_resource};
+use super::{Target, vm_routes};
+use crate::application::{Automation, automation};
 use crate::kinds::{group_resource, is_custom};
 use crate::modifiers::system::{annotate, patch, rule};
 use crate::served::{Served, Table};
@@ -27,6 +27,8 @@ use crate::served::{Served, Table};
 /// The rules of one restore, and what it has to report.
 #[derive(Default)]
 pub(super) struct Controllers {
+    /// These go before the user's.
+    pub first_rules: Vec<ResourceModifierRule>,
     pub rules: Vec<ResourceModifierRule>,
     /// For `status.differences`.
     pub messages: BTreeMap<&'static str, String>,
@@ -99,27 +101,6 @@ pub fn owners_to_read(
     places.collect()
 }
 
-/// The sentence about the routes that nothing holds on the standby, and that no rule of the user changes there.
-fn live_routes(spec: &AppRestoreSpec, contents: &Contents) -> Option<String> {
-    let mut live = Vec::new();
-    for resource in UNHOLDABLE {
-        for object in contents.resource(resource) {
-            if takes_resource(&spec.template, resource, object)
-                && last_patch(spec, resource, object, "/spec").is_none()
-            {
-                live.push(format!("{} {}", text(&object["kind"]), path(object)));
-            }
-        }
-    }
-    (!live.is_empty()).then(|| {
-        format!(
-            "{} can send clients to the standby on cluster {}: no annotation holds such objects. Label each velero.io/exclude-from-backup=true and manage it on each site, or change its spec with a modifier rule.",
-            words::list(&live),
-            spec.cluster
-        )
-    })
-}
-
 impl Controllers {
     pub fn new(spec: &AppRestoreSpec, contents: &Contents, target: &Target) -> Self {
         let mut all = Self::default();
@@ -133,8 +114,20 @@ impl Controllers {
     /// A standby's automation is held only where a failover can release it. A drill releases none.
     fn hold(&mut self, spec: &AppRestoreSpec, contents: &Contents, target: &Target) {
         let mut denied = BTreeSet::new();
+        let of_vms = vm_routes::restored(spec, contents, target);
         for (resource, object) in contents.all() {
             let resource = &resource;
+            if of_vms.iter().any(|it| std::ptr::eq(it.1, object)) {
+                self.rules.push(vm_routes::keep(resource, object, target));
+                continue;
+            }
+            let is_denied =
+                (target.served.as_ref()).is_some_and(|it| it.unholdable.contains(resource));
+            if resource == DNS_ENDPOINTS && takes_resource(&spec.template, resource, object) {
+                self.hold_records(spec, object, &target.table, is_denied);
+                denied.extend((is_denied && !is_drill(spec)).then(|| resource.clone()));
+                continue;
+            }
             // A drill's routes are left out or renamed instead.
             let fields = &if is_drill(spec) {
                 target.table.get(resource).hold.clone()
@@ -145,8 +138,6 @@ impl Controllers {
             if fields.is_empty() || listed.any(|it| group_resource(it.api()) == *resource) {
                 continue;
             }
-            let is_denied =
-                (target.served.as_ref()).is_some_and(|it| it.unholdable.contains(resource));
             let is_users =
                 (fields.iter()).any(|it| last_patch(spec, resource, object, &it.path).is_some());
             if is_users || !takes_resource(&spec.template, resource, object) {
@@ -165,11 +156,36 @@ impl Controllers {
         }
         let denied = Vec::from_iter(denied.iter().map(String::as_str));
         let mut sentences = Vec::from_iter(automation::not_held(&spec.cluster, &denied));
-        sentences.extend(live_routes(spec, contents));
+        sentences.extend(vm_routes::shared(spec, contents, target));
         if !sentences.is_empty() {
             self.messages
                 .insert(AUTOMATION_NOT_HELD, sentences.join("\n"));
         }
+    }
+
+    /// A user's rule gives a DNSEndpoint the standby's addresses. So that rule sees the owner's records, and its result is
+    /// what a failover publishes.
+    fn hold_records(
+        &mut self,
+        spec: &AppRestoreSpec,
+        object: &Value,
+        table: &Table,
+        is_denied: bool,
+    ) {
+        let for_it = |patches| only_for(object, rule(DNS_ENDPOINTS, patches));
+        let fields = &table.held_fields(DNS_ENDPOINTS, object);
+        self.first_rules
+            .extend(automation::released(fields, object).map(for_it));
+        if is_denied || is_drill(spec) {
+            return;
+        }
+        let mut own = object.clone();
+        if let Some(release) = Automation::read(&Resource::default(), fields, object).release {
+            json_patch::merge(&mut own, &release);
+        }
+        let own = patched(spec, DNS_ENDPOINTS, &own);
+        self.rules
+            .push(for_it(automation::for_standby(fields, &own)));
     }
 
     /// Velero's update leaves an owner in place, and the garbage collector would delete the object with that.
@@ -247,7 +263,6 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::application::Automation;
     use crate::typed;
 
     /// The patches of a restore of one object, as `operation path value`.
@@ -306,21 +321,6 @@ mod tests {
                 "{object}"
             );
         }
-    }
-
-    #[test]
-    fn a_route_that_no_annotation_holds_is_named() {
-        let object =
-            json!({"kind": "DNSEndpoint", "metadata": {"namespace": "shop", "name": "web"}});
-        let mut contents = Contents::default();
-        let path = format!("resources/{}/namespaces/shop/web.json", UNHOLDABLE[0]);
-        contents.add(&path, object.to_string().as_bytes()).unwrap();
-        let mut spec: AppRestoreSpec =
-            typed(json!({"cluster": "west", "backupSource": "b", "template": {}}));
-        spec.standby = Some(Part::Resources);
-        let found = Controllers::new(&spec, &contents, &Target::default());
-        assert!(found.rules.is_empty());
-        assert!(found.messages[AUTOMATION_NOT_HELD].starts_with("DNSEndpoint shop/web can send"));
     }
 
     #[test]

@@ -37,6 +37,9 @@ impl Pass<'_> {
             if backup.is_some_and(import::is_held) {
                 self.out.steps.push(Step::ReleaseBackup);
             }
+            if let Ok(target) = &observed.target {
+                self.note_stopped(target);
+            }
         }
         if observed.restore.phase().has_ended() {
             return;

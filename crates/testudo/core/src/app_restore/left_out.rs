@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::external_dns::TARGET_GROUP_BINDINGS;
 use farshore_common::inventory::Class;
 use farshore_common::isolation::RECORDS;
 use farshore_common::object::{Object, is_owned_by, label, labels, path, text};
@@ -10,14 +11,13 @@ use farshore_common::words;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
 use farshore_testudo_api::velero::RestoreSpec;
 
-use super::plan::{Contents, fits, is_drill, takes_resource};
+use super::plan::{Contents, fits, is_drill, last_patch, takes_resource};
 use crate::application::FurtherKinds;
 use crate::kinds::{AUTOSCALER, group_resource};
-use crate::other_engines::protector;
+use crate::other_engines::{VMS, protector};
 use crate::selectors::require_in_restore;
 use crate::served::Table;
 
-const VMS: &str = "virtualmachines.kubevirt.io";
 const DISKS: &str = "datavolumes.cdi.kubevirt.io";
 
 /// Resources whose copy would start a VM, or promote another engine's replica, while the original runs.
@@ -87,6 +87,7 @@ pub(super) fn narrow(
         kind.is_some_and(|kind| objects.all(|it| kind.holds(it) && protector(it).is_none()))
     };
     let (mut twice, mut deployers, mut records) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut bindings = Vec::new();
     for (resource, objects) in &contents.others {
         let taken = (objects.iter()).filter(|it| takes_resource(&asked, resource, it));
         let names = taken.map(|it| (it, format!("{} {}", text(&it["kind"]), path(it))));
@@ -99,6 +100,11 @@ pub(super) fn narrow(
             twice.splice(at..at, names.map(|(_, name)| name));
         } else if is_derived(table, resource) {
             exclude(&mut spec.template, resource);
+        } else if !drill && resource == TARGET_GROUP_BINDINGS {
+            // Nothing holds one. Its controller would replace production's targets with the standby's, which are none.
+            let shared = names
+                .filter(|(it, _)| last_patch(spec, resource, it, "/spec/targetGroupARN").is_none());
+            bindings.extend(shared.map(|(_, name)| name));
         } else if *resource == group_resource(AUTOSCALER) {
             if objects.iter().any(|it| is_of_keda(it)) {
                 records.insert(OF_KEDA);
@@ -129,6 +135,14 @@ pub(super) fn narrow(
             words::list(&twice)
         ));
     }
+    if !bindings.is_empty() {
+        exclude(&mut spec.template, TARGET_GROUP_BINDINGS);
+        sentences.push(format!(
+            "No TargetGroupBinding is restored on cluster {}, because a copy would take over production's target group: {}. Set /spec/targetGroupARN of each with a modifier rule. Or create the standby's own, and label both velero.io/exclude-from-backup=true.",
+            spec.cluster,
+            words::list(&bindings)
+        ));
+    }
     if !deployers.is_empty() {
         sentences.push(format!(
             "Left out, because a copy could change or uninstall the original: {}.",
@@ -136,4 +150,32 @@ pub(super) fn narrow(
         ));
     }
     (!sentences.is_empty()).then(|| sentences.join(" "))
+}
+
+/// Why a drill cannot be restored. A rule for one route brings all of its kind, and the others keep production's host names.
+pub(super) fn unchanged_routes(
+    spec: &AppRestoreSpec,
+    contents: &Contents,
+    table: &Table,
+) -> Option<String> {
+    if spec.standby != Some(Part::Resources) || !is_drill(spec) {
+        return None;
+    }
+    let mut names = Vec::new();
+    for (resource, objects) in &contents.others {
+        for object in objects {
+            if table.get(resource).class == Class::Route
+                && takes_resource(&spec.template, resource, object)
+                && last_patch(spec, resource, object, "/spec").is_none()
+            {
+                names.push(format!("{} {}", text(&object["kind"]), path(object)));
+            }
+        }
+    }
+    (!names.is_empty()).then(|| {
+        format!(
+            "the copy of {} would attract production's clients. A drill restores all routes of a kind or none, so change the spec of each with a modifier rule",
+            words::list(&names)
+        )
+    })
 }

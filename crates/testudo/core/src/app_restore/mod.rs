@@ -15,6 +15,7 @@ mod differences;
 mod drill_copy;
 pub mod endpoints;
 mod finish;
+mod hand_starts;
 mod held;
 pub mod import;
 mod in_use;
@@ -35,6 +36,7 @@ pub mod skeleton;
 #[cfg(test)]
 mod tests;
 mod verify;
+pub mod vm_routes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,9 +57,9 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::{names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-pub(crate) use plan::fits;
 pub(crate) use plan::takes_kind;
 pub use plan::{Contents, DATA, Plan, ROUTES, digest, takes, takes_namespace, takes_resource};
+pub(crate) use plan::{fits, only_for, spare_from_hooks};
 pub use proof::Record;
 use serde_json::Value;
 
@@ -130,6 +132,10 @@ pub struct Target {
     pub served: Option<Arc<Served>>,
     /// The metadata of the objects of [`controllers::owners_to_read`], by resource.
     pub owners: BTreeMap<String, Vec<Value>>,
+    /// The VMs there. Read with [`Self::served`].
+    pub vms: Vec<Value>,
+    /// The objects of [`vm_routes::to_read`], by resource.
+    pub vm_routes: BTreeMap<String, Vec<Value>>,
     /// What earlier runs of the ResourceSync may have given an owner, as `resource/namespace/name`.
     pub linked: BTreeSet<String>,
     /// All PersistentVolumes if [`binding::needs_all_volumes`], else those of [`binding::volumes_to_read`] and
@@ -203,7 +209,7 @@ pub enum Step {
         /// The new request, as a quantity.
         size: String,
     },
-    /// Changes the labels of a PVC, which Velero never updates. The restore goes on if that is refused.
+    /// Changes the labels or annotations of a PVC, which Velero never updates. The restore goes on if that is refused.
     LabelClaim {
         /// Its namespace.
         namespace: String,

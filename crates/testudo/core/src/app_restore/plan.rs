@@ -13,6 +13,7 @@ use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeStat
 use farshore_testudo_api::restore_policy::{JsonPatch, ResourceModifierRule};
 use farshore_testudo_api::velero::{COMPLETED, RestoreSpec};
 use farshore_velero::stored::resource_at;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use regex::Regex;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -22,7 +23,7 @@ use super::other_engines::OtherEngines;
 use super::skeleton::{self, WORKLOADS};
 use crate::application::{excludes, has_backup_hook};
 use crate::kinds::{self, Kind, group_resource};
-use crate::modifiers::value_at;
+use crate::modifiers::{system, value_at};
 use crate::selectors;
 
 /// The parts of a stored backup that matter here.
@@ -313,15 +314,46 @@ fn selects(template: &RestoreSpec, object: &Value) -> bool {
 }
 
 /// Limits a rule to one object of the backup.
-pub(super) fn only_for(object: &Value, mut rule: ResourceModifierRule) -> ResourceModifierRule {
+pub(crate) fn only_for(object: &Value, mut rule: ResourceModifierRule) -> ResourceModifierRule {
     rule.conditions.namespaces = vec![namespace(object).into()];
     rule.conditions.resource_name_regex = Some(format!("^{}$", regex::escape(name(object))));
     rule
 }
 
+/// Gives these pods a label, after the rule that replaces all labels, and lets no restore hook select a pod with that.
+pub(crate) fn spare_from_hooks(spec: &mut AppRestoreSpec, key: &str, pods: &[&Value]) {
+    let path = format!("/metadata/labels/{}", key.replace('/', "~1"));
+    for pod in pods {
+        let labelled = system::rule("pods", vec![system::patch("add", &path, "true")]);
+        spec.resource_modifier_rules.push(only_for(pod, labelled));
+    }
+    let hooks =
+        (spec.template.hooks.as_mut()).and_then(|it| it.get_mut("resources")?.as_array_mut());
+    for hook in hooks.into_iter().flatten().filter(|hook| hook.is_object()) {
+        if let Ok(selector) = Option::<LabelSelector>::deserialize(&hook["labelSelector"]) {
+            let mut selector = selector.unwrap_or_default();
+            selectors::require(&mut selector, key, "DoesNotExist", &[]);
+            hook["labelSelector"] = json!(selector);
+        }
+    }
+}
+
 /// Whether this is a restore of a drill, which maps every namespace, if only to itself.
 pub(super) fn is_drill(spec: &AppRestoreSpec) -> bool {
     spec.standby.is_some() && !spec.template.namespace_mapping.is_empty()
+}
+
+fn applies(rule: &ResourceModifierRule, resource: &str, object: &Value) -> bool {
+    let has = |path: &str, value: &str| object.pointer(path) == Some(&value_at(path, value));
+    let only = &rule.conditions;
+    let has_name = |pattern: &String| Regex::new(pattern).is_ok_and(|it| it.is_match(name(object)));
+    let mut tests = rule.patches.iter().filter(|it| it.operation == "test");
+    fits(&only.group_resource, resource)
+        && passes(&only.namespaces, &[], &[namespace(object)])
+        && only.resource_name_regex.iter().all(has_name)
+        && only.label_selector.iter().all(|it| matches(it, object))
+        && only.matches.iter().all(|it| has(&it.path, &it.value))
+        && tests.all(|it| has(&it.path, it.value.as_deref().unwrap_or_default()))
 }
 
 /// The last patch of a restore's rules for an object of the backup, at or below a path.
@@ -331,27 +363,34 @@ pub(super) fn last_patch<'a>(
     object: &Value,
     path: &str,
 ) -> Option<&'a JsonPatch> {
-    let has = |path: &str, value: &str| object.pointer(path) == Some(&value_at(path, value));
-    let applies = |rule: &ResourceModifierRule| {
-        let only = &rule.conditions;
-        let has_name =
-            |pattern: &String| Regex::new(pattern).is_ok_and(|it| it.is_match(name(object)));
-        let mut tests = rule.patches.iter().filter(|it| it.operation == "test");
-        fits(&only.group_resource, resource)
-            && passes(&only.namespaces, &[], &[namespace(object)])
-            && only.resource_name_regex.iter().all(has_name)
-            && only.label_selector.iter().all(|it| matches(it, object))
-            && only.matches.iter().all(|it| has(&it.path, &it.value))
-            && tests.all(|it| has(&it.path, it.value.as_deref().unwrap_or_default()))
-    };
     let changes = |patch: &&JsonPatch| {
         let rest = patch.path.strip_prefix(path);
         patch.operation != "test" && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
     };
     spec.resource_modifier_rules.iter().rev().find_map(|rule| {
         let patch = rule.patches.iter().rfind(changes)?;
-        applies(rule).then_some(patch)
+        applies(rule, resource, object).then_some(patch)
     })
+}
+
+/// An object of the backup after a restore's rules.
+pub(super) fn patched(spec: &AppRestoreSpec, resource: &str, object: &Value) -> Value {
+    let mut changed = object.clone();
+    for rule in &spec.resource_modifier_rules {
+        if !applies(rule, resource, object) {
+            continue;
+        }
+        for it in &rule.patches {
+            let value = value_at(&it.path, it.value.as_deref().unwrap_or_default());
+            let one =
+                json!([{"op": it.operation, "path": it.path, "from": it.from, "value": value}]);
+            if let Ok(one) = json_patch::Patch::deserialize(one) {
+                // Velero reports a patch that fails.
+                _ = json_patch::patch(&mut changed, &one);
+            }
+        }
+    }
+    changed
 }
 
 /// The StorageClass that a PVC of the backup asks for on the target. None is the default class.

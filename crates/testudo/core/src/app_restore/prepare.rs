@@ -107,6 +107,9 @@ impl Pass<'_> {
             &target.table,
         );
         let left_out = left_out.or_else(|| plan.of_other_engines.narrow(&mut narrowed.template));
+        if let Some(why) = left_out::unchanged_routes(&narrowed, &plan.contents, &target.table) {
+            return Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
+        }
         let held = Held::new(&narrowed, &plan.contents, &target.further_kinds);
         status.replicas.extend(held.iter().flat_map(Held::replicas));
         if self.awaits_binder(plan, target) {
@@ -127,6 +130,10 @@ impl Pass<'_> {
             .or_else(|| fills_the_node(plan).filter(|_| self.is_data()))
         {
             return Err(fault);
+        }
+        if self.mark_started(target) {
+            self.poll_pods();
+            return Ok(());
         }
         let Claims {
             rules: mut last_rules,
@@ -156,8 +163,9 @@ impl Pass<'_> {
         let redirects = Redirects::new(&narrowed, &plan.contents);
         let controllers = Controllers::new(&narrowed, &plan.contents, target);
         last_rules.extend(controllers.rules);
+        let first_rules = [controllers.first_rules, redirects.rules.clone()].concat();
         let modifiers = self
-            .modifiers(held.as_ref(), &redirects, last_rules, plan, target)
+            .modifiers(held.as_ref(), first_rules, last_rules, plan, target)
             .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
         if modifiers.is_some() && observed.resource_modifier.is_some() {
             let why = "Velero takes one ConfigMap of modifiers. Remove either template.resourceModifier, or resourceModifierRules and imageRewrites";
@@ -191,13 +199,12 @@ impl Pass<'_> {
     fn modifiers(
         &self,
         held: Option<&Held>,
-        redirects: &Redirects,
+        mut rules: Vec<ResourceModifierRule>,
         last_rules: Vec<ResourceModifierRule>,
         plan: &Plan,
         target: &Target,
     ) -> Result<Option<String>, Refusal> {
         let spec = &self.observed.restore.spec;
-        let mut rules = redirects.rules.clone();
         if spec.standby.is_some() && spec.template.preserve_node_ports == Some(false) {
             rules.extend(skeleton::without_node_ports(
                 plan.contents.of(kinds::SERVICE),

@@ -8,6 +8,7 @@ pub(crate) mod automation;
 mod fields;
 mod kind;
 mod pod;
+pub(crate) mod starts;
 #[cfg(test)]
 mod tests;
 mod unheld;
@@ -17,7 +18,8 @@ use farshore_common::object::{
     self, Object, controller, has_finished, is_deleted, matches, namespace, path, uid,
 };
 use farshore_common::projection::{Claim, Pod};
-use farshore_common::storage::mark::{Engine, Mark, Role};
+use farshore_common::storage::mark::{self, Engine, Mark, Role};
+use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use serde_json::Value;
@@ -32,6 +34,7 @@ pub use workload::{NO_NODE, Workload, has_ended, mounts, names_claim, replicas};
 
 use crate::claim_marks::{self, ClaimPatch, FORMER_OWNER};
 use crate::other_engines::protector;
+use crate::volumes::claim_path;
 
 /// Owner references can form a circle.
 const MAX_OWNERS: usize = 8;
@@ -51,6 +54,8 @@ pub struct Application {
     pub unmanaged_pods: Vec<String>,
     /// The PVCs that these can write to, as `namespace/name`, each with its pod.
     pub unmanaged_writes: Vec<(String, String)>,
+    /// Its PVCs to which a pod of another application can write, likewise. No failover stops such a pod.
+    shared_writes: Vec<(String, String)>,
     /// What would start a held workload again.
     pub restarters: Vec<Restarter>,
     /// What is held with its workloads.
@@ -71,8 +76,8 @@ pub struct Application {
     pub trafficless_pods: Vec<TrafficlessPod>,
     /// The bound PVCs of its namespaces, as `PVC <namespace>/<name>`.
     pub claims: Vec<String>,
-    /// Those that are marked as a standby.
-    standby_claims: Vec<Claim>,
+    /// Those that Testudo has marked.
+    marked_claims: Vec<Claim>,
     /// Whether Testudo has marked any as a primary.
     has_primary_claim: bool,
     /// Whether any was the standby of an instance that was deleted.
@@ -163,6 +168,12 @@ impl Application {
             }
             // A pod of another application shares a PVC by excluding it.
             let is_own = belongs(pod);
+            for claim in claims(pod) {
+                if !is_own && claim.is_written && claim.is_excluded && is_ours(claim.name) {
+                    let claim = format!("{}/{}", namespace(pod), claim.name);
+                    self.shared_writes.push((claim, name.clone()));
+                }
+            }
             let written: Vec<_> = claims(pod)
                 .filter(|c| c.is_written && (!c.is_excluded || (is_own && is_backed_up(c.name))))
                 .map(|claim| claim.name)
@@ -192,9 +203,9 @@ impl Application {
             .filter(|claim| claim.status.phase == "Bound" && !is_deleted(claim));
         self.claims
             .extend(bound.map(|claim| format!("PVC {}", path(claim))));
-        let is_standby =
-            |claim: &&Claim| Mark::read(claim).is_some_and(|it| it.role == Role::Standby);
-        (self.standby_claims).extend(claims.iter().filter(is_standby).cloned());
+        let is_marked =
+            |claim: &&Claim| Mark::read(claim).is_some_and(|it| it.owner.engine == Engine::Testudo);
+        (self.marked_claims).extend(claims.iter().filter(is_marked).cloned());
         let mut marks = claims.iter().filter_map(|claim| Mark::read(claim));
         self.has_primary_claim |=
             marks.any(|mark| mark.owner.engine == Engine::Testudo && mark.role == Role::Primary);
@@ -205,17 +216,64 @@ impl Application {
 
     /// The patches that make an instance's PVCs here its primary.
     pub fn to_primary(&self, instance: &str) -> impl Iterator<Item = ClaimPatch> {
-        (self.standby_claims.iter())
+        (self.marked_claims.iter())
             .filter_map(move |claim| claim_marks::to_primary(claim, instance))
     }
 
-    /// The same, only for the PVCs that its pods can write to.
+    /// The same, only for the PVCs that its pods can write to, or may have written to unseen.
     pub fn written_to_primary(&self, instance: &str) -> impl Iterator<Item = ClaimPatch> {
-        self.to_primary(instance).filter(|patch| {
+        let started = Vec::from_iter(self.started_claims().map(path));
+        self.to_primary(instance).filter(move |patch| {
             let claim = format!("{}/{}", patch.namespace, patch.name);
             self.managed_writes.contains(&claim)
+                || started.contains(&claim)
                 || (self.unmanaged_writes.iter()).any(|(written, _)| *written == claim)
         })
+    }
+
+    fn listed(&self) -> Vec<starts::Listed<'_>> {
+        Vec::from_iter(self.workloads.iter().map(|it| (it.kind.api(), &it.object)))
+    }
+
+    fn started_claims(&self) -> impl Iterator<Item = &Claim> {
+        let workloads = self.listed();
+        (self.marked_claims.iter()).filter(move |claim| starts::was_started(claim, &workloads))
+    }
+
+    /// Whether a workload with a PVC may have run since it was last noted as stopped.
+    pub fn was_started(&self) -> bool {
+        self.started_claims().next().is_some()
+    }
+
+    /// The patches that note its stopped workloads in an instance's PVCs.
+    pub fn note_stopped(&self, instance: &str) -> Vec<ClaimPatch> {
+        let workloads = self.listed();
+        let own =
+            (self.marked_claims.iter()).filter(|it| claim_marks::own_mark(*it, instance).is_some());
+        own.filter_map(|claim| starts::note(claim, &workloads))
+            .collect()
+    }
+
+    /// An instance's PVCs on which the application may have run, and that have no consent to be overwritten.
+    pub fn written_claims(&self, instance: &str) -> Vec<&Claim> {
+        let workloads = self.listed();
+        let is_written = |claim: &&Claim| {
+            let own = claim_marks::own_mark(*claim, instance);
+            !mark::has_consent(*claim)
+                && own.is_some_and(|it| {
+                    it.role == Role::Primary || starts::was_started(claim, &workloads)
+                })
+        };
+        self.marked_claims.iter().filter(is_written).collect()
+    }
+
+    /// A pod of another application that can write to one of these PVCs, if the syncs copy that.
+    pub fn other_writer(&self, synced: &[Volume]) -> Option<&str> {
+        let is_copied = |claim: &str| {
+            (synced.iter()).any(|it| it.state.is_carried() && claim_path(it) == claim)
+        };
+        let found = self.shared_writes.iter().find(|it| is_copied(&it.0));
+        found.map(|it| it.1.as_str())
     }
 
     /// Whether a PVC may hold writes that no sync has brought.

@@ -235,7 +235,8 @@ fn follow_former_primary(seen: &Observed, status: &mut DisasterInstanceStatus) {
             status.former_primary_is_saved = false;
         }
     }
-    let runs_there = matches!(&seen.applications, Some([_, Seen::Present(it)]) if it.runs() || !it.unmanaged_writes.is_empty());
+    let runs_there = matches!(&seen.applications, Some([_, Seen::Present(it)]) 
+        if it.runs() || !it.unmanaged_writes.is_empty() || it.other_writer(&seen.syncs.data.status.volumes).is_some());
     if runs_there || status.standby_lock != Some(StandbyLock::FormerPrimary) {
         status.former_primary_is_saved = false;
     }

@@ -7,6 +7,8 @@
 //! After a failover there is no standby. A forced restore then resumes that failover, with the primary as its target.
 //! Nothing could roll that back, so the user stops the application.
 
+use farshore_common::object::path;
+use farshore_common::storage::mark::Refusal;
 use farshore_common::{ObjectRef, conditions, meta, words};
 use farshore_testudo_api::app_restore::VolumeState;
 use farshore_testudo_api::instance::StandbyLock;
@@ -20,9 +22,10 @@ use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
 
 use super::step::{Halt, Outcome, Step, fail, refuse, skip, wait_on};
 use super::{Action, scaling};
+use crate::application::Application;
 use crate::instance::SyncView;
 use crate::queue;
-use crate::volumes::{claim_name, left_behind};
+use crate::volumes::{claim_name, claim_path, left_behind};
 
 /// The resources go first: they decide where new PVCs bind.
 pub(super) const STEPS: [StepName; 9] = [
@@ -110,6 +113,7 @@ impl<'a> Step<'a> {
                 "{workload} runs on cluster {target}, whose volumes the restore overwrites. Save what you need, stop the application there, then restore again."
             ));
         }
+        self.check_standby_writes(standby)?;
         if !self.spec.force {
             self.reach(
                 self.source,
@@ -119,6 +123,30 @@ impl<'a> Step<'a> {
         self.check_restore_policy()?;
         self.check_stop()?;
         Ok(format!("Ready to restore point {name} on {target}."))
+    }
+
+    /// The undo point saves only the source. A standby that was started by hand has writes that no point has.
+    fn check_standby_writes(&self, standby: &Application) -> Outcome<()> {
+        let (target, data) = (self.target.cluster, &self.seen.syncs.data.status);
+        let last = data.last_success.as_ref();
+        if self.lock().is_some() || last.is_none_or(|run| run.target_cluster != target) {
+            return Ok(());
+        }
+        let mut written = standby.written_claims(meta::name(&self.instance()?.metadata));
+        written.retain(|claim| {
+            (data.volumes.iter())
+                .any(|it| it.backup_time.is_some() && claim_path(it) == path(*claim))
+        });
+        if written.is_empty() {
+            return Ok(());
+        }
+        let consents =
+            (written.iter()).filter_map(|it| Refusal::WasPrimary.problem("", target, *it).command);
+        refuse(format!(
+            "The application may have run on cluster {target}, and no point has what it wrote to PVC {}. To save that first, create a reprotect operation. The following command lets the restore erase it instead. Run: {}",
+            words::list(&Vec::from_iter(written.iter().map(|it| path(*it)))),
+            Vec::from_iter(consents).join(" && ")
+        ))
     }
 
     /// The point that the instance makes of this step's runs.

@@ -410,6 +410,19 @@ impl Step<'_> {
         }
     }
 
+    /// A reprotect takes no undo point of a source that is saved, so it must be able to tell that this has not run since.
+    pub(super) fn note_source_stopped(&mut self) {
+        let instance = self.spec.instance_name.as_deref().unwrap_or_default();
+        let source = self.source.seen.present();
+        let notes = source
+            .map(|it| it.note_stopped(instance))
+            .unwrap_or_default();
+        if !notes.is_empty() {
+            let cluster = self.source.cluster.into();
+            self.out.actions.push(Action::MarkClaims(cluster, notes));
+        }
+    }
+
     /// Sends the patches and waits, if there are any.
     fn patch(&mut self, side: Side, patches: Vec<(&Workload, Value)>, doing: &str) -> Outcome<()> {
         if patches.is_empty() {

@@ -108,6 +108,14 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub fn run(&mut self, name: StepName) -> Outcome {
+        let done = self.work(name)?;
+        if name == StepName::Sync && self.is(OperationType::Failover) {
+            self.note_source_stopped();
+        }
+        Ok(done)
+    }
+
+    fn work(&mut self, name: StepName) -> Outcome {
         if let Some(outcome) = self.run_for_restore(name) {
             return outcome;
         }

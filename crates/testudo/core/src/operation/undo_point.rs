@@ -107,6 +107,12 @@ impl<'a> Step<'a> {
         {
             self.out.status.target_was_running = true;
         }
+        let (target, synced) = (
+            self.target.seen.present(),
+            &self.seen.syncs.data.status.volumes,
+        );
+        self.out.status.target_was_running |=
+            target.is_some_and(|it| it.was_started() || it.other_writer(synced).is_some());
         if !self.out.status.target_was_running {
             return Ok(());
         }
@@ -196,6 +202,12 @@ impl<'a> Step<'a> {
         let cluster = self.source.cluster;
         if may_write(self.source.application()?) {
             return refuse(format!("The application still runs on cluster {cluster}."));
+        }
+        let synced = &self.seen.syncs.data.status.volumes;
+        if let Some(pod) = self.source.application()?.other_writer(synced) {
+            return refuse(format!(
+                "{pod} can still write to a PVC on cluster {cluster}."
+            ));
         }
         let contents = &self.source_contents()?.contents;
         if contents.claims.is_empty() && contents.workloads.is_empty() {

@@ -6,16 +6,18 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::object::{items, label};
+use farshore_common::object::{annotation, items, label, name, namespace};
 use farshore_common::projection::Pod;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
 use farshore_testudo_api::names;
+use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use farshore_testudo_api::velero::BackupSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
-use serde_json::json;
+use regex::Regex;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::app_restore::Plan;
+use crate::app_restore::{Plan, only_for, spare_from_hooks};
 use crate::kinds::POD;
 use crate::selectors::require;
 use crate::volumes::{LAST_SYNC_LABEL, LAST_SYNC_POD};
@@ -26,6 +28,12 @@ pub(crate) const IDLE: &str = "last-sync-idle-";
 pub(super) const IDLE_LIVE: &str = "sync-idle-";
 /// The same in a sync from snapshots.
 pub(super) const IDLE_CLONE: &str = "snapshot-idle-";
+
+/// Annotation of a source pod: the name of the pod that it replaces. Empty if it replaces none.
+pub(super) const REPLACES: &str = "testudo.softcdata.com/replaces";
+/// Label of a source pod whose original has a backup hook. What that has dumped is older than the volume, so no restore hook
+/// may load it.
+pub(crate) const HOOK_SKIPPED: &str = "testudo.softcdata.com/backup-hook-skipped";
 
 /// The label `trafficless-run` of an instance's source pods. It names no AppRestore, so a later restore into their
 /// namespace deletes any that are left.
@@ -93,7 +101,7 @@ pub(super) fn select_source_pods(backup: &mut BackupSpec, instance: &str) {
 }
 
 /// Makes a restore's modifier rules and hooks select each source pod as they would the pod that it replaces.
-/// Only label selectors are adapted, and not in a drill. A rule by name, `matches` or a wildcard resource misses these pods.
+/// Labels and names are adapted in rules for `pods`. A rule by `matches` or for a wildcard resource sees these pods as they are.
 pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
     let has_none = (plan.contents.of(POD).iter()).all(|pod| label(pod, LAST_SYNC_LABEL).is_empty());
     // Release 0.1.0 stored the adapted spec.
@@ -104,7 +112,8 @@ pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
         return;
     }
     let rules = std::mem::take(&mut restore.resource_modifier_rules);
-    for rule in rules {
+    let pods = plan.contents.of(POD);
+    for rule in rules.into_iter().flat_map(|it| by_original_names(it, pods)) {
         match &rule.conditions.label_selector {
             Some(selector) if rule.conditions.group_resource == "pods" => {
                 for selector in split(selector) {
@@ -131,6 +140,30 @@ pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
         }
     }
     hooks["resources"] = all.into();
+    let skipped = Vec::from_iter(
+        pods.iter()
+            .filter(|it| !label(*it, HOOK_SKIPPED).is_empty()),
+    );
+    if !skipped.is_empty() {
+        spare_from_hooks(restore, HOOK_SKIPPED, &skipped);
+    }
+}
+
+/// A rule that selects pods by name becomes one for each pod that has such a name, or replaces one that had.
+fn by_original_names(rule: ResourceModifierRule, pods: &[Value]) -> Vec<ResourceModifierRule> {
+    let only = &rule.conditions;
+    let pattern = only.resource_name_regex.as_deref().map(Regex::new);
+    let (Some(Ok(pattern)), "pods") = (pattern, only.group_resource.as_str()) else {
+        return vec![rule];
+    };
+    let is_meant = |pod: &&Value| {
+        let original = Some(annotation(*pod, REPLACES)).filter(|it| !it.is_empty());
+        pattern.is_match(original.unwrap_or(name(*pod)))
+            && (only.namespaces.is_empty()
+                || only.namespaces.iter().any(|it| it == namespace(*pod)))
+    };
+    let meant = pods.iter().filter(is_meant);
+    meant.map(|pod| only_for(pod, rule.clone())).collect()
 }
 
 /// One selector for source pods and one for all others. No pod matches both.

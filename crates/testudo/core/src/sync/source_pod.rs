@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::hub;
 use farshore_common::object::{
-    WithJson, find, is_deleted, is_owned_by, items, label, name, namespace, path, phase, text,
+    self, WithJson, find, is_deleted, is_owned_by, items, label, name, namespace, path, phase, text,
 };
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
@@ -91,6 +91,7 @@ pub(crate) fn manifest(
             "labels": labels_of(original, instance),
             "annotations": {
                 EXCLUDED_VOLUMES: excluded.join(","),
+                last::REPLACES: object::name(original),
                 "sidecar.istio.io/inject": "false",
                 "linkerd.io/inject": "disabled",
                 "openservicemesh.io/sidecar-injection": "disabled",

@@ -18,8 +18,9 @@ use farshore_testudo_api::{
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
     Observed, Plan, ROUTES, Record, Target, binder, binding, clones, controllers, has_errors,
-    has_warnings, is_active, is_overdue, placement, queue, recreate, wants_to_start,
+    has_warnings, is_active, is_overdue, placement, queue, recreate, vm_routes, wants_to_start,
 };
+use farshore_testudo_core::other_engines::vm_kind;
 use farshore_testudo_core::readiness::{Fault, unavailable};
 use farshore_testudo_core::sync::last;
 use farshore_testudo_core::{kinds, location};
@@ -147,7 +148,7 @@ async fn target(
                 cluster,
                 &plan.namespaces,
                 !plan.volumes.is_empty()
-                    || spec.standby == Some(Part::Data)
+                    || spec.standby.is_some()
                     || !recreate::objects(&status).is_empty(),
                 &mut target,
             )
@@ -162,6 +163,7 @@ async fn target(
             }
             if spec.standby == Some(Part::Resources) {
                 Box::pin(read_controllers(cx, cluster, spec, plan, &mut target)).await;
+                Box::pin(read_vm_routes(cluster, spec, plan, &mut target)).await?;
                 if let Some(sync) = restore.labels().get(labels::OWNER_NAME) {
                     let record = restored_objects::read_record(&cx.unwatched(), sync).await?;
                     target.linked = record.linked();
@@ -210,7 +212,7 @@ async fn target(
     read_namespaces(
         cluster,
         &status.target_namespaces,
-        !status.volumes.is_empty(),
+        !status.volumes.is_empty() || (spec.standby.is_some() && status.outcome.is_some()),
         &mut target,
     )
     .await?;
@@ -276,6 +278,35 @@ async fn read_controllers(
         }
     }
     target.served = Some(kinds);
+}
+
+/// Without these, a restore would overwrite what Site Recovery has on the target.
+async fn read_vm_routes(
+    cluster: &ClusterClient,
+    spec: &AppRestoreSpec,
+    plan: &Plan,
+    target: &mut Target,
+) -> Result<()> {
+    let kind = target.served.as_deref().and_then(vm_kind).cloned();
+    if let Some(kind) = kind {
+        for namespace in &plan.namespaces {
+            let vms = cluster.of_kind(&kind, namespace);
+            target.vms.extend(vms.list_if_served("").await?);
+        }
+    }
+    for (kind, namespace) in vm_routes::to_read(spec, &plan.contents, target) {
+        match cluster.of_kind(&kind, &namespace).look_if_served("").await {
+            Seen::Present(found) => target
+                .vm_routes
+                .entry(kind.name())
+                .or_default()
+                .extend(found),
+            Seen::Unknown(why) if why.kind != CauseKind::Forbidden => return Err(why.into()),
+            // An outdated role must not end the syncs.
+            Seen::Unknown(_) | Seen::Absent => {}
+        }
+    }
+    Ok(())
 }
 
 async fn read_record(cx: &Context, restore: &AppRestore, target: &mut Target) -> Result<()> {

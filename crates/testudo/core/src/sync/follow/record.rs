@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use farshore_common::external_dns::TARGET_GROUP_BINDINGS;
 use farshore_common::object::{controller, items, name, namespace, owners, text, uid};
 use farshore_common::text::shell;
 use farshore_testudo_api::app_restore::AppRestoreSpec;
@@ -232,8 +233,9 @@ impl Record {
             let path = format!("{}/{}", id.namespace, id.name);
             let kind = format!("{}/{}", text(&object["apiVersion"]), text(&object["kind"]));
             // The restore leaves these out unless they are held, which its template does not show.
-            let is_optional =
-                could_run_twice(&resource) || is_derived(&Table::default(), &resource);
+            let is_optional = could_run_twice(&resource)
+                || resource == TARGET_GROUP_BINDINGS
+                || is_derived(&Table::default(), &resource);
             if is_optional && !actions.contains_key(&(&*kind, &*path)) {
                 continue;
             }

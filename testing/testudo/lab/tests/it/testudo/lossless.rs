@@ -313,13 +313,14 @@ async fn source_pods_fit_where_the_application_did_and_take_neither_its_traffic_
         assert!(text(message).contains(warning), "{message}");
     }
     let sync = user.status("DataSync", "dr-ds-shop").await?;
+    // Without its backup hook, a restore hook would load an old dump.
     let hooks = |run: &Value| {
         ["backupHookStatus", "restoreHookStatus"]
             .map(|of| run[of]["hooksAttempted"].as_i64().unwrap_or(0))
     };
     assert_eq!(
         items(&sync["history"]).map(hooks).collect::<Vec<_>>(),
-        [[2, 1], [2, 1], [0, 1]]
+        [[2, 1], [2, 1], [0, 0]]
     );
     let db = user
         .objects("west", "StatefulSet", "shop")

@@ -242,3 +242,43 @@ async fn the_smallest_instance_syncs_from_snapshots_and_has_no_doubt() -> Result
     );
     nothing_is_left(&user, 2).await
 }
+
+#[tokio::test(start_paused = true)]
+async fn rules_and_hooks_select_a_clones_pod_as_the_pod_that_it_replaces() -> Result<()> {
+    let user = lab_with_snapshots().await?;
+    let rule = json!({
+        "mode": "veleroNative", "applyTo": ["dataSync"],
+        "conditions": {"groupResource": "pods", "resourceNameRegex": "^db-0$"},
+        "veleroRule": {"patches": [{"operation": "add", "path": "/spec/nodeSelector", "value": r#"{"disks": "fast"}"#}]},
+    });
+    let selector = json!({"matchLabels": {"statefulset.kubernetes.io/pod-name": "db-0"}});
+    let exec = json!([{"exec": {"container": "main", "command": ["true"]}}]);
+    let spec = json!({
+        "restorePolicy": {"useUnifiedDirectionResolver": true, "modifierRules": [rule]},
+        "veleroHooks": {"dataRestore": {"resources": [{"name": "check", "labelSelector": selector, "postHooks": exec}]}},
+    });
+    user.deploy("east", &App::shop()).await?;
+    user.create_instance("shop", spec).await?;
+    let pods = user.objects("west", "Pod", "shop");
+    let is_placed = |pod: &Value| {
+        name_of(pod).starts_with("snapshot-") && pod["spec"]["nodeSelector"]["disks"] == "fast"
+    };
+    until("the placed pod", async || {
+        Ok(pods.list("").await?.iter().any(is_placed))
+    })
+    .await?;
+    let mut placed = pods.list("").await?;
+    placed.retain(is_placed);
+    assert!(placed.iter().all(|it| name_of(it).ends_with("data-db-0")));
+
+    let fast = json!({"metadata": {"labels": {"disks": "fast"}}});
+    user.objects("west", "Node", "")
+        .patch("west-1", fast)
+        .await?;
+    let status = user.in_state("DataSync", SYNC, "Ready").await?;
+    assert_eq!(
+        status["lastSuccess"]["restoreHookStatus"]["hooksAttempted"], 1,
+        "{status}"
+    );
+    Ok(())
+}

@@ -147,6 +147,77 @@ async fn a_standby_that_was_seen_running_keeps_what_it_wrote() -> Result<()> {
     order_is_kept_and_saved(&user, "east").await
 }
 
+/// Starts and stops the application between two looks of the instance. It takes an order.
+async fn run_unseen(user: &User, cluster: &str) -> Result<()> {
+    let deployments = user.objects(cluster, "Deployment", "shop");
+    for replicas in [1, 0] {
+        let patch = json!({"spec": {"replicas": replicas}});
+        deployments.patch("web", patch).await?;
+    }
+    user.volume(cluster, "shop", "web")?
+        .write("order", "only copy", user.lab.clock.now());
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_a_stopped_site_wrote_unseen_survives_a_sync_a_restore_and_a_reprotect() -> Result<()>
+{
+    let user = lab().await?;
+    let spec = json!({"recoveryPoints": {"retention": "30d"}});
+    user.protect(&small_shop(), spec).await?;
+    let has_point = |it: &Value| it["recoveryPoints"][0].is_object();
+    let status = user.until("DisasterInstance", "shop", has_point).await?;
+    run_unseen(&user, "west").await?;
+    let point = json!({"point": status["recoveryPoints"][0]["name"]});
+    let refused = user
+        .ended(&user.begin("shop", "restore", point).await?)
+        .await?;
+    let message = text(&refused["message"]);
+    assert!(message.contains("farshore.io/overwrite="), "{refused}");
+    says(&user.sync("DataSync", DATA).await?, "TargetInUse", "web");
+    order_is_kept_and_saved(&user, "west").await?;
+
+    user.operate("shop", "failover", json!({})).await?;
+    run_unseen(&user, "east").await?;
+    let status = user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(status["undoPoint"]["copied"], json!(["shop/web"]));
+    // Neither the failover nor the reprotect counts as a start.
+    user.operate("shop", "synconce", json!({})).await?;
+    run_unseen(&user, "east").await?;
+    says(&user.sync("DataSync", DATA).await?, "TargetInUse", "web");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_another_application_writes_to_a_shared_claim_after_a_failover_is_saved() -> Result<()>
+{
+    let user = lab().await?;
+    let selector = json!({"labelSelector": {"matchLabels": {"app": "web"}}});
+    user.protect(&small_shop(), selector).await?;
+    user.operate("shop", "failover", json!({})).await?;
+    let pods = user.objects("east", "Pod", "shop");
+    pods.create(json!({
+        "metadata": {"name": "guest", "annotations": {"backup.velero.io/backup-volumes-excludes": "data"}},
+        "spec": {
+            "containers": [{"name": "main", "image": "idle", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}],
+            "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "web"}}],
+        },
+    }))
+    .await?;
+    let refused = user
+        .ended(&user.begin("shop", "reprotect", json!({})).await?)
+        .await?;
+    assert!(
+        text(&refused["message"]).contains("Pod shop/guest can still write"),
+        "{refused}"
+    );
+    pods.delete("guest").await?;
+    user.until_object(pods, "guest", &Value::is_null).await?;
+    let status = user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(status["undoPoint"]["copied"], json!(["shop/web"]));
+    Ok(())
+}
+
 #[tokio::test(start_paused = true)]
 async fn marks_that_are_refused_throughout_a_failover_follow_without_a_sync() -> Result<()> {
     let user = lab().await?;

@@ -17,7 +17,7 @@ async fn define(user: &User, api_version: &str, kind: &str) -> Result<()> {
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     let definition = json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-        "metadata": {"name": format!("{plural}.{group}")},
+        "metadata": {"name": format!("{plural}.{group}"), "annotations": {"api-approved.kubernetes.io": "unapproved"}},
         "spec": {
             "group": group, "scope": "Namespaced", "names": {"plural": plural, "kind": kind},
             "versions": [{"name": version, "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
@@ -132,6 +132,139 @@ async fn only_the_site_that_runs_the_application_publishes_its_host_names() -> R
     user.operate("shop", "failover", json!({"force": true}))
         .await?;
     is_published_on("east").await
+}
+
+/// A rule of the resource syncs from east to west, and back.
+fn per_site(resource: &str, path: &str, [east, west]: [&str; 2]) -> Value {
+    let rule = json!({
+        "mode": "reversible", "applyTo": ["resourceSync"], "conditions": {"groupResource": resource},
+        "pair": {"path": path, "sourceValue": east, "targetValue": west},
+    });
+    json!({"restorePolicy": {"useUnifiedDirectionResolver": true, "modifierRules": [rule]}})
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_has_no_dns_records_and_no_binding_to_productions_target_group() -> Result<()> {
+    const DNS: &str = "externaldns.k8s.io/v1alpha1";
+    const AWS: &str = "elbv2.k8s.aws/v1beta1";
+    let user = lab().await?;
+    define(&user, DNS, "DNSEndpoint").await?;
+    define(&user, AWS, "TargetGroupBinding").await?;
+    let records = |address: &str| json!([{"dnsName": "shop.example.com", "targets": [address]}]);
+    let (east, west) = ("192.0.2.1", "198.51.100.1");
+    let app = small_shop()
+        .with(object(
+            DNS,
+            "DNSEndpoint",
+            "web",
+            json!({"endpoints": records(east)}),
+        ))
+        .with(object(
+            AWS,
+            "TargetGroupBinding",
+            "web",
+            json!({"targetGroupARN": "east"}),
+        ));
+    let target = "/spec/endpoints/0/targets/0";
+    let spec = per_site("dnsendpoints.externaldns.k8s.io", target, [east, west]);
+    user.protect(&app, spec).await?;
+    let published = async || -> Result<Vec<Value>> {
+        let mut all = Vec::new();
+        for site in ["east", "west"] {
+            let mut found = custom(&user, site, DNS, "shop/dnsendpoints/web").await?;
+            all.push(found["spec"]["endpoints"].take());
+        }
+        Ok(all)
+    };
+    assert_eq!(published().await?, [records(east), json!([])]);
+    let bindings = custom(&user, "west", AWS, "shop/targetgroupbindings").await?;
+    assert_eq!(bindings["items"], json!([]));
+    let is_named = |it: &Value| {
+        let verdict = condition(it, "Recoverable");
+        verdict["status"] == "False" && text(&verdict["message"]).contains("No TargetGroupBinding")
+    };
+    user.until_object(user.hub("DisasterInstance"), "shop", &is_named)
+        .await?;
+
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(published().await?, [json!([]), records(west)]);
+    user.operate("shop", "reprotect", json!({})).await?;
+    assert_eq!(published().await?, [json!([]), records(west)]);
+    user.operate("shop", "failover", json!({})).await?;
+    assert_eq!(published().await?, [records(east), json!([])]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drill_restores_no_route_that_keeps_productions_host_name() -> Result<()> {
+    const API: &str = "gateway.networking.k8s.io/v1";
+    let user = lab().await?;
+    define(&user, API, "HTTPRoute").await?;
+    let route = |name: &str| object(API, "HTTPRoute", name, json!({"hostnames": [name]}));
+    let rule = json!({
+        "mode": "veleroNative", "applyTo": ["drill"],
+        "conditions": {"groupResource": "httproutes.gateway.networking.k8s.io", "resourceNameRegex": "^web$"},
+        "veleroRule": {"patches": [{"operation": "add", "path": "/spec/hostnames", "value": r#"["copy"]"#}]},
+    });
+    let spec =
+        json!({"restorePolicy": {"useUnifiedDirectionResolver": true, "modifierRules": [rule]}});
+    user.protect(&small_shop().with(route("web")).with(route("api")), spec)
+        .await?;
+    let drill =
+        json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}, "confirmed": true});
+    user.create("DisasterDrill", "friday", drill).await?;
+    let status = user.in_state("DisasterDrill", "friday", "Failed").await?;
+    assert!(
+        text(&status["message"]).contains("the copy of HTTPRoute shop/api would"),
+        "{status}"
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_leads_to_a_vm_of_site_recovery_is_neither_held_nor_released_nor_overwritten()
+-> Result<()> {
+    const CONTROLLER: &str = "external-dns.alpha.kubernetes.io/controller";
+    let user = lab().await?;
+    define(&user, "kubevirt.io/v1", "VirtualMachine").await?;
+    let template = json!({"template": {"metadata": {"labels": {"app": "ledger"}}}});
+    let mut vm = object("kubevirt.io/v1", "VirtualMachine", "ledger", template);
+    vm["metadata"]["labels"] = json!({"siterecovery.trilio.io/protection-request": "ledger"});
+    let balancer =
+        json!({"type": "LoadBalancer", "selector": {"app": "ledger"}, "ports": [{"port": 80}]});
+    let service = object("v1", "Service", "ledger", balancer);
+    let backend =
+        json!({"defaultBackend": {"service": {"name": "ledger", "port": {"number": 80}}}});
+    let ingress = object("networking.k8s.io/v1", "Ingress", "ledger", backend);
+    let mut copy = service.clone();
+    copy["metadata"]["labels"] = json!({"siterecovery.trilio.io/zone": "metro"});
+    copy["metadata"]["annotations"] = json!({CONTROLLER: "site-recovery-standby"});
+    user.install("west", &App::new("shop").with(vm.clone()).with(copy))
+        .await?;
+    user.protect(
+        &small_shop().with(vm).with(service).with(ingress),
+        json!({}),
+    )
+    .await?;
+
+    for operation in ["synconce", "failover", "reprotect"] {
+        user.operate("shop", operation, json!({})).await?;
+        for kind in ["Service", "Ingress"] {
+            for (site, hold) in [
+                ("east", Value::Null),
+                ("west", json!("site-recovery-standby")),
+            ] {
+                let found = user.objects(site, kind, "shop").get("ledger").await?;
+                assert_eq!(
+                    found["metadata"]["annotations"][CONTROLLER], hold,
+                    "{operation}, {site}: {found}"
+                );
+                let is_copy = found["metadata"]["labels"]["siterecovery.trilio.io/zone"] == "metro";
+                assert_eq!(is_copy, (site, kind) == ("west", "Service"), "{found}");
+            }
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]
