@@ -25,5 +25,6 @@ mod testudo_defaults;
 mod tools;
 mod upgrade;
 mod verdicts;
+mod vm_defaults;
 mod whatif;
 mod witness;
