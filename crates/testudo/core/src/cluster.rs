@@ -21,7 +21,7 @@ const KNOWN: std::ops::Range<[u32; 3]> = [1, 14, 0]..[1, 19, 0];
 /// What Velero lacks before a release, the worst first.
 const LIMITS: [([u32; 3], &str); 5] = [
     (
-        [1, 15, 1],
+        location::HOOKS_WAIT_SINCE,
         "Before 1.15.1, post hooks run before the volumes are copied, so hooks cannot make a backup consistent.",
     ),
     (

@@ -12,6 +12,9 @@ use crate::kinds;
 /// The first Velero that restores files through a read-only location on a cluster that has never seen the repository.
 pub(crate) const READ_ONLY_SINCE: [u32; 3] = [1, 18, 1];
 
+/// The first Velero that runs a post hook only when the pod's volumes are copied.
+pub(crate) const HOOKS_WAIT_SINCE: [u32; 3] = [1, 15, 1];
+
 /// Major, minor and patch of a version such as `v1.18.2-rc.1`.
 pub fn version(text: &str) -> Option<[u32; 3]> {
     let mut parts = text.trim_start_matches('v').split(['.', '-', '+', '_']);

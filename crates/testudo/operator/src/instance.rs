@@ -14,7 +14,7 @@ use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::DataSync;
-use farshore_testudo_api::{DisasterDrill, DisasterPolicy};
+use farshore_testudo_api::{Cluster, DisasterDrill, DisasterPolicy};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{discarded, with_points};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
@@ -193,6 +193,17 @@ async fn observe(
             urgent = Box::pin(until_urgent(cx, &instance)) => urgent.map(|()| None)?,
         };
     }
+    let (data, mut velero_version) = (&syncs.data.status, None);
+    if let Some(run) = &data.last_success
+        && data.volumes.iter().any(|it| it.backup_hook)
+    {
+        let source = cx
+            .unwatched()
+            .hub::<Cluster>()
+            .get(&run.source_cluster)
+            .await?;
+        velero_version = source.and_then(|it| it.status?.velero_version);
+    }
     Ok(Observed {
         contention: contention(cx, &instance).await?,
         settings: cx.settings(),
@@ -206,6 +217,7 @@ async fn observe(
         standby,
         restoring_point,
         former_roles: None,
+        velero_version,
     })
 }
 

@@ -8,6 +8,7 @@ use farshore_testudo_api::sync::SyncStatus;
 use jiff::Timestamp;
 
 use super::{Observed, SyncView};
+use crate::location::{HOOKS_WAIT_SINCE, version};
 use crate::schedule::Schedule;
 use crate::sync::last::{was_cloned_in_use, was_live};
 use crate::volumes::{claim_name, claim_path, have_run};
@@ -19,24 +20,32 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> Vec<Doubt> {
     let missed = |sync: &SyncView| missed_syncs(sync, seen.policy(sync.part).ok()?, now);
     // One consent covers both syncs, and the data matters more.
     let missed = missed(&seen.syncs.data).or_else(|| missed(&seen.syncs.resources));
-    let mut doubts = live_copies(&seen.syncs.data.status);
+    let mut doubts = live_copies(&seen.syncs.data.status, seen.velero_version.as_deref());
     doubts.extend(separate_snapshots(&seen.syncs.data.status));
     doubts.extend(missed);
     doubts
 }
 
 /// The PVCs that were read while their pod ran. A hook speaks only for the volumes of its own pod.
-fn live_copies(data: &SyncStatus) -> Vec<Doubt> {
+fn live_copies(data: &SyncStatus, velero: Option<&str>) -> Vec<Doubt> {
+    let ends_early = velero
+        .and_then(version)
+        .is_some_and(|it| it < HOOKS_WAIT_SINCE);
     let hooks = (data.last_success.as_ref()).and_then(|run| run.backup_hook_status.as_ref());
     let live = data.volumes.iter().filter(|it| was_live(it));
-    live.filter(|it| !(it.backup_hook && have_run(hooks)))
+    live.filter(|it| ends_early || !(it.backup_hook && have_run(hooks)))
         .map(|volume| {
             let fact = format!(
                 "A database in {} can be corrupt on the standby",
                 claim_name(volume)
             );
-            let problem = Problem::new(fact, "its files are copied while its pod runs")
-                .advise("Use storage with snapshots, or give that pod a backup hook");
+            let advice = if ends_early && volume.backup_hook {
+                "Upgrade Velero: before 1.15.1, it runs post hooks before the copy"
+            } else {
+                "Use storage with snapshots, or give that pod a backup hook"
+            };
+            let problem =
+                Problem::new(fact, "its files are copied while its pod runs").advise(advice);
             Doubt::new(Kind::LiveCopy, claim_path(volume), problem)
         })
         .collect()
@@ -144,12 +153,18 @@ mod tests {
             volume("cloned", "snapshot-1-cloned", false),
             volume("idle", "sync-idle-1-idle", false),
         ]);
-        let doubted =
-            |data: &SyncStatus| Vec::from_iter(live_copies(data).into_iter().map(|it| it.subject));
+        let doubted = |data: &SyncStatus| {
+            Vec::from_iter(
+                live_copies(data, Some("v1.15.1"))
+                    .into_iter()
+                    .map(|it| it.subject),
+            )
+        };
         assert_eq!(doubted(&data), ["shop/uploads", "shop/tables"]);
         data.last_success.as_mut().unwrap().backup_hook_status =
             typed(json!({"hooksAttempted": 1}));
         assert_eq!(doubted(&data), ["shop/tables"]);
+        assert_eq!(live_copies(&data, Some("v1.15.0")).len(), 2);
     }
 
     #[test]
@@ -171,7 +186,7 @@ mod tests {
             subjects(separate_snapshots(&data)),
             ["shop/data", "shop/log"]
         );
-        assert_eq!(subjects(live_copies(&data)), ["shop/own"]);
+        assert_eq!(subjects(live_copies(&data, None)), ["shop/own"]);
     }
 
     #[test]

@@ -72,6 +72,8 @@ pub struct Observed {
     pub restoring_point: Option<String>,
     /// The roles of a deleted instance whose points it takes over. Read only until it has its own.
     pub former_roles: Option<RoleStatus>,
+    /// The version of the Velero that took the last backup of its data. Read only if a volume has a hook.
+    pub velero_version: Option<String>,
 }
 
 /// A change to one of the instance's syncs or clusters.

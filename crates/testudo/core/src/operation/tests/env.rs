@@ -289,6 +289,7 @@ impl OperationEnv {
             rivals: None,
             restoring_point: None,
             former_roles: None,
+            velero_version: None,
             standby: None,
         };
         let decision = instance::decide(&seen, self.now);
