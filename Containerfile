@@ -4,7 +4,7 @@
 #
 # The builder's C library must not be newer than that of the base.
 ARG BUILDER=docker.io/library/rust:1.95-bookworm
-ARG BASE=docker.io/library/debian:bookworm-slim
+ARG BASE=docker.io/library/debian:trixie-slim
 ARG NODE=docker.io/library/node:22-bookworm-slim
 
 FROM --platform=$BUILDPLATFORM ${NODE} AS pages
@@ -79,9 +79,26 @@ FROM operator AS console
 USER 65532:65532
 ENTRYPOINT ["/site-recovery-backend"]
 
-# The tools only: the kernel module is the node's.
+# The tools only: the kernel module is the node's. TLS needs a newer drbd-utils than any Debian has, so it and tlshd come from
+# LINBIT. With an empty DRBD_REPOSITORY they come from the base's own sources.
 FROM operator AS drbd-node-agent
-RUN apt-get update && apt-get install -y --no-install-recommends drbd-utils e2fsprogs kmod mount nftables util-linux && rm -rf /var/lib/apt/lists/*
+ARG DRBD_REPOSITORY=https://packages.linbit.com/public
+ARG OLDEST_DRBD_UTILS=9.28
+RUN set -e; \
+    if [ -n "$DRBD_REPOSITORY" ]; then \
+        /usr/lib/apt/apt-helper download-file "$DRBD_REPOSITORY/linbit-keyring.deb" /tmp/keyring.deb; \
+        dpkg -i /tmp/keyring.deb; rm /tmp/keyring.deb; \
+        . /etc/os-release; echo "deb $DRBD_REPOSITORY $VERSION_CODENAME misc" >/etc/apt/sources.list.d/linbit.list; \
+    fi; \
+    apt-get update; apt-get install -y --no-install-recommends drbd-utils e2fsprogs kmod ktls-utils mount nftables util-linux; \
+    rm -rf /var/lib/apt/lists/*; \
+    found=$(drbdadm --version | sed -n 's/^DRBDADM_VERSION=//p'); \
+    dpkg --compare-versions "${found:-0}" ge "$OLDEST_DRBD_UTILS" || { \
+        echo "The sources have drbd-utils $found, and TLS needs $OLDEST_DRBD_UTILS or later. Check DRBD_REPOSITORY." >&2; exit 1; }
+# tlshd reads these files at each handshake, so a renewed certificate needs no restart.
+RUN folder=/etc/replication-tls; for side in client server; do printf '%s\n' "[authenticate.$side]" \
+        "x509.truststore=$folder/ca.crt" "x509.certificate=$folder/tls.crt" "x509.private_key=$folder/tls.key"; \
+    done >/etc/tlshd.conf
 USER 0:0
 ENTRYPOINT ["/drbd-node-agent"]
 

@@ -17,7 +17,6 @@ pub const REGISTRY: &str = "registry.example:5000/dr";
 pub const LAUNCHER: &str = "localhost/launcher:latest";
 /// Not `latest`, which a kubelet would try to pull.
 pub const LOADER: &str = "localhost/loader:1";
-pub const TLS_AGENT: &str = "registry.example:5000/dr/drbd-node-agent-tls";
 const PRODUCT: &str =
     "protectionzone tsr-manager workload-manager drbd-node-agent anchor plan-operator";
 
@@ -67,7 +66,7 @@ pub fn link_programs(programs: &Path, packages: &Packages, peers: &Peers) -> any
 async fn site_recovery_images() -> anyhow::Result<String> {
     let repository = quote(layout::repository());
     let busybox = busybox_image(REGISTRY).await?;
-    let (previous, tls) = (previous::images(), tls_image().await?);
+    let previous = previous::images();
     let launcher = if layout::STORAGE.is_set() {
         let qemu = quote(&packages::qemu().await?);
         format!(
@@ -90,26 +89,30 @@ async fn site_recovery_images() -> anyhow::Result<String> {
         {launcher}
         own Containerfile loader {LOADER}
         {busybox}
-        {previous}
-        {tls}"#
+        {previous}"#
     ))
 }
 
-/// The lines of the image script that build `Containerfile.tls`, for the story of an upgrade. The peers' drbd-utils become the
-/// package that it asks for.
-async fn tls_image() -> anyhow::Result<String> {
-    let Some(utils) = previous::Release::current().and(peers::drbd_utils()) else {
-        return Ok(String::new());
+/// The lines of the image script that build `localhost/trixie`, the base of the product's images, and set `$oldest_utils`.
+/// LINBIT's repository is out of reach, so the peers' drbd-utils are installed as its package. Without them, Debian's are used.
+async fn product_base() -> anyhow::Result<String> {
+    let trixie = quote(&packages::trixie().await?);
+    let (target, utils) = match peers::drbd_utils() {
+        None => ("trixie", "oldest_utils=9.22".into()),
+        Some(utils) => (
+            "trixie-with-drbd-utils",
+            format!(
+                r"mkdir -p deb/{{DEBIAN,usr/sbin,var/lib/drbd}} && cp {}/* deb/usr/sbin
+                printf '%s\n' 'Package: drbd-utils' 'Version: 99' 'Architecture: amd64' 'Maintainer: none' 'Description: DRBD' >deb/DEBIAN/control
+                dpkg-deb --build deb own/drbd-utils.deb >/dev/null
+                oldest_utils=9.28",
+                quote(&utils)
+            ),
+        ),
     };
-    let [utils, trixie] = [utils, packages::trixie().await?].map(|path| quote(&path));
-    let repository = quote(layout::repository());
     Ok(format!(
-        r"mkdir -p deb/{{DEBIAN,usr/sbin,var/lib/drbd}} tls && cp {utils}/* deb/usr/sbin
-        printf '%s\n' 'Package: drbd-utils' 'Version: 9' 'Architecture: amd64' 'Maintainer: none' 'Description: DRBD' >deb/DEBIAN/control
-        dpkg-deb --build deb tls/drbd-utils.deb >/dev/null
-        cp {trixie} own && build --target trixie --tag localhost/trixie own
-        build --file {repository}/Containerfile.tls --tag agent-tls --build-arg AGENT=localhost/drbd-node-agent --build-arg BASE=localhost/trixie tls
-        buildah push --quiet agent-tls docker-archive:archives/agent-tls:{TLS_AGENT}:$version"
+        "{utils}
+        cp {trixie} own && build --target {target} --tag localhost/trixie own"
     ))
 }
 
@@ -198,9 +201,11 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         progress("Building the images from the Containerfile");
         format!(
             "version={version}
-            build --target $image --tag $image --build-arg BASE=localhost/base --build-context programs=programs {repository}"
+            build --target $image --tag $image --build-arg BASE=localhost/trixie --build-arg DRBD_REPOSITORY= \
+                --build-arg OLDEST_DRBD_UTILS=$oldest_utils --build-context programs=programs {repository}"
         )
     };
+    let product_base = product_base().await?;
     let images = format!(
         r#"export TMPDIR=$PWD/tmp BUILDAH_ISOLATION=chroot
         buildah() {{ command buildah --root "$PWD/storage" --runroot "$PWD/run" --storage-driver overlay "$@"; }}
@@ -212,6 +217,7 @@ pub async fn build_node_disk(packages: &Packages, peers: &Peers) -> anyhow::Resu
         cp -r {repository}/testing/bed/files own && cp {base} own/base.tar
         mkdir -p programs archives node/usr/bin && cp ../bin/{{farshore-operator,gather}} programs
         build --target base --tag localhost/base own
+        {product_base}
         for image in {product}; do
             {product_image}
             buildah push --quiet $image docker-archive:archives/$image:{REGISTRY}/$image:$version

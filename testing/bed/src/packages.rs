@@ -87,7 +87,7 @@ pub struct Packages {
     pub control_plane: PathBuf,
     /// The folder with kube-scheduler, kubelet, kube-proxy and kubectl.
     pub kubernetes: PathBuf,
-    /// An archive of a minimal Debian, which stands for `debian:bookworm-slim`.
+    /// An archive of a minimal Debian 12: the base of the bed's own images, and of earlier releases'.
     pub base: PathBuf,
     /// A node's root file system, with the kernel.
     pub node: PathBuf,

@@ -65,6 +65,7 @@ pub fn targets(containerfile: &str) -> Vec<&str> {
 pub fn write(
     release: &Release,
     base: Option<Base>,
+    arguments: &[String],
     tree: &Path,
     work: &Path,
     files: &Path,
@@ -85,7 +86,7 @@ pub fn write(
     let mut images = Vec::new();
     for name in targets(&containerfile) {
         println!("Building the image {name}");
-        images.push(buildah.build(release, name)?);
+        images.push(buildah.build(release, name, arguments)?);
     }
     let list = images.iter().map(|one| format!("{}:{VERSION}\n", one.name));
     fs::write(files.join("images.txt"), String::from_iter(list))?;
@@ -133,7 +134,7 @@ impl Buildah<'_> {
         output(self.command("commit --quiet --rm base").arg(BASE)).map(drop)
     }
 
-    fn build(&self, release: &Release, name: &str) -> Result<Image> {
+    fn build(&self, release: &Release, name: &str, arguments: &[String]) -> Result<Image> {
         let tag = format!("localhost/{name}");
         let mut build = self.command("build --quiet --layers --build-context programs=programs");
         build.args(["--target", name, "--tag", &tag]);
@@ -141,6 +142,7 @@ impl Buildah<'_> {
             "--platform=linux/{}",
             release.platform.architecture
         ));
+        build.args(arguments.iter().map(|it| format!("--build-arg={it}")));
         build.arg(format!("--build-arg=BASE={BASE}"));
         for (key, value) in [
             ("version", VERSION),

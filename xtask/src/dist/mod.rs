@@ -41,6 +41,9 @@ pub struct Options {
     /// The images' base, a Debian: an image's name, or a tar file of a root file system [default: the Containerfile's]
     #[arg(long, value_name = "IMAGE|FILE")]
     base: Option<String>,
+    /// Set another argument of the Containerfile, such as DRBD_REPOSITORY; can be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
+    build_arg: Vec<String>,
     /// Also pack the CLIs of other platforms, from this folder's subfolders, such as darwin-arm64
     #[arg(long, value_name = "FOLDER")]
     clis: Option<PathBuf>,
@@ -105,7 +108,15 @@ pub fn run(options: Options) -> Result<()> {
     let work = tempfile::tempdir_in(parent)?;
     let files = work.path().join(format!("farshore-{VERSION}"));
     fs::create_dir(&files)?;
-    assemble(&release, &built, clis, base, work.path(), &files)?;
+    assemble(
+        &release,
+        &built,
+        clis,
+        base,
+        &options.build_arg,
+        work.path(),
+        &files,
+    )?;
     fs::rename(&files, &out).with_context(|| format!("creating {}", out.display()))?;
     println!("The release of {} is in {}:", release.commit, out.display());
     for name in names(&out)? {
@@ -119,6 +130,7 @@ fn assemble(
     built: &Path,
     mut clis: Vec<(Platform, PathBuf)>,
     base: Option<images::Base>,
+    build_arguments: &[String],
     work: &Path,
     files: &Path,
 ) -> Result<()> {
@@ -137,7 +149,14 @@ fn assemble(
     krew::write(&release.url, &clis, &work.join("krew"), files)?;
     olm::write(&tree, work, files)?;
 
-    let images = images::write(release, base, &tree, &work.join("images"), files)?;
+    let images = images::write(
+        release,
+        base,
+        build_arguments,
+        &tree,
+        &work.join("images"),
+        files,
+    )?;
     let lock = fs::read_to_string(root().join("ui/package-lock.json"))?;
     let sbom = sbom::document(release, &crates, &serde_json::from_str(&lock)?, &images);
     fs::write(

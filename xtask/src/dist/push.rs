@@ -30,8 +30,8 @@ pub struct Options {
     /// Take farshore-operator and gather from this folder in place of compiling them. They must be for the nodes
     #[arg(long, value_name = "FOLDER")]
     programs: Option<PathBuf>,
-    /// Replace an image that the Containerfile starts from: BASE, BUILDER or NODE; can be repeated
-    #[arg(long, value_name = "NAME=IMAGE")]
+    /// Replace a source of the Containerfile: the image BASE, BUILDER or NODE, or the URL DRBD_REPOSITORY; can be repeated
+    #[arg(long, value_name = "NAME=VALUE")]
     build_arg: Vec<String>,
 }
 

@@ -256,9 +256,14 @@ fn dist(shell: &mut Shell) -> Result<()> {
     // A base that needs no registry.
     let mut mmdebstrap = shell.command("mmdebstrap");
     run(mmdebstrap
-        .args(["--quiet", "--variant=apt", "bookworm"])
+        .args(["--quiet", "--variant=apt", "trixie"])
         .arg(&base))?;
     let mut dist = shell.cargo("xtask dist --url https://git.example/farshore");
+    // Only Debian's archive must be reachable. These images are thrown away, so its drbd-utils will do.
+    dist.args([
+        "--build-arg=DRBD_REPOSITORY=",
+        "--build-arg=OLDEST_DRBD_UTILS=9.22",
+    ]);
     run(dist.arg("--base").arg(base).arg("--out").arg(&out))?;
     let mut check = shell.command("sha256sum");
     run(check.args(["--check", "SHA256SUMS"]).current_dir(out))

@@ -100,6 +100,12 @@ const TURNED_ON: &[Rule] = &[
     Rule {
         component: SiteRecovery,
         resource: "drbdreplicationpolicies",
+        applies: |it| it["spec"]["tls"].is_null(),
+        text: "replication is encrypted, unless tls is false. Four VMs at a time reconnect, and have one copy for some seconds",
+    },
+    Rule {
+        component: SiteRecovery,
+        resource: "drbdreplicationpolicies",
         applies: |it| it["spec"]["verifySchedule"].is_null(),
         text: "each VM is verified every 30 days",
     },

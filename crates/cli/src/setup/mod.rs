@@ -270,6 +270,7 @@ impl Args {
         };
         let wanted = Wanted {
             spec,
+            clear_text: self.zone_flags.clear_text,
             points: self.grants_points(),
             monitoring,
             command: format!("install site-recovery --zone {name}{}", self.site_flags()),
@@ -324,6 +325,7 @@ impl Args {
             self.print(&zone.outcome())?;
             self.print(&zone.details("applied").join("\n"))?;
             zone.await_ready(self.timeout).await?;
+            zone.store_policy().await?;
         }
         for step in changes.iter().filter_map(|change| self.next_step(change)) {
             output::note(&step);

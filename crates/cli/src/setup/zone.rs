@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_api::conditions::zone::{MODULE_MISSING, READY};
 use farshore_api::meta::KUBECONFIG_KEY;
-use farshore_api::{ProtectionZone, names};
+use farshore_api::{DRBDReplicationPolicy, ProtectionZone, names};
 use farshore_chart::{ZONE_POINTS_ACCESS, merged};
 use farshore_common::object::{items, text};
 use farshore_common::problem::split_command;
@@ -34,6 +34,8 @@ const POINTS_BINDING: &str =
 pub struct Wanted {
     /// Fields of its spec.
     pub spec: Value,
+    /// Set `spec.tls: false` in its policy.
+    pub clear_text: bool,
     /// Permit recovery points, also if the zone exists.
     pub points: bool,
     /// Whether the sites' chart has monitoring objects. None: where the Prometheus Operator's CRDs exist.
@@ -176,6 +178,12 @@ impl<'a> Zone<'a> {
                 lines.push(format!("  set spec.{field}: {value}"));
             }
         }
+        if self.wanted.clear_text {
+            lines.push(format!(
+                "  set spec.tls: false in policy {}: anyone on the link can read the disks",
+                names::default_policy(self.name)
+            ));
+        }
         lines
     }
 
@@ -229,6 +237,18 @@ impl<'a> Zone<'a> {
             rest::create_manifest(&hub.client, &self.object).await?;
         } else if let Some(edit) = self.edit() {
             rest::patch(&hub.client, &rest::path_of(&self.object), &edit).await?;
+        }
+        Ok(())
+    }
+
+    /// Comes last, because the zone controller creates the policy.
+    pub async fn store_policy(&self) -> anyhow::Result<()> {
+        if self.wanted.clear_text {
+            let home = names::zone_namespace(self.name);
+            let path =
+                rest::path::<DRBDReplicationPolicy>(&home, &names::default_policy(self.name));
+            let patch = json!({ "spec": { "tls": false } });
+            rest::patch(&self.hub.cluster.client, &path, &patch).await?;
         }
         Ok(())
     }
@@ -317,6 +337,7 @@ mod tests {
     fn an_upgrade_alone_permits_no_recovery_points() {
         let wanted = |points, monitoring| Wanted {
             spec: json!({}),
+            clear_text: false,
             points,
             monitoring,
             command: String::new(),

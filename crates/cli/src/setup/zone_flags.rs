@@ -1,4 +1,4 @@
-//! The flags that set fields of the zone.
+//! The flags that set fields of the zone and of its policy.
 
 use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_common::object::items;
@@ -21,6 +21,9 @@ pub struct ZoneFlags {
     /// Let one of the zone's sites be the hub, with the feature gate HubOnSite
     #[arg(long, requires = "zone")]
     hub_on_site: bool,
+    /// Replicate without TLS, so that anyone on the link can read the disks. Sets `spec.tls: false` in the zone's policy
+    #[arg(long, requires = "zone")]
+    pub clear_text: bool,
 }
 
 impl ZoneFlags {

@@ -33,7 +33,7 @@ fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
     maintain_the_replicas(&terminal);
     change_the_vm(&terminal);
 
-    // TLS restarts the agents, and one that starts ignores an earlier request.
+    // Turning TLS off restarts the agents, and one that starts ignores an earlier request.
     for site in ["east", "west"] {
         terminal.does(&format!(
             "kubectl --context {site} -n trilio-site-recovery-system rollout status daemonset --timeout=3m"
@@ -144,6 +144,7 @@ fn change_the_vm(terminal: &Terminal) {
 
     pages.follow(r#""strict":true"#, &[]);
     pages.follow("allow-single-site", &[]);
-    pages.follow(r#""tls":true"#, &[]);
+    pages.follow("condition=Encrypted", &[]);
+    pages.follow(r#""tls":false"#, &[]);
     pages.finish();
 }

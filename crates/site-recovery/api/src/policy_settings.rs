@@ -65,8 +65,8 @@ pub struct PolicyAdditionsSpec {
     /// has the same name on both clusters, and test VMs are not attached to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub network_mappings: Vec<NetworkMapping>,
-    /// Encrypts replication with TLS. A change disconnects each VM's replicas for some seconds. Only `false` turns it off:
-    /// without the field, new VMs are not encrypted, and encrypted ones stay so. Needs DRBD 9 and an agent image with TLS.
+    /// Whether replication is encrypted with TLS, as it is by default. With `false`, anyone on the link can read the disks.
+    /// Nodes with DRBD 8.4 need that. A change disconnects each VM's replicas for some seconds, four VMs at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<bool>,
 }

@@ -71,9 +71,10 @@ pub fn advance(
 }
 
 impl Zones {
-    /// A VM keeps TLS after its policy has dropped it, until its switch can begin.
+    /// A new zone has no policy yet. A VM keeps TLS after its policy has turned it off, until its switch can begin.
     pub(crate) async fn uses_tls(&self, observed: &Observed) -> Result<bool> {
-        if observed.policies.values().any(|spec| spec["tls"] == true) {
+        let policies = &observed.policies;
+        if policies.is_empty() || policies.values().any(|spec| spec["tls"] != false) {
             return Ok(true);
         }
         if !replication_tls::was_used(&observed.zone) {

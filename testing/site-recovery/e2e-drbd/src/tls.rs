@@ -106,7 +106,7 @@ async fn start_tlshd(site: &Site<'_>) -> Result<()> {
     site.run(&tlshd_command()).await.map(drop)
 }
 
-/// Starts `tlshd` with the configuration of `Containerfile.tls`.
+/// Starts `tlshd` with the configuration of the agent's image.
 pub fn tlshd_command() -> String {
     let files = format!(
         r"x509.truststore=/{CERTIFICATE_FOLDER}/ca.crt\nx509.certificate=/{CERTIFICATE_FOLDER}/tls.crt\nx509.private_key=/{CERTIFICATE_FOLDER}/tls.key"

@@ -48,12 +48,13 @@ fn decide(clusters: &[Observed], components: &[Component], zone: &Value) -> Repo
         });
         if n > 0 && components.contains(&Component::SiteRecovery) {
             checks.extend(vm_nodes::of_site(place, facts, &clusters[1..]));
-            if specs
+            let has_loader = specs
                 .iter()
-                .all(|it| it["moduleLoader"][&place.name]["enabled"] != true)
-            {
+                .any(|it| it["moduleLoader"][&place.name]["enabled"] == true);
+            if !has_loader {
                 checks.extend(vm_nodes::module(place, facts));
             }
+            checks.extend(vm_nodes::tls(place, facts, has_loader));
         }
     }
     let has = |component| components.contains(&component);
@@ -385,10 +386,26 @@ mod tests {
                 ("west", "lvms"),
                 ("west", "multipath"),
                 ("west", "lvm-filter"),
-                ("west", "machine-types")
+                ("west", "machine-types"),
+                ("west", "tls")
             ]
         );
         assert_eq!((report.exit(), report.failing_warnings()), (None, 0));
+    }
+
+    #[test]
+    fn a_module_without_tls_is_named_with_the_setting_for_clear_text() {
+        let fix = |version: &str| {
+            let mut clusters = ["hub", "east"].map(fit);
+            let report = json!({"module": "V9", "moduleVersion": version}).to_string();
+            let annotation = farshore_api::meta::annotations::NODE_REPORT;
+            let lease = json!({"metadata": {"annotations": {annotation: report}}});
+            clusters[1].facts.as_mut().unwrap().agent_leases = Seen::Present(vec![lease]);
+            let checks = decide(&clusters, &[Component::SiteRecovery], &Value::Null).checks;
+            checks.into_iter().find(|it| it.check == "tls")?.fix
+        };
+        assert!(fix("9.3.2").unwrap().contains("spec.tls: false"));
+        assert_eq!(fix("9.3.4"), None);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use farshore_common::object::{name, text};
 use farshore_common::words;
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
+use farshore_site_recovery_core::drbd::tls::Obstacle;
 use farshore_site_recovery_core::zone::lvms;
 use serde_json::Value;
 
@@ -39,6 +40,8 @@ const SCANNING_SYSTEMS: [&str; 7] = [
 ];
 /// Parts of the `osImage` of systems whose kernel comes without DRBD.
 const WITHOUT_DRBD: [&str; 4] = ["Red Hat", "CentOS", "Rocky", "AlmaLinux"];
+/// Parts of the `osImage` of systems whose kernel comes with DRBD 8.4.
+const WITH_OLD_DRBD: [&str; 2] = ["Debian", "Ubuntu"];
 
 /// Has no finding for what is in order.
 pub fn of_site(place: &Place, facts: &Facts, sites: &[Observed]) -> Vec<Finding> {
@@ -57,8 +60,7 @@ pub fn of_site(place: &Place, facts: &Facts, sites: &[Observed]) -> Vec<Finding>
 
 /// For a site without the module loader. Only node agents see the module; until they run, the nodes' system is a hint.
 pub fn module(place: &Place, facts: &Facts) -> Option<Finding> {
-    let report = |lease: &Value| NodeReport::of(&serde_json::from_value(lease.clone()).ok()?);
-    let reports = Vec::from_iter(all(&facts.agent_leases).iter().filter_map(report));
+    let reports = node_reports(facts);
     let fact = match reports.iter().filter(|it| it.module.is_none()).count() {
         0 if reports.is_empty() => format!(
             "{} comes without the DRBD module",
@@ -72,6 +74,28 @@ pub fn module(place: &Place, facts: &Facts) -> Option<Finding> {
     };
     let fix = "Install DRBD 9 on the nodes, or add --module-loader to `kubectl dr install`: docs/install/drbd-module.md";
     Some(place.check("drbd-module").warning(fact, fix).into_advice())
+}
+
+/// Whether the nodes' DRBD can encrypt. The loader replaces no module that is loaded, so the agents' reports count despite it.
+pub fn tls(place: &Place, facts: &Facts, has_loader: bool) -> Option<Finding> {
+    let reports = node_reports(facts);
+    let fact = if reports.is_empty() && !has_loader {
+        let system = system_among(facts, &WITH_OLD_DRBD)?;
+        format!("{system} comes with DRBD 8.4, which has no TLS")
+    } else {
+        let mut versions = reports.iter().filter_map(|it| it.module_version.as_deref());
+        let version = versions.find(|it| Obstacle::of_module(it).is_some())?;
+        format!("a node runs DRBD {version}, which cannot use TLS")
+    };
+    let fact = format!("{fact}. No new VM is protected on such a node");
+    let fix = "Load a current DRBD 9: docs/install/drbd-module.md. Or let anyone on the link read the disks: \
+               add --clear-text to `kubectl dr install`, which sets `spec.tls: false` in the zone's policy";
+    Some(place.check("tls").warning(fact, fix).into_advice())
+}
+
+fn node_reports(facts: &Facts) -> Vec<NodeReport> {
+    let report = |lease: &Value| NodeReport::of(&serde_json::from_value(lease.clone()).ok()?);
+    all(&facts.agent_leases).iter().filter_map(report).collect()
 }
 
 /// The first `osImage` of a node that has one of these parts.

@@ -124,12 +124,18 @@ pub const STATE_TOO_SMALL: &str = "StateTooSmall";
 /// Reason of `StateTooSmall` and of `Validated=False`: KubeVirt tracks more blocks than that volume has room for.
 pub const CHANGED_BLOCK_TRACKING: &str = "ChangedBlockTracking";
 
-/// There while the policy asks for TLS or a replica uses it: whether the kernels connect only with TLS.
+/// Whether the kernels connect only with TLS. Absent once a pair has followed `spec.tls: false`.
 pub const ENCRYPTED: &str = "Encrypted";
 /// Reason of `Encrypted=True`: nothing is left to do.
 pub const TLS: &str = "TLS";
 /// Reason of `Encrypted`: the switch to or from TLS begins when the witness is disarmed.
 pub const WAITING_FOR_WITNESS: &str = "WaitingForWitness";
+/// Reason of `Encrypted`: other VMs of the zone are switching.
+pub const WAITING_FOR_TURN: &str = "WaitingForTurn";
+/// Reason of `Encrypted`: a pair that ran in clear text has yet to connect with TLS.
+pub const TURNING_ON: &str = "TurningOn";
+/// Reason of `Encrypted`: it has not connected, and returns to clear text.
+pub const SWITCH_FAILED: &str = "SwitchFailed";
 
 /// The result of online verification.
 pub const REPLICAS_VERIFIED: &str = "ReplicasVerified";

@@ -124,9 +124,9 @@ pub struct Observed {
     /// Its schedule of online verification.
     #[serde(default)]
     pub verify_schedule: Option<String>,
-    /// How many other VMs are being verified; read only while this one [`settled::monthly::awaits_turn`].
+    /// How many other VMs do the work of this one's [`settled::awaited_turn`]; read only while it has one.
     #[serde(default)]
-    pub verifying_others: Option<usize>,
+    pub others_at_work: Option<(pair::turn::Work, usize)>,
     /// Its budget for all syncs.
     #[serde(default)]
     pub sync_budget: Option<Budget>,

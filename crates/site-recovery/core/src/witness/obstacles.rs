@@ -156,9 +156,12 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
         return changing(witness_need(Activity::MoveStandby), message);
     }
     let encrypted = pair.request.and_then(|it| it.condition(request::ENCRYPTED));
-    if encrypted
-        .is_some_and(|it| [request::WAITING_FOR_WITNESS, request::SWITCHING].contains(&&*it.reason))
-    {
+    let switching = [
+        request::WAITING_FOR_WITNESS,
+        request::TURNING_ON,
+        request::SWITCHING,
+    ];
+    if encrypted.is_some_and(|it| switching.contains(&&*it.reason)) {
         let message = format!("The replicas of VM {vm} reconnect to turn TLS on or off.");
         return changing(Need::OneCopy, message);
     }

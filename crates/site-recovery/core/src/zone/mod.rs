@@ -278,7 +278,7 @@ pub struct Observed {
     pub ports: usize,
     /// The specs of the namespace's policies, by name.
     pub policies: BTreeMap<String, Value>,
-    /// Whether a policy asks for TLS, or a VM still uses it.
+    /// False once every policy has `spec.tls: false`, and no VM uses TLS.
     pub uses_tls: bool,
     /// The values of the controller's chart that decide what it installs.
     pub controller: Value,

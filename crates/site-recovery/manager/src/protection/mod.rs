@@ -21,7 +21,7 @@ use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{VALIDATED, VM_STOPPED};
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_core::protection::pair::backup;
+use farshore_site_recovery_core::protection::pair::{backup, tls};
 use farshore_site_recovery_core::protection::protect::quota;
 use farshore_site_recovery_core::protection::{self, roles};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -42,8 +42,8 @@ struct Protection {
     hub: Hub,
     /// Held from the read of the ports that others have until one's own are written: no two requests get the same.
     ports: Arc<tokio::sync::Mutex<host_ports::HostPorts>>,
-    /// Held from counting the running verifications until one's own is reported.
-    verify_turn: Arc<tokio::sync::Mutex<()>>,
+    /// Held from counting the VMs that have a turn until one's own is reported.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl AsMut<Frame> for Protection {
@@ -56,7 +56,7 @@ pub fn controller(hub: &Hub) -> Controller {
     let context = Protection {
         hub: hub.clone(),
         ports: Arc::default(),
-        verify_turn: Arc::default(),
+        turn: Arc::default(),
     };
     let own = hub.clone();
     Controller::new(&context, |cx, request| Box::pin(reconcile(cx, request)))
@@ -118,13 +118,13 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         ports = Some(cx.ports.lock().await);
         observe::add_others(hub, &mut seen).await?;
     }
-    let mut verify_turn = None;
-    if protection::settled::monthly::awaits_turn(&seen, hub.now()) {
+    let mut turn = None;
+    if let Some(work) = protection::settled::awaited_turn(&seen, hub.now()) {
         // Who finds it taken tries again at its next look. A failover must not wait here.
-        verify_turn = cx.verify_turn.try_lock().ok();
-    }
-    if verify_turn.is_some() {
-        Box::pin(observe::add_verifying_others(hub, &mut seen)).await?;
+        turn = cx.turn.try_lock().ok();
+        if turn.is_some() {
+            Box::pin(observe::add_others_at_work(hub, &mut seen, work)).await?;
+        }
     }
     let mut decision = protection::decide(&seen, hub.now());
     if let Some(on_hosts) = &mut ports
@@ -171,7 +171,7 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         )
         .await?;
     drop(ports);
-    drop(verify_turn);
+    drop(turn);
     hub.publish(&seen.request, &decision.notes).await;
     let acted = act::act(hub, &clusters, &seen, metadata, &decision.steps).await;
     hub.record_steps(&acted);
@@ -241,6 +241,7 @@ pub(crate) async fn precheck(
         let quotas = dry_runs::quotas(&seen, &clusters).await;
         warnings.extend(quota::warning(&seen, &status.volumes, &quotas, hub.now()));
         warnings.extend(backup::warning(&seen, &status.volumes, hub.now()));
+        warnings.extend(tls::warning(&seen));
     }
     Ok((
         conditions::get(&status.conditions, VALIDATED).cloned(),

@@ -27,6 +27,7 @@ use farshore_site_recovery_core::group;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM};
 use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::manifest::volumes;
+use farshore_site_recovery_core::protection::pair::turn::Work;
 use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1 as core;
@@ -163,16 +164,19 @@ pub async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), Recon
     Ok(())
 }
 
-/// Adds how many VMs are being verified. Only this process reports that, and its cache has its own writes.
-pub async fn add_verifying_others(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+/// Adds how many VMs do this work. Only this process reports that, and its cache has its own writes.
+pub async fn add_others_at_work(
+    hub: &Hub,
+    seen: &mut Observed,
+    work: Work,
+) -> Result<(), ReconcileError> {
     let (own, now) = (&seen.request.metadata.name, hub.now());
-    let verifies = |other: Arc<ProtectionRequest>| {
-        (other.metadata.name != *own && protection::settled::monthly::has_turn(&other, now))
-            .then_some(())
+    let works = |other: Arc<ProtectionRequest>| {
+        (other.metadata.name != *own && work.is_done_by(&other, now)).then_some(())
     };
     let all = hub.cached().unwatched().own(&hub.namespace).shared();
-    let count = all.filter_map("", verifies).await?.len();
-    seen.verifying_others = Some(count);
+    let count = all.filter_map("", works).await?.len();
+    seen.others_at_work = Some((work, count));
     Ok(())
 }
 
@@ -250,7 +254,7 @@ pub async fn observe(
         metadata_classes: added.metadata_storage_classes,
         network_mappings: added.network_mappings,
         verify_schedule: added.verify_schedule,
-        verifying_others: None,
+        others_at_work: None,
         sync_budget: sync_budget(hub, &request, added.sync_budget_kibps).await?,
         swept,
         checks: hub.findings.get(&request),

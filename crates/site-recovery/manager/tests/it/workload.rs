@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use farshore_apiserver::ApiServer;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::conditions::resource::{FRONTEND_READY, PREPARED, UP};
+use farshore_site_recovery_api::conditions::resource::{
+    ENCRYPTED, FRONTEND_READY, PREPARED, TLS_READY, UP,
+};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::meta::finalizers;
@@ -275,7 +277,10 @@ fn status_of(live: &DRBDResource, connected: bool, copied: i32, open: bool) -> D
             backing_pvc: None,
         })
         .collect();
-    status.conditions = vec![holds(FRONTEND_READY), holds(UP)];
+    status.conditions = [FRONTEND_READY, UP, TLS_READY].map(holds).into();
+    if Options::of(live).tls {
+        status.conditions.push(holds(ENCRYPTED));
+    }
     status
 }
 
@@ -295,7 +300,12 @@ fn staged(live: &DRBDResource) -> DRBDResourceStatus {
     DRBDResourceStatus {
         observed_generation: live.metadata.generation,
         volumes: status_of(live, false, 0, false).volumes,
-        conditions: Vec::from_iter(live.spec.peer.as_ref().map(|_| holds(PREPARED))),
+        conditions: live
+            .spec
+            .peer
+            .iter()
+            .flat_map(|_| [PREPARED, TLS_READY].map(holds))
+            .collect(),
         ..DRBDResourceStatus::default()
     }
 }

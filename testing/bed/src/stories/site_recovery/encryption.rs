@@ -1,17 +1,15 @@
-//! A running VM gets the settings of a new zone and TLS, by the manual's commands and with the image of `Containerfile.tls`.
+//! An upgraded VM gets other sync settings by the manual's commands, and fails over with the TLS that the upgrade gave it.
 
 use anyhow::ensure;
 
 use super::disks::ROOT_DISK;
 use super::user::{command, reported};
 use super::{BOTH, checks, manual, upgrade};
-use crate::images::TLS_AGENT;
 use crate::layout::Cluster::{East, West};
 use crate::nodes;
 use crate::shell::{progress, until};
 
 const SPEED_PAGE: &str = include_str!("../../../docs/site-recovery/sync-speed.md");
-const TLS_PAGE: &str = include_str!("../../../docs/site-recovery/tls.md");
 const PATCH: &str = "kubectl -n dr-metro patch drbdreplicationpolicy metro-default --type=merge";
 
 pub async fn speed_up() -> anyhow::Result<()> {
@@ -29,20 +27,6 @@ pub async fn speed_up() -> anyhow::Result<()> {
     }
     checks::disks(&[ROOT_DISK], East, BOTH, BOTH).await?;
     upgrade::not_interrupted(&before).await
-}
-
-pub async fn turn_on() -> anyhow::Result<()> {
-    let instances = checks::instances()?;
-    command(&format!(
-        "helm upgrade site-recovery charts/site-recovery-protectionzone-controller --namespace site-recovery-system \
-         --reset-then-reuse-values --set workload.agent.image.repository={TLS_AGENT} --wait"
-    ))
-    .await?;
-    command(&manual::block(TLS_PAGE, PATCH)?.replace("--timeout=5m", "--timeout=15m")).await?;
-    command("pgctl status shop --wait").await?;
-    checks::disks(&[ROOT_DISK], East, BOTH, BOTH).await?;
-    checks::same_instances(&instances)?;
-    is_encrypted().await
 }
 
 pub async fn round_trip() -> anyhow::Result<()> {
@@ -77,10 +61,5 @@ mod tests {
     fn the_guides_have_the_commands_that_the_bed_runs() {
         let speed = manual::block(SPEED_PAGE, &format!("{PATCH} \\")).unwrap();
         assert!(speed.contains("xxhash64"));
-        assert!(
-            manual::block(TLS_PAGE, PATCH)
-                .unwrap()
-                .contains("--timeout=5m")
-        );
     }
 }

@@ -160,6 +160,7 @@ async fn install() -> anyhow::Result<()> {
     for line in commands.lines() {
         command(&line.replace("registry.example/dr", "$REGISTRY")).await?;
     }
+    manual::allow_clear_text_if_needed().await?;
     // An emulated node takes minutes to stop and start a VM.
     let timeout = r#"{"spec":{"failover":{"budgetSeconds":1200}}}"#;
     command(&format!(

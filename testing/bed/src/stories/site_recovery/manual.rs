@@ -4,7 +4,8 @@ use anyhow::{Context, ensure};
 
 use super::user::command;
 use crate::layout::Cluster;
-use crate::nodes;
+use crate::shell::until;
+use crate::{nodes, peers};
 
 const PAGES: &str = concat!(
     include_str!("../../../docs/install/site-recovery.md"),
@@ -14,6 +15,7 @@ const PAGES: &str = concat!(
 
 const PLANS_PAGE: &str = include_str!("../../../docs/install/plans.md");
 const NODE_PAGE: &str = include_str!("../../../docs/install/node-storage.md");
+const TLS_PAGE: &str = include_str!("../../../docs/site-recovery/tls.md");
 pub const QUICK_PAGE: &str = include_str!("../../../docs/install/quick-install.md");
 
 /// The commands of a page that begin with these words.
@@ -61,6 +63,26 @@ pub async fn configure_nodes() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Does what a user does whose nodes cannot use TLS: they lack DRBD 9, or the agents lack the peers' drbd-utils.
+pub async fn allow_clear_text_if_needed() -> anyhow::Result<()> {
+    if peers::drbd_utils().is_some() {
+        return Ok(());
+    }
+    command(block(TLS_PAGE, CLEAR_TEXT)?).await
+}
+
+/// Waits until an upgraded VM has connected with TLS.
+pub async fn await_encryption() -> anyhow::Result<()> {
+    until("the switch to TLS", async || {
+        let reason = r#"'{.status.conditions[?(@.type=="Encrypted")].reason}'"#;
+        command(&format!(
+            "kubectl -n dr-metro get pr db01 -o jsonpath={reason} | grep -x TLS"
+        ))
+        .await
+    })
+    .await
+}
+
 /// The lines of the first code block below a heading.
 pub fn section(heading: &str) -> anyhow::Result<Vec<String>> {
     commands(PAGES, heading)
@@ -90,6 +112,7 @@ pub const CONTROLLER: &str = "2. Install the controller";
 pub const ZONE: &str = "3. Create a zone";
 const PLAN_OPERATOR: [&str; 2] = ["helm install", "kubectl create namespace"];
 pub const QUICK_INSTALL: [&str; 2] = ["kubectl dr check --pre", "kubectl dr protect"];
+const CLEAR_TEXT: &str = "kubectl -n dr-metro patch";
 const NODE_SETTINGS: [&str; 2] = ["cat >>/etc/lvm", "cat >>/etc/multipath"];
 pub const UPGRADE: &str = "Upgrade Site Recovery";
 pub const UNINSTALL: &str = "Uninstall Site Recovery";
@@ -115,6 +138,11 @@ mod tests {
             NODE_SETTINGS
                 .iter()
                 .all(|words| block(NODE_PAGE, words).is_ok())
+        );
+        assert!(
+            block(TLS_PAGE, CLEAR_TEXT)
+                .unwrap()
+                .contains(r#""tls":false"#)
         );
         assert!(section(UPGRADE).unwrap()[2].ends_with("--wait"));
         assert!(commands(page, CONTROLLER).unwrap()[0].starts_with("helm install"));

@@ -64,7 +64,6 @@ pub enum Step {
     Upgrade,
     UpgradedRoundTrip,
     SpeedUp,
-    Encrypt,
     EncryptedRoundTrip,
     UninstallUpgraded,
     QuickInstall,
@@ -105,7 +104,6 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             Upgrade,
             UpgradedRoundTrip,
             SpeedUp,
-            Encrypt,
             EncryptedRoundTrip,
             UninstallUpgraded,
             QuickInstall,
@@ -157,6 +155,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::Install => {
             manual::follow(manual::CONTROLLER).await?;
             manual::follow(manual::ZONE).await?;
+            manual::allow_clear_text_if_needed().await?;
             // Emulated nodes may be slower than the limit of a healthy link.
             reported(ZONE, "LinkHealthy", None, &["round trip", " ms"]).await
         }
@@ -270,7 +269,6 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::Upgrade => upgrade::upgrade().await,
         Step::UpgradedRoundTrip => upgrade::round_trip().await,
         Step::SpeedUp => encryption::speed_up().await,
-        Step::Encrypt => encryption::turn_on().await,
         Step::EncryptedRoundTrip => encryption::round_trip().await,
         Step::UninstallUpgraded => upgrade::uninstall().await,
         Step::QuickInstall => upgrade::start_afresh().await,

@@ -9,7 +9,7 @@ use crate::api::{Api, CORE, is_ready, items, name, text};
 use crate::images::REGISTRY;
 use crate::layout::Cluster::{self, East, West};
 use crate::shell::{progress, quote, until};
-use crate::{layout, nodes, previous};
+use crate::{layout, nodes, peers, previous};
 
 fn release() -> anyhow::Result<previous::Release> {
     previous::Release::current().context("the bed was started without --upgrade")
@@ -53,11 +53,20 @@ pub async fn upgrade() -> anyhow::Result<()> {
     for cluster in Cluster::ALL {
         operators_are_replaced(cluster).await?;
     }
+    manual::allow_clear_text_if_needed().await?;
+    let has_tls = peers::drbd_utils().is_some();
+    if has_tls {
+        manual::await_encryption().await?;
+    }
     command("pgctl status shop --wait").await?;
     with_previous("pgctl status shop --wait").await?;
     show("kubectl dr check --wait").await?;
     checks::disks(&[ROOT_DISK], East, BOTH, BOTH).await?;
     checks::same_instances(&instances)?;
+    // The switch to TLS reconnects the replicas.
+    if has_tls {
+        return Ok(());
+    }
     not_interrupted(&interruptions).await
 }
 
@@ -90,6 +99,7 @@ pub async fn start_afresh() -> anyhow::Result<()> {
         for line in block.replace("registry.example/dr", REGISTRY).lines() {
             show(line).await?;
         }
+        manual::allow_clear_text_if_needed().await?;
     }
     checks::disks(&[ROOT_DISK], East, BOTH, BOTH).await?;
     move_to("failover", West).await

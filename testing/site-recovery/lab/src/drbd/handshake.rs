@@ -198,7 +198,7 @@ impl State {
         };
         if own.config.shared_secret != peer.config.shared_secret
             || own.config.tls != peer.config.tls
-            || own.config.tls && (lacks_tls(a) || lacks_tls(b))
+            || own.config.tls && (self.fails_handshakes || lacks_tls(a) || lacks_tls(b))
             || own.config.protocol != peer.config.protocol
         {
             return self.stand_alone(a, b, false);

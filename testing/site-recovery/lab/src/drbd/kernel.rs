@@ -104,6 +104,11 @@ impl Kernel for NodeKernel {
         Series::V9
     }
 
+    fn version(&self) -> Option<String> {
+        // That of the default module loader.
+        self.loaded().ok().map(|()| "9.3.4".into())
+    }
+
     fn tls_obstacle(&self) -> BoxFuture<'_, Option<Obstacle>> {
         Box::pin(async { self.shared.lock().node(&self.place).tls_obstacle.clone() })
     }

@@ -197,6 +197,11 @@ impl Drbd {
         }
     }
 
+    /// Has all TLS handshakes fail for a cause that no agent can see, such as a firewall that inspects them.
+    pub fn fail_handshakes(&self, fail: bool) {
+        self.shared.lock().fails_handshakes = fail;
+    }
+
     /// Whether a node's module is loaded.
     pub fn has_module(&self, cluster: &str, node: &str) -> bool {
         self.shared.lock().node(&Place::new(cluster, node)).module

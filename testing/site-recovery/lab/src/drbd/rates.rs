@@ -37,6 +37,11 @@ impl Drbd {
         self.shared.lock().resynced_blocks * BLOCK
     }
 
+    /// How many resyncs have gone through a whole disk.
+    pub fn full_syncs(&self) -> u64 {
+        self.shared.lock().full_syncs
+    }
+
     /// Sets the bytes per second that guests write to each replicated disk, in the profile production.
     pub fn set_guest_write_rate(&self, rate: u64) {
         self.shared.lock().guest_write_rate = rate;

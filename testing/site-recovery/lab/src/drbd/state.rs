@@ -199,6 +199,10 @@ pub(crate) struct State {
     pub(super) last_number: u64,
     /// The blocks that resyncs have sent, because their checksums differed.
     pub(super) resynced_blocks: u64,
+    /// The resyncs that went through a whole disk.
+    pub(super) full_syncs: u64,
+    /// Every TLS handshake fails, although no node knows of an obstacle.
+    pub(super) fails_handshakes: bool,
 }
 
 impl State {
@@ -219,6 +223,8 @@ impl State {
             // Above JUST_CREATED: numbers serve as generation identifiers too.
             last_number: 1000,
             resynced_blocks: 0,
+            full_syncs: 0,
+            fails_handshakes: false,
         }
     }
 

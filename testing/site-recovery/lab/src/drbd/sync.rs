@@ -23,6 +23,9 @@ impl State {
         now: Instant,
     ) {
         let generation = self.generation();
+        let is_whole = |blocks| dirty.count() == Bitmap::all(blocks).count();
+        let blocks = self.resources.get(source).map(|it| it.blocks);
+        self.full_syncs += u64::from(full || blocks.is_some_and(is_whole));
         let (Some(from), Some(to)) = (self.resources.get(source), self.resources.get(target))
         else {
             return;

@@ -16,4 +16,5 @@ pub mod resource;
 pub mod role_change;
 pub(super) mod shared_storage;
 pub(super) mod state;
-pub(super) mod tls;
+pub mod tls;
+pub mod turn;

@@ -199,7 +199,15 @@ pub(crate) fn failed_check(ctx: &RequestContext) -> Option<Problem> {
         Problem::new("Protection is waiting", cause),
         Problem::advise,
     );
-    Some(problem.advise("The VM is not stopped for it"))
+    let problem = problem.advise("The VM is not stopped for it");
+    let lacks_tls = [ctx.s, ctx.t].iter().any(|side| {
+        conditions::get(side.conditions(), resource_condition::PREPARED)
+            .is_some_and(|it| it.reason == resource_condition::TLS_NOT_READY)
+    });
+    if lacks_tls {
+        return Some(tls::offer_clear_text(ctx, problem));
+    }
+    Some(problem)
 }
 
 /// The step of staging that is in progress.

@@ -3,7 +3,7 @@
 
 pub mod drain;
 pub(super) mod lost_node;
-pub mod monthly;
+mod monthly;
 pub(super) mod strict;
 pub(super) mod verify;
 
@@ -22,17 +22,27 @@ use super::disk_edit::join;
 use super::manifest::{disk_io, disks};
 use super::pair::drbd_volumes;
 use super::pair::health::{self, Health};
+use super::pair::turn::Work;
 use super::pair::{backing, backup, block_tracking, disk_labels, marks, resource, state, tls};
 use super::pair::{report, shared_storage};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
-use super::{Decision, MOVING, Side, Step, WAITING, replace_node, roles, standby};
+use super::{Decision, MOVING, Observed, Side, Step, WAITING, replace_node, roles, standby};
 use crate::activity::Activity;
 use crate::drbd::restore::{Phase, Restore, STANDBY_PREDATES_RESTORE};
 use crate::placement::BYPASS_CLEARED;
 use crate::{binding, refs, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
 use serde_json::json;
+
+/// The work that lacks only its turn, for which [`Observed::others_at_work`] must be read.
+pub fn awaited_turn(seen: &Observed, now: jiff::Timestamp) -> Option<Work> {
+    let ctx = RequestContext::new(seen, now).ok()?;
+    if tls::awaits_turn(&ctx) {
+        return Some(Work::TlsSwitch);
+    }
+    monthly::is_due(&ctx).then_some(Work::Verification)
+}
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);

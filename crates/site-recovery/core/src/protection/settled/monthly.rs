@@ -1,45 +1,25 @@
 //! The verification of a VM whose policy has no schedule. Each reads both sites' disks, so only a few run at a time.
 
 use farshore_common::meta;
-use farshore_site_recovery_api::conditions::request::{REPLICAS_VERIFIED, VERIFYING};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use crate::activity::Activity;
 use crate::drbd::release;
 use crate::drbd::verification::{latest, pending};
-use crate::protection::Observed;
 use crate::protection::context::RequestContext;
+use crate::protection::pair::turn::Work;
 
 const INTERVAL: SignedDuration = SignedDuration::from_hours(30 * 24);
-/// The most VMs of a zone that are verified at a time.
-const AT_ONCE: usize = 4;
-/// A run that keeps being interrupted must not hold up all others.
-const LONGEST_TURN: SignedDuration = SignedDuration::from_hours(24);
 
 fn is_protected(request: &ProtectionRequest) -> bool {
     request.status.as_ref().and_then(|it| it.phase) == Some(ProtectionPhase::Protected)
 }
 
-/// Whether the VM's verification is due, so that [`Observed::verifying_others`] must be read.
-pub fn awaits_turn(seen: &Observed, now: Timestamp) -> bool {
-    let created = meta::time_or(&seen.request.metadata.creation_timestamp, now);
-    now.duration_since(created) >= INTERVAL
-        && RequestContext::new(seen, now).is_ok_and(|ctx| is_due(&ctx))
-}
-
-/// Whether a request counts towards [`Observed::verifying_others`].
-pub fn has_turn(request: &ProtectionRequest, now: Timestamp) -> bool {
-    is_protected(request)
-        && request.condition(REPLICAS_VERIFIED).is_some_and(|it| {
-            it.reason == VERIFYING && now.duration_since(it.last_transition_time.0) < LONGEST_TURN
-        })
-}
-
 /// Whether it begins now.
 pub(super) fn begins(ctx: &RequestContext) -> bool {
-    ctx.seen.verifying_others.is_some_and(|it| it < AT_ONCE) && is_due(ctx)
+    Work::Verification.has_free_turn(ctx.seen) && is_due(ctx)
 }
 
 /// Why a verification that is due does not begin by itself, as sentences.
@@ -68,7 +48,7 @@ fn has_interval_passed(ctx: &RequestContext) -> bool {
     ctx.seen.verify_schedule.is_none() && ctx.now.duration_since(since) >= INTERVAL
 }
 
-fn is_due(ctx: &RequestContext) -> bool {
+pub(super) fn is_due(ctx: &RequestContext) -> bool {
     // A run would keep the policy's algorithm from the pair.
     let ready = ctx.resources().filter(|side| {
         is_safe(side)

@@ -18,7 +18,7 @@ use crate::placement::reasons::NO_REPLICATION_ADDRESS;
 use crate::protection::Decision;
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::volumes::{self, Fate};
-use crate::protection::pair::{backing, state};
+use crate::protection::pair::{backing, state, tls};
 use crate::surroundings::Comparison;
 
 /// Sets the condition of a request whose VM is protected, and names everything that would be missing. One that is not
@@ -157,7 +157,8 @@ fn track_doubts(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// One for each release of DRBD on the pair's nodes that is known to leave replicas different, or is unknown.
+/// One for each release of DRBD on the pair's nodes that is known to leave replicas different, or is unknown; and one
+/// for clear text.
 fn doubts(ctx: &RequestContext) -> Vec<Doubt> {
     let mut versions = Vec::from_iter(ctx.resources().filter_map(release::of));
     versions.retain(|it| release::may_diverge(it));
@@ -178,6 +179,7 @@ fn doubts(ctx: &RequestContext) -> Vec<Doubt> {
             .advise("Upgrade its node agent, and check that it can read /proc/drbd");
         all.push(Doubt::new(doubt::Kind::KnownDivergence, "unknown", problem));
     }
+    all.extend(tls::clear_text_doubt(ctx));
     all
 }
 

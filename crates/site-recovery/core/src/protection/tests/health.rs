@@ -926,7 +926,8 @@ fn a_vm_is_verified_monthly_and_only_a_few_at_a_time() {
         (31, 0, "9.3.4", Some("never"), false),
     ] {
         let mut world = on_drbd(version);
-        world.seen.verifying_others = Some(others);
+        world.seen.others_at_work =
+            Some((crate::protection::pair::turn::Work::Verification, others));
         world.seen.verify_schedule = schedule.map(Into::into);
         let created = world.seen.request.metadata.creation_timestamp.clone();
         let now = created.unwrap().0 + jiff::SignedDuration::from_hours(days * 24);

@@ -10,10 +10,10 @@ use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 
 use super::lost_hub::{bring_back, rebuild_hub, rebuilt_from};
-use super::witness::{armed, automatic, longest_pause};
+use super::witness::{armed, longest_pause, with_witness};
 use super::{
-    ZONE, assert_no_data_loss, instance_uid, lab_with_unguarded_vm, lab_with_vm, lab_with_zone,
-    pass, request, request_says, user,
+    ZONE, assert_no_data_loss, instance_uid, lab_of, lab_with_zone, pass, request, request_says,
+    user, with_vms, with_zone,
 };
 
 const SITES: [&str; 2] = ["east", "west"];
@@ -55,39 +55,61 @@ async fn has_tlshd(lab: &SiteRecoveryLab) -> bool {
     agents.contains(CERTIFICATE_FOLDER) && agents.contains(&format!(r#""secretName":"{SECRET}""#))
 }
 
+/// A group that replicates in clear text, as earlier releases left it.
+async fn in_clear_text(lab: SiteRecoveryLab, vms: Vec<Vm>) -> (SiteRecoveryLab, Vec<Vm>) {
+    set_policy(&lab, json!({"tls": false})).await;
+    with_vms(lab, vms).await
+}
+
+async fn vm_in_clear_text(disks: usize) -> (SiteRecoveryLab, Vec<Vm>) {
+    let vm = Vm::new("shop", "db01", disks, 32);
+    in_clear_text(lab_with_zone().await, vec![vm]).await
+}
+
+async fn use_the_default(lab: &SiteRecoveryLab) {
+    set_policy(lab, json!({"tls": null})).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_running_vm_is_encrypted_once_its_nodes_can_and_until_the_policy_says_false() {
-    let (lab, vms) = lab_with_vm(2).await;
+    let (lab, vms) = vm_in_clear_text(2).await;
     let instance = instance_uid(&lab, "east", &vms[0]).await;
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
     assert!(!has_tlshd(&lab).await);
     lab.drbd
         .set_tls_obstacle("west", Obstacle::of_module("9.3.2"));
-    set_policy(&lab, json!({"tls": true})).await;
-    request_says(
-        &lab,
-        "db01",
-        CLEAR,
-        "on west cannot use TLS: it runs DRBD 9.3.2",
-    )
-    .await;
+    use_the_default(&lab).await;
+    let cause = "on west cannot use TLS: it runs DRBD 9.3.2";
+    request_says(&lab, "db01", CLEAR, cause).await;
     pass(60).await;
+    let doubt = request_says(&lab, "db01", ("Recoverable", "Unknown"), cause).await;
+    assert!(
+        doubt.contains("spec.tls: false") && doubt.ends_with("accept=ClearText"),
+        "{doubt}"
+    );
+    assert_eq!(stored_request(&lab).await["status"]["phase"], "Protected");
     assert_no_data_loss(&lab, "west", &vms).await;
     assert!(has_tlshd(&lab).await);
+    let accept = json!({"metadata": {"annotations": {"farshore.io/accept": "ClearText"}}});
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests.patch("db01", accept).await.unwrap();
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
 
+    let full_syncs = lab.drbd.full_syncs();
     lab.drbd.set_tls_obstacle("west", None);
     encrypted(&lab, &vms[0]).await;
+    assert!(full_syncs > 0 && lab.drbd.full_syncs() == full_syncs);
     assert_no_data_loss(&lab, "west", &vms).await;
     assert_eq!(instance_uid(&lab, "east", &vms[0]).await, instance);
     user(&lab).fail_over("there", "shop", "west").await.unwrap();
     assert_no_data_loss(&lab, "west", &vms).await;
 
-    // Neither a lost field nor a lost tlshd ends TLS.
-    set_policy(&lab, json!({"tls": null})).await;
+    // A lost tlshd does not end TLS.
     lab.drbd.set_tls_obstacle("east", Some(Obstacle::NoDaemon));
     lab.drbd.link(false);
     pass(30).await;
     lab.drbd.link(true);
-    pass(90).await;
+    pass(180).await;
     request_says(&lab, "db01", ENCRYPTED, "tlshd is not running").await;
     request_says(&lab, "db01", ("Protected", "False"), "").await;
     assert!(has_tlshd(&lab).await);
@@ -109,7 +131,6 @@ async fn a_new_vm_is_not_stopped_and_sends_nothing_before_its_nodes_can_encrypt(
     let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 1, 32));
     lab.drbd
         .set_tls_obstacle("west", Some(Obstacle::NoCertificate));
-    set_policy(&lab, json!({"tls": true})).await;
     user(&lab).create_vm("east", &vm).await.unwrap();
     user(&lab).vm_runs("east", &vm).await.unwrap();
     let instance = instance_uid(&lab, "east", &vm).await;
@@ -132,30 +153,88 @@ async fn a_new_vm_is_not_stopped_and_sends_nothing_before_its_nodes_can_encrypt(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_vm_that_waits_for_tls_goes_on_when_the_field_is_removed() {
+async fn a_new_vm_whose_node_cannot_encrypt_names_the_setting_that_lets_it_go_on() {
     let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 1, 32));
     lab.drbd
-        .set_tls_obstacle("west", Obstacle::of_tools("9.22.0"));
-    set_policy(&lab, json!({"tls": true})).await;
+        .set_tls_obstacle("east", Obstacle::of_module("8.4.11"));
     user(&lab).create_vm("east", &vm).await.unwrap();
     request(&lab, &vm, "Online").await;
-    request_says(&lab, "db01", ("Protected", "False"), "cannot use TLS").await;
-    set_policy(&lab, json!({"tls": null})).await;
+    let command =
+        r#"patch drbdreplicationpolicy metro-default --type=merge -p '{"spec":{"tls":false}}'"#;
+    let refusal = request_says(&lab, "db01", ("Protected", "False"), command).await;
+    assert!(refusal.contains("it runs DRBD 8.4.11"), "{refusal}");
+    set_policy(&lab, json!({"tls": false})).await;
     user(&lab).protected(&vm).await.unwrap();
+    request_says(&lab, "db01", ("Recoverable", "True"), "").await;
     let request = stored_request(&lab).await;
     assert_eq!(*condition(&request, "Encrypted"), Value::Null);
 }
 
 #[tokio::test(start_paused = true)]
+async fn four_vms_switch_at_a_time_and_return_to_clear_text_if_no_handshake_succeeds() {
+    let vms = Vec::from_iter((1..=5).map(|n| Vm::new("shop", &format!("db0{n}"), 1, 32)));
+    let (lab, vms) = in_clear_text(lab_with_zone().await, vms).await;
+    lab.drbd.fail_handshakes(true);
+    use_the_default(&lab).await;
+    let (mut most, mut has_waited) = (0, false);
+    for _ in 0..90 {
+        pass(5).await;
+        let all = user(&lab).hub("ProtectionRequest").list("").await.unwrap();
+        let with = |reason| {
+            let all = all.iter();
+            Vec::from_iter(all.filter(|it| condition(it, "Encrypted")["reason"] == reason))
+        };
+        most = most.max(with("TurningOn").len());
+        for waiting in with("WaitingForTurn") {
+            has_waited = true;
+            assert_eq!(condition(waiting, "Recoverable")["status"], "True");
+        }
+        if with("SwitchFailed").len() == vms.len() {
+            break;
+        }
+    }
+    assert_eq!((most, has_waited), (4, true));
+    for vm in &vms {
+        let cause = "did not connect with TLS";
+        request_says(&lab, &vm.name, ("Recoverable", "Unknown"), cause).await;
+        user(&lab).protected(vm).await.unwrap();
+    }
+    assert_no_data_loss(&lab, "west", &vms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_that_is_lost_during_the_switch_blocks_no_failover_and_replicates_again() {
+    let (lab, vms) = vm_in_clear_text(1).await;
+    lab.drbd.fail_handshakes(true);
+    use_the_default(&lab).await;
+    request_says(&lab, "db01", ENCRYPTED, "Reconnecting").await;
+    pass(5).await;
+    lab.set_site("east", false).await.unwrap();
+    user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    user(&lab).vm_runs("west", &vms[0]).await.unwrap();
+    lab.drbd.fail_handshakes(false);
+    lab.set_site("east", true).await.unwrap();
+    // East has written alone, as after any disconnect.
+    request_says(&lab, "db01", ("SplitBrain", "True"), "").await;
+    let keep = json!({"metadata": {"annotations": {annotations::RESOLVE_SPLIT_BRAIN: "west"}}});
+    let requests = user(&lab).hub("ProtectionRequest");
+    requests.patch("db01", keep).await.unwrap();
+    user(&lab).protected(&vms[0]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_strict_vm_switches_only_when_one_site_is_allowed_and_is_strict_again() {
-    let (lab, vms) = lab_with_vm(1).await;
+    let (lab, vms) = vm_in_clear_text(1).await;
     set_policy(&lab, json!({"strict": true})).await;
     request_says(&lab, "db01", ("Strict", "True"), "No write").await;
     let since = tokio::time::Instant::now();
-    set_policy(&lab, json!({"tls": true})).await;
+    use_the_default(&lab).await;
     request_says(&lab, "db01", CLEAR, "allow-single-site").await;
     pass(60).await;
-    request_says(&lab, "db01", CLEAR, "allow-single-site").await;
+    request_says(&lab, "db01", ("Doubted", "True"), "strict mode").await;
 
     let allow = json!({"metadata": {"annotations": {annotations::ALLOW_SINGLE_SITE: "true"}}});
     let requests = user(&lab).hub("ProtectionRequest");
@@ -168,7 +247,8 @@ async fn a_strict_vm_switches_only_when_one_site_is_allowed_and_is_strict_again(
 
 #[tokio::test(start_paused = true)]
 async fn certificates_are_renewed_and_outlive_the_hub() {
-    let (lab, vms) = lab_with_unguarded_vm().await;
+    let lab = with_zone(lab_of(false).await).await;
+    let (lab, vms) = in_clear_text(lab, vec![Vm::new("shop", "db01", 1, 32)]).await;
     let mut secrets = Default::default();
     let issued = lab.clock.now() - (LIFE - RENEWAL);
     farshore_zone::replication_tls::advance(SITES, &mut secrets, Some("old".into()), issued)
@@ -212,10 +292,10 @@ async fn certificates_are_renewed_and_outlive_the_hub() {
 
 #[tokio::test(start_paused = true)]
 async fn a_witness_is_disarmed_for_the_switch_and_no_guest_pauses() {
-    let (lab, vms) = automatic().await;
+    let (lab, vms) = with_witness(vm_in_clear_text(2).await, "Automatic").await;
     let since = tokio::time::Instant::now();
     lab.drbd.set_tls_obstacle("west", Some(Obstacle::NoDaemon));
-    set_policy(&lab, json!({"tls": true})).await;
+    use_the_default(&lab).await;
     // The agents restart with their sidecar.
     pass(120).await;
     armed(&lab).await;

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::site_recovery::{generations, upgrade_chart};
+use super::site_recovery::{ensure_no_full_resync, upgrade_chart};
 
 const STORY: &str = "site-recovery-points";
 pub(super) const GROUP: &str = "hub/api/protectiongroups.siterecovery.trilio.io/dr-metro/shop";
@@ -176,11 +176,7 @@ fn ensure_undisturbed(lab: &SiteRecoveryLab, before: &Recording) -> Result<()> {
     )?;
     let starts = SITES.map(|site| created(lab, site, "virtualmachineinstances"));
     ensure!(starts == [0, 0], "VM starts: {starts:?}");
-    ensure!(
-        generations(before) == generations(&after),
-        "a disk was resynced"
-    );
-    Ok(())
+    ensure_no_full_resync(lab, before, &after)
 }
 
 pub(super) async fn until_true(user: &User<'_>, name: &str) -> Result<()> {

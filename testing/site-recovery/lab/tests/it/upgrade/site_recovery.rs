@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release};
 use farshore_lab::lab::LabOptions;
-use farshore_lab::objects::{is_deleting, label, name_of, namespace_of};
+use farshore_lab::objects::{condition, is_deleting, label, name_of, namespace_of};
 use farshore_lab::recording::Recording;
 use farshore_lab::topology::CLUSTERS;
 use farshore_site_recovery_lab::SYSTEM_NAMESPACE;
@@ -67,7 +67,7 @@ async fn record(release: &Path) -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "an upgrade: cargo xtask verify upgrade"]
-async fn no_vm_restarts_no_disk_resyncs_and_failovers_end_and_work() -> Result<()> {
+async fn no_vm_restarts_replication_ends_encrypted_and_failovers_end_and_work() -> Result<()> {
     if let Some(release) = recorded::new_release() {
         Box::pin(record(&release)).await?;
     }
@@ -134,6 +134,7 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
         ensure!(status["state"] == "Completed", "the failover: {status}");
     }
     sleep(OBSERVATION).await;
+    until_encrypted(user).await?;
     user.group_ready("shop").await?;
     for vm in shop() {
         user.protected(&vm).await?;
@@ -146,11 +147,7 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     let starts = [primary, standby].map(|site| created(user.lab, site, "virtualmachineinstances"));
     let owed = shop().len() - before.below(&instances).len();
     ensure!(starts == [owed, 0], "VM starts: {starts:?}, not {owed}");
-    let (was, is) = (generations(before), generations(&after));
-    ensure!(
-        was == is,
-        "a disk was resynced or replaced: {was:?}, now {is:?}"
-    );
+    ensure_no_full_resync(user.lab, before, &after)?;
     for site in SITES {
         let resources = after.objects(site, "DRBDResource");
         let annotated = resources.into_iter().filter(|r| {
@@ -218,6 +215,42 @@ async fn ensure_data(user: &User<'_>, site: &str) -> Result<()> {
     }
     let violations = user.lab.guests.violations();
     ensure!(violations.is_empty(), "{violations:?}");
+    Ok(())
+}
+
+/// Waits until every pair is in sync again after its switch to TLS, and checks what the kernels do.
+pub(super) async fn until_encrypted(user: &User<'_>) -> Result<()> {
+    let requests = user.hub("ProtectionRequest");
+    let is_done = |request: &Value| {
+        condition(request, "Encrypted")["reason"] == "TLS"
+            && request["status"]["phase"] == "Protected"
+    };
+    for request in requests.list("").await? {
+        requests
+            .until(name_of(&request), user.patience(), &is_done)
+            .await?;
+    }
+    let state = user.lab.record()?;
+    let replicas = state.below("drbd/resources");
+    ensure!(
+        !replicas.is_empty() && replicas.values().all(|it| it["config"]["tls"] == true),
+        "not every replica uses TLS"
+    );
+    Ok(())
+}
+
+/// The switch to TLS resyncs only what was written meanwhile, on the same metadata volumes.
+pub(super) fn ensure_no_full_resync(
+    lab: &SiteRecoveryLab,
+    before: &Recording,
+    after: &Recording,
+) -> Result<()> {
+    let (was, is) = (generations(before), generations(after));
+    ensure!(
+        was.keys().eq(is.keys()),
+        "a disk was replaced: {was:?}, now {is:?}"
+    );
+    ensure!(lab.drbd.full_syncs() == 0, "a whole disk was resynced");
     Ok(())
 }
 

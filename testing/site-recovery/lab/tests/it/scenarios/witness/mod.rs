@@ -39,7 +39,7 @@ pub(super) async fn armed(lab: &SiteRecoveryLab) {
     says(lab, "WitnessArmed", "Armed").await;
 }
 
-async fn with_witness(
+pub(super) async fn with_witness(
     (lab, vms): (SiteRecoveryLab, Vec<Vm>),
     failover: &str,
 ) -> (SiteRecoveryLab, Vec<Vm>) {
