@@ -146,5 +146,7 @@ fn change_the_vm(terminal: &Terminal) {
     pages.follow("allow-single-site", &[]);
     pages.follow("condition=Encrypted", &[]);
     pages.follow(r#""tls":false"#, &[]);
+    let preview = terminal.does("kubectl dr protect shop/web01 --dry-run 2>&1");
+    says(&preview, &["clear text"]);
     pages.finish();
 }

@@ -282,6 +282,14 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
     );
     check(0, "plans --wait");
 
+    says(
+        &terminal.does(&format!(
+            "kubectl dr install site-recovery {ZONE} --clear-text
+            kubectl -n dr-metro get drbdreplicationpolicy metro-default -o jsonpath='tls={{.spec.tls}}'"
+        )),
+        &["anyone on the link can read", "tls=false"],
+    );
+
     terminal.fault("west down");
     assert!(with_result(&check(3, "site-recovery"), "Unknown").contains(&"west credential".into()));
     assert_eq!(
