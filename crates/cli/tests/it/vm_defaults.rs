@@ -96,6 +96,7 @@ fn a_manifest_the_cli_and_the_console_protect_and_test_a_vm_alike() {
     post("protections", vms);
     t.does(
         "kubectl -n dr-metro wait pr --all --for=condition=Recoverable --timeout=5m
+        kubectl -n dr-metro wait pr --all --for=condition=Encrypted --timeout=5m
         kubectl dr wait",
     );
 
