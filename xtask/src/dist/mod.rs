@@ -236,6 +236,7 @@ mod tests {
         let out = tempfile::tempdir().unwrap();
         fs::write(out.path().join("mine"), "").unwrap();
         let refused = run(Options {
+            build_arg: Vec::new(),
             url: release().url,
             out: Some(out.path().into()),
             programs: None,

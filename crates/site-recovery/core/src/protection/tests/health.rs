@@ -964,7 +964,7 @@ fn an_unknown_drbd_is_a_doubt_and_its_skipped_verification_is_reported() {
         panic!("no replica")
     };
     resource.status.as_mut().unwrap().module_version = None;
-    world.seen.verifying_others = Some(0);
+    world.seen.others_at_work = Some((crate::protection::pair::turn::Work::Verification, 0));
     let later = world.now + jiff::SignedDuration::from_hours(31 * 24);
     let all = decide(&world.seen, later).status.conditions;
     for (type_, reason, part) in [
