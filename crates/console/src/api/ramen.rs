@@ -69,7 +69,13 @@ pub async fn start_test(call: Call, asked: ApplicationTest) -> Result<Written> {
     }
     let mut metadata = call.metadata(&format!("{name}-test"));
     metadata["annotations"][TESTED_SPEC] = tested_spec(&drpc.spec).into();
-    let spec = json!({"drpcName": name, "ttlSeconds": asked.ttl_seconds, "networkIsolation": asked.network_isolation});
+    let mut spec = json!({"drpcName": name});
+    if let Some(seconds) = asked.ttl_seconds {
+        spec["ttlSeconds"] = seconds.into();
+    }
+    if let Some(isolation) = asked.network_isolation {
+        spec["networkIsolation"] = json!(isolation);
+    }
     call.create::<DRTest>(metadata, spec).await
 }
 
