@@ -105,6 +105,7 @@ pub(crate) async fn act(
             }
             Step::Disconnect(resource) => kernel.disconnect(resource).await?,
             Step::StandAlone(resource) => kernel.stand_alone(resource).await?,
+            Step::DropConnections(resources) => kernel.drop_connections(resources).await?,
             Step::ForceDisconnect(resources) => kernel.disconnect_together(resources).await?,
             Step::StandStill { resources, until } => {
                 kernel.disconnect_together(resources).await?;

@@ -114,6 +114,10 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// Stops looking for a peer that is away. The disk is not outdated, so that an unplanned failover needs no force.
     fn stand_alone(&self, resource: &str) -> Done<'_>;
 
+    /// Drops connections as a link that fails would, and at one moment where the node can. No disk is outdated, so that an
+    /// unplanned failover needs no force.
+    fn drop_connections(&self, resources: &[String]) -> Done<'_>;
+
     /// Drops the connections of several resources at one moment, provided that all are connected; else it fails and
     /// drops none. No write to any of them is on this node's disks unless all writes that the peer had acknowledged
     /// before it, to any of them, are. (`drbdadm disconnect` for one after the other does not promise that: their

@@ -20,6 +20,22 @@ const LIFETIME: Duration = Duration::from_secs(30);
 
 impl Drbd {
     pub(super) async fn disconnect_together(&self, names: Vec<String>) -> Result<(), KernelError> {
+        self.part_together(names, true).await
+    }
+
+    /// The barrier is not required here: without it, the disks part as they would on a link that fails.
+    pub(super) async fn drop_connections(&self, names: Vec<String>) -> Result<(), KernelError> {
+        if names.len() > 1 && self.part_together(names.clone(), false).await.is_ok() {
+            return Ok(());
+        }
+        for name in &names {
+            let state = self.state(name).await?;
+            self.part(&state, &["disconnect", "--force"]).await?;
+        }
+        Ok(())
+    }
+
+    async fn part_together(&self, names: Vec<String>, outdates: bool) -> Result<(), KernelError> {
         let records: Vec<Record> = names
             .iter()
             .map(|n| self.record(n))
@@ -46,8 +62,11 @@ impl Drbd {
             .runner
             .run("nft", &["nft", &format!("delete table {table}")])
             .await;
-        for state in parted? {
-            self.outdate(&state).await?;
+        let parted = parted?;
+        if outdates {
+            for state in &parted {
+                self.outdate(state).await?;
+            }
         }
         if !in_time {
             return Err(KernelError::TimedOut {

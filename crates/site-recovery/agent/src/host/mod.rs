@@ -314,6 +314,10 @@ impl Kernel for Host {
         self.drbd.stand_alone(resource.into()).boxed()
     }
 
+    fn drop_connections(&self, resources: &[String]) -> Done<'_> {
+        self.drbd.drop_connections(resources.to_vec()).boxed()
+    }
+
     fn disconnect_together(&self, resources: &[String]) -> Done<'_> {
         self.drbd.disconnect_together(resources.to_vec()).boxed()
     }

@@ -264,7 +264,7 @@ impl Drbd {
         Ok(self.status().await?.into_iter().find(|s| s.name == name))
     }
 
-    async fn state(&self, name: &str) -> Result<ResourceState, KernelError> {
+    pub(super) async fn state(&self, name: &str) -> Result<ResourceState, KernelError> {
         self.find(name).await?.ok_or_else(|| KernelError::NotFound {
             resource: name.into(),
         })

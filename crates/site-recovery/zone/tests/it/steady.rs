@@ -97,7 +97,8 @@ async fn both_stacks_are_installed_with_the_documented_names() {
             "DefaultPolicyReady",
             "Ready",
             "ModulesLoaded",
-            "LinkHealthy"
+            "LinkHealthy",
+            "ReplicationCertificatesReady"
         ]
     );
 }

@@ -360,6 +360,19 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn drop_connections(&self, resources: &[String]) -> BoxFuture<'_, Result<(), KernelError>> {
+        let keys: Vec<Key> = resources.iter().map(|r| self.key(r)).collect();
+        Box::pin(async move {
+            self.change(|state| {
+                keys.iter().try_for_each(|key| {
+                    // Forced apart, DRBD does not tell its peer.
+                    state.part(key, false);
+                    state.disconnect(key)
+                })
+            })
+        })
+    }
+
     fn disconnect_together(&self, resources: &[String]) -> BoxFuture<'_, Result<(), KernelError>> {
         let keys: Vec<Key> = resources.iter().map(|r| self.key(r)).collect();
         Box::pin(async move {

@@ -131,6 +131,8 @@ pub enum Step {
     Adjust(ResourceConfig),
     /// Drop the connection.
     Disconnect(String),
+    /// Drop these connections together, without outdating a disk.
+    DropConnections(Vec<String>),
     /// Stop looking for the peer, without outdating the disk.
     StandAlone(String),
     /// Stop replication to all volumes at one moment, or to none.

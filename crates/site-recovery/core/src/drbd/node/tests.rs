@@ -756,8 +756,11 @@ fn a_long_verification_reports_its_bytes_and_time_left_once_a_minute() {
 #[test]
 fn tls_is_switched_while_disconnected_and_reported_from_the_kernel() {
     let mut seen = with_options(r#"{"tls":true}"#);
+    // A primary waits until its standby has left.
+    assert!(decide(&seen, now()).steps.is_empty());
+    state(&mut seen).connection_state = ConnectionState::Connecting;
     let decision = decide(&seen, now());
-    let [Step::Disconnect(_), Step::Adjust(config)] = &decision.steps[..] else {
+    let [Step::StandAlone(_), Step::Adjust(config)] = &decision.steps[..] else {
         panic!("{:?}", decision.steps);
     };
     for series in [Series::V84, Series::V9] {

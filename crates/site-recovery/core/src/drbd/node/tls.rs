@@ -1,7 +1,8 @@
 //! TLS on one node: the switch to it and back, and what is reported of it.
 //!
-//! The manager orders both sides to switch. Until both have, their handshakes fail and leave one StandAlone, which is
-//! retried like any connection that the kernel has given up.
+//! The manager orders both sides to switch. The standby leaves as if the link had failed, so its disks stay fit for an
+//! unplanned failover. Until both have switched, their handshakes fail and leave one StandAlone, which is retried
+//! like any connection that the kernel has given up.
 
 use farshore_common::conditions::Truth;
 use farshore_site_recovery_api::conditions::resource as condition;
@@ -26,16 +27,18 @@ pub(super) fn postpone(seen: &Observed, state: &ResourceState, wanted: &mut Reso
     let applied = seen.applied.get(&state.name);
     let has_quorum =
         wanted.strict || state.term.is_some() || applied.is_some_and(|it| it.config.strict);
-    let needs_peer = state.role == Role::Primary && state.disk_state != DiskState::UpToDate
-        || state.peer_role == Role::Primary && state.peer_disk_state != DiskState::UpToDate;
+    let is_needed =
+        state.peer_role == Role::Primary && state.peer_disk_state != DiskState::UpToDate;
     // Old tools report every connection as clear text, which must not be written to the file.
     let is_known = !seen
         .tls_obstacle
         .as_ref()
         .is_some_and(Obstacle::prevents_configuration);
+    // Only the standby can stop all its disks at one moment, so a primary switches once its peer has left.
+    let waits_for_peer = state.role == Role::Primary;
     if is_known
         && state.connection_state == ConnectionState::Connected
-        && (has_quorum || needs_peer)
+        && (has_quorum || is_needed || waits_for_peer)
     {
         wanted.tls = state.tls;
     }
@@ -56,12 +59,20 @@ pub(super) fn switch(
     if wanted.tls && obstacle.is_some_and(Obstacle::prevents_configuration) {
         return true;
     }
-    let name = state.name.clone();
-    plan.steps.push(match state.connection_state {
+    match state.connection_state {
         ConnectionState::StandAlone => return false,
-        ConnectionState::Connected => Step::Disconnect(name),
-        _ => Step::StandAlone(name),
-    });
+        ConnectionState::Connected => {
+            let is_planned = |it: &Step| matches!(it, Step::DropConnections(_));
+            if !plan.steps.iter().any(is_planned) {
+                let due = seen.kernel.values().filter(|it| {
+                    it.tls == state.tls && it.connection_state == ConnectionState::Connected
+                });
+                let names = due.map(|it| it.name.clone()).collect();
+                plan.steps.push(Step::DropConnections(names));
+            }
+        }
+        _ => plan.steps.push(Step::StandAlone(state.name.clone())),
+    }
     // A disk is attached only after its own checks.
     if state.disk_state != DiskState::Diskless {
         plan.steps.extend(strict::adjust(state, wanted.clone()));
