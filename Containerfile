@@ -3,9 +3,9 @@
 #   podman build --target tsr-manager -t registry.example/farshore/tsr-manager:0.4.0 .
 #
 # The builder's C library must not be newer than that of the base.
-ARG BUILDER=docker.io/library/rust:1.95-bookworm
+ARG BUILDER=docker.io/library/rust:1.100-bookworm
 ARG BASE=docker.io/library/debian:trixie-slim
-ARG NODE=docker.io/library/node:22-bookworm-slim
+ARG NODE=docker.io/library/node:26-bookworm-slim
 
 FROM --platform=$BUILDPLATFORM ${NODE} AS pages
 WORKDIR /ui

@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 150
     container:
       # The gate installs Debian's packages.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests kill processes, whose orphans must be reaped.
       options: --init
     steps:
@@ -26,7 +26,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -22,7 +22,7 @@ jobs:
           - platform: linux-arm64
             runner: ubuntu-24.04-arm
             # The same C library as on amd64.
-            container: rust:1.95-bookworm
+            container: rust:1.100-bookworm
     runs-on: ${{ matrix.runner }}
     container: ${{ matrix.container }}
     timeout-minutes: 90
@@ -39,9 +39,9 @@ jobs:
         env:
           SUFFIX: ${{ matrix.suffix }}
         run: |
-          rustup toolchain install 1.95 --profile minimal --no-self-update
+          rustup toolchain install 1.100 --profile minimal --no-self-update
           # Windows cannot run the wrapper, which changes nothing in a release build.
-          cargo +1.95 build --release --locked -p farshore-cli --config "build.rustc-workspace-wrapper=''"
+          cargo +1.100 build --release --locked -p farshore-cli --config "build.rustc-workspace-wrapper=''"
           mkdir clis
           for program in kubectl-dr pgctl tsrctl gather; do
             cp "target/release/$program$SUFFIX" clis
@@ -59,7 +59,7 @@ jobs:
     timeout-minutes: 120
     container:
       # The programs must not need a newer C library than the images' base has.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # buildah mounts the images' layers.
       options: --privileged
     steps:
@@ -76,7 +76,7 @@ jobs:
           fi
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - uses: azure/setup-helm@v4
       - name: Install buildah
         run: apt-get update && apt-get install --yes --no-install-recommends buildah

@@ -20,7 +20,7 @@ function align(before: string[], after: string[]): DiffLine[] {
     }
   }
   const lines: DiffLine[] = [];
-  for (let [i, j] = [0, 0]; i < before.length || j < after.length; ) {
+  for (let [i, j] = [0, 0]; i < before.length || j < after.length;) {
     if (before[i] === after[j]) {
       lines.push({ mark: " ", text: before[i++] ?? "" });
       j++;

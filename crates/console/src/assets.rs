@@ -15,7 +15,7 @@ use crate::error::{ApiError, Result};
 use crate::headers::takes_gzip;
 
 /// What to say when [`has_front_end`] is false.
-pub const BUILD_FRONT_END: &str = "this program was built without the console's pages. The programs and images of a release have them. Or build them in a clone of the repository (Node.js 20.19 or newer), then build the program there. Run: npm --prefix ui ci && npm --prefix ui run build";
+pub const BUILD_FRONT_END: &str = "this program was built without the console's pages. The programs and images of a release have them. Or build them in a clone of the repository (Node.js 26 or newer), then build the program there. Run: npm --prefix ui ci && npm --prefix ui run build";
 const INDEX: &str = "index.html";
 
 #[derive(rust_embed::RustEmbed)]

@@ -23,7 +23,7 @@ pub fn label_value(name: &str) -> String {
     if name.len() <= LABEL_LIMIT {
         return name.into();
     }
-    let digest = format!("{:x}", Sha256::digest(name));
+    let digest = hex::encode(Sha256::digest(name));
     format!("{name:.57}{digest:.6}")
 }
 

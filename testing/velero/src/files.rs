@@ -80,7 +80,7 @@ pub fn checksum(tree: &Tree) -> String {
         hash.update(format!("{path}\0{}\0", file.size()));
         hash.update(&file.content);
     }
-    format!("{:x}", hash.finalize())
+    hex::encode(hash.finalize())
 }
 
 /// A file system. Clones share it.

@@ -121,7 +121,7 @@ pub fn stamp(time: Timestamp) -> String {
 }
 
 pub fn sha256(text: impl AsRef<[u8]>) -> String {
-    format!("{:x}", Sha256::digest(text))
+    hex::encode(Sha256::digest(text))
 }
 
 /// A name as Velero writes it into a label.

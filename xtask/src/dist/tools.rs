@@ -1,6 +1,6 @@
 //! Files, archives and the programs that make them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -72,7 +72,5 @@ pub fn archive(folder: &Path, entries: &[impl AsRef<str>], to: &Path) -> Result<
 }
 
 pub fn sha256(file: &Path) -> Result<String> {
-    let mut hash = Sha256::new();
-    std::io::copy(&mut File::open(file)?, &mut hash)?;
-    Ok(format!("{:x}", hash.finalize()))
+    Ok(hex::encode(Sha256::digest(fs::read(file)?)))
 }

@@ -87,7 +87,9 @@ fn a_manifest_the_cli_and_the_console_protect_drill_and_fail_over_a_namespace_al
     let t = Terminal::open_with(&["--testudo"]);
     let allow_http = |is_allowed: bool| {
         let patch = json!({"spec": {"allowPlainHTTP": is_allowed}});
-        t.does(&format!("kubectl {HUB} patch storagerepository lab --type merge -p '{patch}'"));
+        t.does(&format!(
+            "kubectl {HUB} patch storagerepository lab --type merge -p '{patch}'"
+        ));
     };
     allow_http(false);
     t.does("kubectl apply -f examples/testudo/1-config.yaml");
@@ -105,11 +107,21 @@ fn a_manifest_the_cli_and_the_console_protect_drill_and_fail_over_a_namespace_al
         kubectl --context east wait deployments -A --field-selector metadata.name=web --for=condition=Available --timeout=2m",
     );
 
-    apply(&t, "DisasterInstance", &json!({"config": "east-west", "namespaces": ["manifest"]}));
+    apply(
+        &t,
+        "DisasterInstance",
+        &json!({"config": "east-west", "namespaces": ["manifest"]}),
+    );
     t.does("kubectl dr protect namespace/cli --yes");
-    post("", json!({"name": "console", "config": "east-west", "namespaces": ["console"]}));
+    post(
+        "",
+        json!({"name": "console", "config": "east-west", "namespaces": ["console"]}),
+    );
     reach(&t, "disasterinstances", "reason", "PlainHTTP");
-    assert_eq!(list(&t, "--context east -n velero get backups.velero.io").len(), 0);
+    assert_eq!(
+        list(&t, "--context east -n velero get backups.velero.io").len(),
+        0
+    );
     allow_http(true);
     reach(&t, "disasterinstances", "fsmState", "Protected");
     for sync in list(&t, &format!("{HUB} get datasyncs")) {
@@ -117,7 +129,10 @@ fn a_manifest_the_cli_and_the_console_protect_drill_and_fail_over_a_namespace_al
         for claim in ["data", "archive"] {
             let volume = entry(&sync["status"]["volumes"], "pvc", claim);
             assert_eq!(volume["state"], "Verified", "{sync}");
-            assert!(volume["pod"].as_str().unwrap().starts_with("snapshot-"), "{sync}");
+            assert!(
+                volume["pod"].as_str().unwrap().starts_with("snapshot-"),
+                "{sync}"
+            );
         }
     }
 
@@ -129,29 +144,59 @@ fn a_manifest_the_cli_and_the_console_protect_drill_and_fail_over_a_namespace_al
         ));
     }
     let mapping = json!({"manifest": "manifest-drill"});
-    apply(&t, "DisasterDrill", &json!({"instanceName": "manifest", "namespaceMapping": mapping, "confirmed": true}));
+    apply(
+        &t,
+        "DisasterDrill",
+        &json!({"instanceName": "manifest", "namespaceMapping": mapping, "confirmed": true}),
+    );
     t.does("kubectl dr test di/cli --yes");
-    post("/console/drills", json!({"namespaceMapping": {"console": "console-drill"}}));
+    post(
+        "/console/drills",
+        json!({"namespaceMapping": {"console": "console-drill"}}),
+    );
     for drill in reach(&t, "disasterdrills", "state", "Completed") {
-        says(&drill["status"]["steps"].to_string(), &["All pods are ready"]);
+        says(
+            &drill["status"]["steps"].to_string(),
+            &["All pods are ready"],
+        );
     }
     for name in FRONT_ENDS {
-        let policies = list(&t, &format!("--context west -n {name}-drill get networkpolicies"));
-        assert_eq!(policies[0]["spec"]["policyTypes"], json!(["Ingress", "Egress"]));
+        let policies = list(
+            &t,
+            &format!("--context west -n {name}-drill get networkpolicies"),
+        );
+        assert_eq!(
+            policies[0]["spec"]["policyTypes"],
+            json!(["Ingress", "Egress"])
+        );
     }
 
-    apply(&t, "DisasterOperation", &json!({"instanceName": "manifest", "operationType": "failover"}));
+    apply(
+        &t,
+        "DisasterOperation",
+        &json!({"instanceName": "manifest", "operationType": "failover"}),
+    );
     t.does("kubectl dr failover di/cli --to west --yes");
-    post("/console/operations", json!({"operationType": "failover", "primaryCluster": "east"}));
+    post(
+        "/console/operations",
+        json!({"operationType": "failover", "primaryCluster": "east"}),
+    );
     for failover in reach(&t, "disasteroperations", "state", "Completed") {
         let lossless = entry(&failover["status"]["conditions"], "type", "Lossless");
         assert_eq!(lossless["status"], "True", "{failover}");
     }
     let revoked = "--context west get configmaps -A --field-selector metadata.name=revoked";
     let mut left = list(&t, revoked);
-    left.retain(|it| FRONT_ENDS.iter().any(|name| it["metadata"]["namespace"] == *name));
+    left.retain(|it| {
+        FRONT_ENDS
+            .iter()
+            .any(|name| it["metadata"]["namespace"] == *name)
+    });
     assert_eq!(left.len(), 0, "{left:#?}");
     let uploads = list(&t, "--context east -n velero get podvolumebackups");
-    assert!(!uploads.is_empty() && uploads.iter().all(|it| it["spec"]["volume"] == "data"), "{uploads:#?}");
+    assert!(
+        !uploads.is_empty() && uploads.iter().all(|it| it["spec"]["volume"] == "data"),
+        "{uploads:#?}"
+    );
     assert!(t.close());
 }

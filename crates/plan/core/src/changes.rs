@@ -36,7 +36,10 @@ fn fields(object: &Value) -> Vec<(String, &Value)> {
 }
 
 fn hash(value: &Value) -> String {
-    format!("{HASHED}{:.12x}", Sha256::digest(value.to_string()))
+    format!(
+        "{HASHED}{:.12}",
+        hex::encode(Sha256::digest(value.to_string()))
+    )
 }
 
 /// Of the specs of one or more workloads. Only numbers and switches stay readable: hooks may hold credentials, and a

@@ -124,7 +124,10 @@ pub(crate) fn check(
 
 /// The sites that have a kubeconfig, with the plan's ConfigMap there.
 fn read<'a>(plan: &'a RecoveryPlan, facts: &Facts) -> Vec<(&'a str, Key, Seen<OnSite>)> {
-    let name = format!("plan-{:.16x}", Sha256::digest(meta::path(&plan.metadata)));
+    let name = format!(
+        "plan-{:.16}",
+        hex::encode(Sha256::digest(meta::path(&plan.metadata)))
+    );
     let all = [&plan.spec.recovery, &plan.spec.primary].into_iter();
     Vec::from_iter(all.filter_map(|site| {
         let key = Key::on(site, CONFIG_MAP, SITE_NAMESPACE, &name)?;

@@ -19,9 +19,9 @@ pub(crate) fn run_name(plan: &RecoveryPlan, cause: &str) -> String {
     let short = match name.len() {
         ..=40 => name.into(),
         _ => format!(
-            "{}{:.8x}",
+            "{}{:.8}",
             format!("{name:.32}").replace('.', "-"),
-            Sha256::digest(name)
+            hex::encode(Sha256::digest(name))
         ),
     };
     format!("{short}-{cause}")

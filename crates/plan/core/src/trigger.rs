@@ -76,7 +76,7 @@ fn start(
         let witness = group.extension.status.witness.as_ref()?;
         let (source, target) = spec.pair(&witness.active_cluster);
         let term = Sha256::digest(format!("{} {}", meta::uid(&group.metadata), witness.term));
-        let name = run_name(plan, &format!("auto-{term:.10x}"));
+        let name = run_name(plan, &format!("auto-{:.10}", hex::encode(term)));
         (source.name == witness.active_cluster).then_some((
             due_since(&group)?,
             &step.name,

@@ -64,7 +64,7 @@ pub async fn both_hold(east: &Site<'_>, west: &Site<'_>, index: i32, wanted: &st
 }
 
 pub fn checksum(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// Checksum of a disk as a VM would read it.

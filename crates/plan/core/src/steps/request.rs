@@ -274,7 +274,11 @@ impl Context<'_> {
         ));
         let readable: String = readable.replace('.', "-").chars().take(20).collect();
         let action = action.as_str().to_lowercase();
-        format!("{}-{action}-{hash:.8x}", readable.trim_end_matches('-'))
+        format!(
+            "{}-{action}-{:.8}",
+            readable.trim_end_matches('-'),
+            hex::encode(hash)
+        )
     }
 
     /// The request of an action. The stop, start and rollback of a planned failover share one, and so do a test, its verdict and its cleanup.

@@ -88,7 +88,7 @@ impl ReplicationRef {
         }
         let usual = named(&own_vgr(id, meta::name(&o.vrg.metadata)));
         let digest = Sha256::digest(format!("{}/{id}", meta::path(&o.vrg.metadata)));
-        let digest = format!("{digest:x}");
+        let digest = hex::encode(digest);
         let start: String = usual.name.chars().take(54).collect();
         let unique = format!("{}-{digest:.8}", start.trim_end_matches(['-', '.']));
         // The label has come from the other cluster, where a vendor may expect the same name.

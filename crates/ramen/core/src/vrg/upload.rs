@@ -199,7 +199,7 @@ pub(super) fn contents(pass: &Pass) -> Stored {
     vrg.metadata
         .annotations
         .get_or_insert_default()
-        .insert(annotations::DIGEST.into(), format!("{digest:x}"));
+        .insert(annotations::DIGEST.into(), hex::encode(digest));
     vrg.status = Some(VolumeReplicationGroupStatus {
         last_update_time: Some(Time(pass.report.now)),
         ..pass.status.clone()

@@ -331,7 +331,7 @@ fn follow_operation(seen: &Observed, status: &mut DisasterInstanceStatus, now: T
 
 fn scope_hash(instance: &DisasterInstance) -> String {
     let scope = json!([instance.spec.namespaces, instance.spec.label_selector]);
-    format!("{:.16x}", Sha256::digest(scope.to_string()))
+    format!("{:.16}", hex::encode(Sha256::digest(scope.to_string())))
 }
 
 fn follow_scope(instance: &DisasterInstance, status: &mut DisasterInstanceStatus, now: Timestamp) {

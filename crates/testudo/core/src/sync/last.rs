@@ -74,7 +74,10 @@ pub(crate) fn was_cloned_in_use(volume: &Volume) -> bool {
 
 /// The key under which a source pod has the value of one of the application's labels.
 pub(crate) fn renamed(key: &str) -> String {
-    format!("testudo.softcdata.com/label-{:.16x}", Sha256::digest(key))
+    format!(
+        "testudo.softcdata.com/label-{:.16}",
+        hex::encode(Sha256::digest(key))
+    )
 }
 
 /// Adds the source pods to a backup, and drops its hooks: the containers that they run in are gone.

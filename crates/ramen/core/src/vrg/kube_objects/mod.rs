@@ -145,7 +145,7 @@ pub(crate) fn last_capture(of: &VrgStatusExtension) -> Option<&Capture> {
 }
 
 fn digest(of: &impl Serialize) -> String {
-    format!("{:x}", Sha256::digest(json!(of).to_string()))[..16].into()
+    hex::encode(Sha256::digest(json!(of).to_string()))[..16].into()
 }
 
 fn age(pass: &Pass, time: &Option<Time>) -> SignedDuration {

@@ -67,7 +67,7 @@ impl Key {
     /// Each PVC has its own key. Load balancers reuse addresses, and a source must never reach another PVC's destination.
     pub(super) fn for_pvc(&self, path: &str) -> String {
         let derived = Sha256::digest(format!("{path}\0{}", self.0));
-        format!("volsyncramen:{derived:x}")
+        format!("volsyncramen:{}", hex::encode(derived))
     }
 }
 

@@ -81,7 +81,8 @@ impl Engine for Testudo {
         let user = self.0.testudo_user()?;
         let copies = Vec::from_iter(app.namespaces.iter().map(|it| format!("{it:.57}-drill")));
         let mapping = Value::from_iter(app.namespaces.iter().cloned().zip(copies.clone()));
-        let spec = json!({ "instanceName": app.name, "namespaceMapping": mapping, "confirmed": true });
+        let spec =
+            json!({ "instanceName": app.name, "namespaceMapping": mapping, "confirmed": true });
         user.create("DisasterDrill", &app.name, spec).await?;
         let ended = |status: &Value| matches!(state_of(status), "Completed" | "Failed");
         let status = user.until("DisasterDrill", &app.name, ended).await?;
