@@ -230,7 +230,10 @@ spec:
                 nullable: true
                 type: integer
               tls:
-                description: "Encrypts replication with TLS. A change disconnects each VM's replicas for some seconds. Only `false` turns it off: without the field, new VMs are not encrypted, and encrypted ones stay so. Needs DRBD 9 and an agent image with TLS."
+                description: >-
+                  Whether replication is encrypted with TLS, as it is by default. With `false`,
+                  anyone on the link can read the disks. Nodes with DRBD 8.4 need that. A change
+                  disconnects each VM's replicas for some seconds, four VMs at a time.
                 nullable: true
                 type: boolean
               verifySchedule:

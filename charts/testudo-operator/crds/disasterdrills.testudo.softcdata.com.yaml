@@ -792,7 +792,10 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
               waitUntilReady:
-                description: Waits for ready pods even if the instance has `skipPodReadyCheck`. Defaults to true.
+                description: >-
+                  Waits for ready pods even if the instance has `skipPodReadyCheck`. Defaults to
+                  true.
+                nullable: true
                 type: boolean
             type: object
             x-kubernetes-validations:
