@@ -149,14 +149,8 @@ async fn a_standby_that_was_seen_running_keeps_what_it_wrote() -> Result<()> {
 
 /// Starts and stops the application between two looks of the instance. It takes an order.
 async fn run_unseen(user: &User, cluster: &str) -> Result<()> {
-    let deployments = user.objects(cluster, "Deployment", "shop");
-    for replicas in [1, 0] {
-        let patch = json!({"spec": {"replicas": replicas}});
-        deployments.patch("web", patch).await?;
-    }
-    user.volume(cluster, "shop", "web")?
-        .write("order", "only copy", user.lab.clock.now());
-    Ok(())
+    start(user, cluster).await?;
+    stop(user, cluster).await
 }
 
 #[tokio::test(start_paused = true)]
