@@ -90,6 +90,14 @@ const TURNED_ON: &[Rule] = &[
     },
     Rule {
         component: SiteRecovery,
+        resource: "protectionrequests",
+        applies: |it| {
+            condition(it, "ReplicasVerified").is_some_and(|it| it["reason"] == "ReplicasDiffer")
+        },
+        text: "the replicas differ, so after their next disconnect they wait for a recovery point or resync-from. Resolve that first",
+    },
+    Rule {
+        component: SiteRecovery,
         resource: "protectiongroups",
         applies: |it| {
             condition(it, "RecoveryPointsCurrent")
@@ -101,7 +109,7 @@ const TURNED_ON: &[Rule] = &[
         component: SiteRecovery,
         resource: "drbdreplicationpolicies",
         applies: |it| it["spec"]["tls"].is_null(),
-        text: "replication is encrypted, unless tls is false. Four VMs at a time reconnect, and have one copy for some seconds",
+        text: "replication is encrypted, unless tls is false. Four VMs at a time reconnect, and have one copy for up to about a minute",
     },
     Rule {
         component: SiteRecovery,

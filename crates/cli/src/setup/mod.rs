@@ -300,6 +300,8 @@ impl Args {
     ) -> anyhow::Result<()> {
         if let Some(zone) = zone {
             zone.grant().await?;
+            // Or the new manager would begin to switch running VMs.
+            zone.store_policy().await?;
         }
         for grant in grants {
             grant.apply().await?;

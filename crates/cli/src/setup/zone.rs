@@ -241,14 +241,14 @@ impl<'a> Zone<'a> {
         Ok(())
     }
 
-    /// Comes last, because the zone controller creates the policy.
+    /// Does nothing while the zone controller has yet to create the policy.
     pub async fn store_policy(&self) -> anyhow::Result<()> {
         if self.wanted.clear_text {
             let home = names::zone_namespace(self.name);
             let path =
                 rest::path::<DRBDReplicationPolicy>(&home, &names::default_policy(self.name));
             let patch = json!({ "spec": { "tls": false } });
-            rest::patch(&self.hub.cluster.client, &path, &patch).await?;
+            rest::found(rest::patch(&self.hub.cluster.client, &path, &patch).await)?;
         }
         Ok(())
     }

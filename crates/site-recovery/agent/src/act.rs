@@ -103,6 +103,14 @@ pub(crate) async fn act(
                     }),
                 );
             }
+            Step::AdjustNetwork(config) => {
+                kernel.adjust_network(config).await?;
+                let applied = Applied {
+                    config: config.clone(),
+                    at: now,
+                };
+                memory.set_applied(&config.name, Some(applied));
+            }
             Step::Disconnect(resource) => kernel.disconnect(resource).await?,
             Step::StandAlone(resource) => kernel.stand_alone(resource).await?,
             Step::DropConnections(resources) => kernel.drop_connections(resources).await?,

@@ -66,6 +66,9 @@ pub trait Kernel: Volumes + Network + Send + Sync {
     /// also where nothing grew): nobody has written to what is new of it.
     fn adjust(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<(), KernelError>>;
 
+    /// Like [`Self::adjust`], but leaves a detached disk as it is.
+    fn adjust_network(&self, config: &ResourceConfig) -> Done<'_>;
+
     /// Becomes Primary. `force` also from Inconsistent or Outdated data (`drbdadm primary --force`):
     /// only for the first full sync and for unplanned failovers.
     fn primary(&self, resource: &str, force: bool) -> BoxFuture<'_, Result<(), KernelError>>;

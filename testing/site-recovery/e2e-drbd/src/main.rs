@@ -3,6 +3,7 @@
 
 mod cluster;
 mod data_path;
+mod difference;
 mod image;
 mod machine;
 mod one_moment;

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::Read;
+use std::os::unix::fs::FileExt;
 
 use anyhow::Context;
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
@@ -310,6 +311,13 @@ impl<'a> Site<'a> {
         Ok(fs::read(
             self.image.folder.join(format!("{}-data{index}", self.name)),
         )?)
+    }
+
+    /// Damages the last block of a disk, below DRBD.
+    pub fn corrupt(&self, index: i32) -> anyhow::Result<()> {
+        let disk = self.image.folder.join(format!("{}-data{index}", self.name));
+        let file = fs::OpenOptions::new().write(true).open(disk)?;
+        Ok(file.write_all_at(&[0xa5; 4096], DISK_BYTES - 4096)?)
     }
 
     /// What helps to see why something did not happen.

@@ -14,10 +14,17 @@ use crate::pair::{
     set_link, stop_counting, write,
 };
 use crate::site::{DISK_BYTES, RESOURCE, SECRET, Site, device, volume};
-use crate::{one_moment, restore, strict, takeover, tls};
+use crate::{difference, one_moment, restore, strict, takeover, tls};
 
 /// The steps that can run by themselves, after the first sync.
-pub const STEPS: [&str; 5] = ["strict", "one-moment", "restore", "takeover", "tls"];
+pub const STEPS: [&str; 6] = [
+    "strict",
+    "one-moment",
+    "restore",
+    "difference",
+    "takeover",
+    "tls",
+];
 
 /// Runs these [`STEPS`], or the whole story.
 pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()> {
@@ -38,6 +45,9 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, only: &[String]) -> Result<()
     }
     if runs("restore") {
         restore::run(east, west, kept).await?;
+    }
+    if runs("difference") {
+        difference::run(east, west, kept).await?;
     }
     let version = east.run("head -1 /proc/drbd").await?;
     if !only.is_empty() {

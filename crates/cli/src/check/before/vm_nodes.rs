@@ -87,7 +87,8 @@ pub fn tls(place: &Place, facts: &Facts, has_loader: bool) -> Option<Finding> {
         let version = versions.find(|it| Obstacle::of_module(it).is_some())?;
         format!("a node runs DRBD {version}, which cannot use TLS")
     };
-    let fact = format!("{fact}. No new VM is protected on such a node");
+    let fact =
+        format!("{fact}. New VMs are protected on such a node only if clear text is allowed");
     let fix = "Load a current DRBD 9: docs/install/drbd-module.md. Or let anyone on the link read the disks: \
                add --clear-text to `kubectl dr install`, which sets `spec.tls: false` in the zone's policy";
     Some(place.check("tls").warning(fact, fix).into_advice())

@@ -253,6 +253,10 @@ impl Kernel for Host {
         self.drbd.adjust(config.clone()).boxed()
     }
 
+    fn adjust_network(&self, config: &ResourceConfig) -> Done<'_> {
+        self.drbd.adjust_network(config.clone()).boxed()
+    }
+
     fn primary(&self, resource: &str, force: bool) -> Done<'_> {
         self.drbd.primary(resource.into(), force).boxed()
     }

@@ -34,6 +34,11 @@ impl Drbd {
         Ok(())
     }
 
+    pub(super) async fn adjust_network(&self, config: ResourceConfig) -> Result<(), KernelError> {
+        self.install(&config).await?;
+        self.drbdadm(&config.name, &["adjust", "--skip-disk"]).await
+    }
+
     /// Puts the `.res` file in place, when drbdadm has accepted it.
     pub(super) async fn install(&self, config: &ResourceConfig) -> Result<(), KernelError> {
         self.refuse_what_is_taken(config).await?;

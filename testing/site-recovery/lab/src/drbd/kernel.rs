@@ -217,6 +217,11 @@ impl Kernel for NodeKernel {
         })
     }
 
+    fn adjust_network(&self, config: &ResourceConfig) -> BoxFuture<'_, Result<(), KernelError>> {
+        let (key, config) = (self.key(&config.name), config.clone());
+        Box::pin(async move { self.change(|state| state.adjust_network(&key, config)) })
+    }
+
     fn primary(&self, resource: &str, force: bool) -> BoxFuture<'_, Result<(), KernelError>> {
         let key = self.key(resource);
         Box::pin(async move {

@@ -402,6 +402,20 @@ impl State {
         Ok(())
     }
 
+    /// Takes over new options of the connection, and starts to connect.
+    pub(crate) fn adjust_network(
+        &mut self,
+        key: &Key,
+        config: ResourceConfig,
+    ) -> Result<(), KernelError> {
+        let resource = self.resource_mut(key)?;
+        resource.config = config;
+        if !std::mem::replace(&mut resource.wants_peer, true) {
+            self.touch(&key.0);
+        }
+        Ok(())
+    }
+
     /// Makes the device of a connected Primary as large as is configured and both sides have room for.
     fn resize(&mut self, key: &Key) {
         let room = |r: &Resource| {

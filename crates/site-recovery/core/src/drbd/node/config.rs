@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::{digest, meta};
-use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::{DRBDResource, names};
 
@@ -83,7 +83,11 @@ pub fn config(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<ResourceConfig
 /// that the peer lacks. DRBD checks it only in a handshake, and keeps the connection that it has.
 fn shared_secret(seen: &Observed, volume: &DRBDVolumeSpec) -> Option<Secret> {
     let shared = seen.secret.as_ref()?;
-    if !verification::refuses_peer(&seen.resource) || is_joining(seen, volume) {
+    // A Primary without its disk overwrites nothing, and has no data but its peer's.
+    let state = seen.kernel.get(&kernel_name(&seen.resource, volume));
+    let is_detached =
+        state.is_some_and(|it| it.role == Role::Primary && it.disk_state == DiskState::Diskless);
+    if !verification::refuses_peer(&seen.resource) || is_joining(seen, volume) || is_detached {
         return Some(shared.clone());
     }
     let own = serde_json::json!([shared.reveal(), seen.resource.spec.cluster]);

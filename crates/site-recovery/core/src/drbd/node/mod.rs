@@ -129,6 +129,8 @@ pub enum Step {
     },
     /// Write the configuration, attach, connect.
     Adjust(ResourceConfig),
+    /// Take over this configuration and connect, but attach no disk.
+    AdjustNetwork(ResourceConfig),
     /// Drop the connection.
     Disconnect(String),
     /// Drop these connections together, without outdating a disk.

@@ -13,7 +13,7 @@ use super::{
     DISK_DETACHED, Observed, Plan, SLOW, Step, UNREADABLE, WAITING, anchor, config, images,
     kernel_name, label, origin, protection_request, stalled, strict, tls, was_up_to_date,
 };
-use crate::drbd::model::ResourceState;
+use crate::drbd::model::{ResourceConfig, ResourceState};
 
 /// A disk that was added to a VM whose others replicate already. What it waits for holds up none of them.
 ///
@@ -134,6 +134,13 @@ pub(super) fn set_up(seen: &Observed, volume: &DRBDVolumeSpec, now: Timestamp, p
             }
             plan.steps.extend(own.steps);
             own.requeue.into_iter().for_each(|after| plan.again(after));
+        } else if let Some(applied) = applied
+            && applied.config.shared_secret != wanted.shared_secret
+        {
+            plan.steps.push(Step::AdjustNetwork(ResourceConfig {
+                shared_secret: wanted.shared_secret,
+                ..applied.config.clone()
+            }));
         }
     } else if changed || given_up && seen.held.is_some() {
         // After a hold, the connection was not given up but taken back.

@@ -175,6 +175,10 @@ fn wait(ctx: &RequestContext) -> Option<Wait> {
     if ctx.s.options().tls != ctx.t.options().tls {
         return None;
     }
+    // A kernel whose agent went down before the switch still waits for its peer in clear text.
+    if has_failed(ctx) && !is_connected(ctx) {
+        return None;
+    }
     if let Some((cluster, _)) = sides.iter().find(|it| health::is_agent_down(it.1)) {
         return waits(WAITING, format!("the node agent on {cluster} is down"));
     }

@@ -77,10 +77,14 @@ pub(crate) fn difference(
     };
     let has_consent = run(ctx, Which::Source).is_some_and(|it| it.resync)
         || ctx.s.resource.present().is_some_and(restore::awaits_resync);
+    // A replica that has replaced the one which differed has none of its blocks.
+    let is_replaced = ctx.t.resource.present().is_some_and(|standby| {
+        meta::time_or(&standby.metadata.creation_timestamp, Timestamp::MIN) > found
+    });
     let blocks = match (is_saved(ctx, found), which) {
         (true, Which::Target) => Blocks::Saved,
         (true, Which::Source) => Blocks::Released,
-        (false, _) if has_consent => Blocks::Released,
+        (false, _) if has_consent || is_replaced => Blocks::Released,
         (false, _) => Blocks::Kept,
     };
     Some(Difference { run: found, blocks })

@@ -16,7 +16,7 @@ use super::{
 
 const POLL: (Duration, Duration) = (Duration::from_millis(200), TIMEOUT);
 
-async fn node(lab: &SiteRecoveryLab, cluster: &str) -> String {
+pub(super) async fn node(lab: &SiteRecoveryLab, cluster: &str) -> String {
     let request = user(lab)
         .hub("ProtectionRequest")
         .get("db01")

@@ -203,6 +203,20 @@ async fn four_vms_switch_at_a_time_and_return_to_clear_text_if_no_handshake_succ
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_switch_is_taken_back_while_the_primarys_agent_is_down() {
+    let (lab, _) = vm_in_clear_text(1).await;
+    lab.drbd.fail_handshakes(true);
+    use_the_default(&lab).await;
+    request_says(&lab, "db01", ENCRYPTED, "Reconnecting").await;
+    let fault = "wire partition --process drbd-node-agent --on east --for 1h";
+    lab.inject(&fault.parse().unwrap()).await.unwrap();
+    pass(300).await;
+    let standbys = lab.objects("west", "DRBDResource", "shop");
+    let standby = &standbys.list("").await.unwrap()[0];
+    assert_eq!(*condition(standby, "Encrypted"), Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_site_that_is_lost_during_the_switch_blocks_no_failover_and_replicates_again() {
     let (lab, vms) = vm_in_clear_text(2).await;
     lab.drbd.fail_handshakes(true);

@@ -1,14 +1,20 @@
 //! Online verification of the replicas.
 
 use farshore_lab::objects::{condition, items};
-use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::meta::annotations::{
+    ALLOW_SINGLE_SITE, REPLACE_NODE, RESYNC_FROM, VERIFY,
+};
 use farshore_site_recovery_api::names;
+use farshore_site_recovery_lab::user::Vm;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
 
+use super::node_moves::node;
 use super::points::point;
 use super::{
-    assert_no_data_loss, instance_uid, lab_with_group, lab_with_vm, pass, port, request_says, user,
+    assert_no_data_loss, instance_uid, lab_with_group, lab_with_vm, lab_with_zone, pass, port,
+    request, request_says, user,
 };
 
 const EQUAL: (&str, &str) = ("ReplicasVerified", "True");
@@ -100,6 +106,55 @@ async fn replicas_that_differ_reconnect_only_with_a_consent() {
     interrupt(&lab).await;
     user(&lab).protected(&vms[0]).await.unwrap();
     assert_eq!(instance_uid(&lab, "east", &vms[0]).await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_loses_its_disk_after_a_finding_reconnects_to_its_only_data() {
+    let (lab, vms) = lab_with_vm(2).await;
+    find_difference(&lab).await;
+    pass(30).await;
+    let minor = names::minor(port(&lab, "db01", 0).await.into());
+    let node = node(&lab, "east").await;
+    lab.drbd.fail_disk("east", &node, minor, true);
+    pass(30).await;
+    interrupt(&lab).await;
+    let states = lab.drbd.kernel("east", &node).status().await.unwrap();
+    let found = Vec::from_iter(states.iter().map(|it| {
+        (
+            it.minor == minor,
+            it.connection_state == ConnectionState::Connected,
+        )
+    }));
+    assert_eq!(found.len(), 2);
+    assert!(
+        found
+            .iter()
+            .all(|(has_failed, is_connected)| has_failed == is_connected),
+        "{found:?}"
+    );
+    user(&lab).vm_runs("east", &vms[0]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_that_replaces_a_differing_one_is_synced() {
+    let (lab, vm) = (lab_with_zone().await, Vm::new("shop", "db01", 2, 32));
+    let local = |claim: &mut Value| claim["spec"]["storageClassName"] = json!("lab-local");
+    user(&lab)
+        .create_vm_with("east", &vm, local, |_| {})
+        .await
+        .unwrap();
+    user(&lab).vm_runs("east", &vm).await.unwrap();
+    request(&lab, &vm, "Online").await;
+    user(&lab).protected(&vm).await.unwrap();
+    find_difference(&lab).await;
+    let old = node(&lab, "west").await;
+    lab.set_node("west", &old, false).await.unwrap();
+    request_says(&lab, "db01", ("NodeLost", "True"), &old).await;
+    annotate(&lab, REPLACE_NODE, &old).await;
+    pass(300).await;
+    assert_ne!(node(&lab, "west").await, old);
+    annotate(&lab, VERIFY, "true").await;
+    request_says(&lab, "db01", EQUAL, "").await;
 }
 
 #[tokio::test(start_paused = true)]
