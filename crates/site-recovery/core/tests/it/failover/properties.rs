@@ -294,9 +294,12 @@ proptest! {
         prop_assert!(!flips || (stopped && stored == PromotingTarget), "flip: {:?}", decision.steps);
         // Roles go back in a rollback alone.
         prop_assert!(!returns || stored == RollingBack, "{:?}", decision.steps);
-        // (b) No start on the target before Primary was observed there and every role is there.
+        // (b) No start on the target before Primary was observed there. The site starts each VM once it has its own disks.
         if tells(&decision, "west", DesiredState::Running) {
-            prop_assert!(all_primary(&world) && stored == StartingOnTarget && !stopped_group);
+            let mut resources = world.seen.target.resources.present().into_iter().flat_map(|all| all.values());
+            let any_primary = resources.any(|r| r.status.as_ref().unwrap().role == Some(Role::Primary));
+            let is_early = stored == PromotingTarget && any_primary;
+            prop_assert!((is_early || (all_primary(&world) && stored == StartingOnTarget)) && !stopped_group);
         }
         // (c) No write to the world without the lock.
         prop_assert!(!writes_world || ours, "{:?}", decision.steps);
