@@ -26,7 +26,7 @@ use serde_json::Value;
 
 pub use automation::Automation;
 pub use kind::{FurtherKinds, ListedKind, Unusable, WorkloadKind, is_derived, resource};
-pub(crate) use pod::{EXCLUDED_VOLUMES, excludes, has_backup_hook, restore_hook};
+pub(crate) use pod::{EXCLUDED_VOLUMES, excludes, has_backup_hook, has_restore_hook, restore_hook};
 pub use pod::{HookedPod, TrafficlessPod};
 use pod::{claims, is_trafficless};
 pub use unheld::{Restarter, UnheldPod};

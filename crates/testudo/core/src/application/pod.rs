@@ -65,21 +65,31 @@ pub(crate) fn restore_hook<'a>(pod: &'a dyn Object, key: &str) -> &'a str {
 
 /// Whether a backup with these hooks runs one in a pod before it copies that. `home` is its namespace on the source.
 pub(crate) fn has_backup_hook(pod: &dyn Object, home: &str, hooks: &Value) -> bool {
-    let has = |list: &Value, name: &str| items(list).any(|it| it == name || it == "*");
-    let selects = |hook: &Value| {
-        let selector = Option::<LabelSelector>::deserialize(&hook["labelSelector"]);
-        let included = &hook["includedNamespaces"];
-        items(&hook["pre"]).next().is_some()
-            && (items(included).next().is_none() || has(included, home))
-            && !has(&hook["excludedNamespaces"], home)
-            && selector.is_ok_and(|it| it.is_none_or(|it| matches(&it, pod)))
-    };
     let own = [
         "pre.hook.backup.velero.io/command",
         "hook.backup.velero.io/command",
     ];
-    own.iter().any(|key| !annotation(pod, key).is_empty())
-        || items(&hooks["resources"]).any(selects)
+    own.iter().any(|key| !annotation(pod, key).is_empty()) || is_hooked(pod, home, hooks, "pre")
+}
+
+/// Whether a pod has a restore hook, in its annotations or among these.
+pub(crate) fn has_restore_hook(pod: &dyn Object, hooks: &Value) -> bool {
+    !restore_hook(pod, "command").is_empty()
+        || !annotation(pod, "init.hook.restore.velero.io/container-image").is_empty()
+        || is_hooked(pod, namespace(pod), hooks, "postHooks")
+}
+
+/// Whether an entry of Velero's `spec.hooks` selects a pod, and has a hook in its field `list`.
+fn is_hooked(pod: &dyn Object, home: &str, hooks: &Value, list: &str) -> bool {
+    let has = |names: &Value, name: &str| items(names).any(|it| it == name || it == "*");
+    items(&hooks["resources"]).any(|hook| {
+        let selector = Option::<LabelSelector>::deserialize(&hook["labelSelector"]);
+        let included = &hook["includedNamespaces"];
+        items(&hook[list]).next().is_some()
+            && (items(included).next().is_none() || has(included, home))
+            && !has(&hook["excludedNamespaces"], home)
+            && selector.is_ok_and(|it| it.is_none_or(|it| matches(&it, pod)))
+    })
 }
 
 /// A PVC as one pod has it.

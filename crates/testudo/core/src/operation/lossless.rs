@@ -34,7 +34,7 @@ use super::scaling::skips_scale_down;
 use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
-use super::{Action, deadline, step_at_work};
+use super::{Action, deadline, skipped_hooks, step_at_work};
 use crate::application::TrafficlessPod;
 use crate::instance::SyncView;
 use crate::kinds::POD;
@@ -202,6 +202,11 @@ impl<'a> Step<'a> {
             );
             return refuse(why);
         }
+        if self.spec.lossless != Some(true)
+            && let Some(why) = skipped_hooks::refusal(&plan.pods)
+        {
+            return refuse(why);
+        }
         plan.pods
             .iter()
             .try_for_each(|pod| self.check_admission(pod))?;
@@ -229,6 +234,8 @@ impl<'a> Step<'a> {
             sentences.push(format!("PVC {claims} cannot be copied."));
         }
         sentences.extend(self.exclusions().map(|(sentence, _)| sentence));
+        sentences.extend(skipped_hooks::stale_dumps(&plan.pods));
+        sentences.extend(skipped_hooks::restore_hooks(&plan.pods));
         sentences.extend(self.ignored_files());
         Ok(sentences.join(" "))
     }
@@ -523,7 +530,12 @@ impl<'a> Step<'a> {
         }
         let (excluded, may_be_stale) = self.exclusions().unzip();
         let ignored = self.ignored_files();
-        let is_complete = left.is_empty() && ignored.is_none() && may_be_stale != Some(true);
+        let pods = &self.seen.lossless.recorded;
+        let stale_dumps = skipped_hooks::stale_dumps(pods);
+        let is_complete = left.is_empty()
+            && ignored.is_none()
+            && may_be_stale != Some(true)
+            && stale_dumps.is_none();
         let mut sentences = vec![format!(
             "The last sync began after the application had stopped on {}.",
             self.source.cluster
@@ -532,10 +544,16 @@ impl<'a> Step<'a> {
             sentences.push(format!("It could not copy PVC {}.", words::list(&left)));
         }
         if is_complete {
-            let which = excluded.as_ref().map_or("", |_| " to a copied PVC");
+            let which = if excluded.is_some() || skipped_hooks::exist(pods) {
+                " to a copied PVC"
+            } else {
+                ""
+            };
             sentences.push(format!("No write{which} was lost."));
         }
         sentences.extend(excluded);
+        sentences.extend(stale_dumps);
+        sentences.extend(skipped_hooks::restore_hooks(pods));
         if let Some(ignored) = ignored {
             sentences.push(format!(
                 "Skipped files are only on cluster {}. {ignored}",

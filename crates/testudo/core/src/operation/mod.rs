@@ -36,6 +36,7 @@ mod progress;
 mod restore;
 pub mod restore_hooks;
 mod scaling;
+mod skipped_hooks;
 pub mod source_pods;
 mod standby;
 mod step;

@@ -16,8 +16,9 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use serde_json::{Value, json};
 
+use super::skipped_hooks;
 use crate::app_restore::scan;
-use crate::application::{excludes, has_backup_hook};
+use crate::application::excludes;
 use crate::instance::Syncs;
 use crate::instance::overlap::Contents;
 use crate::sync::last;
@@ -281,11 +282,7 @@ impl<'a> Planner<'a> {
             self.syncs.trafficless.as_ref(),
         );
         pod["metadata"]["labels"][OPERATION] = self.operation.into();
-        let hooks =
-            (self.instance.spec.velero_hooks.as_ref()).and_then(|it| it.data_backup.as_ref());
-        if has_backup_hook(original, namespace, hooks.unwrap_or(&Value::Null)) {
-            pod["metadata"]["labels"][last::HOOK_SKIPPED] = "true".into();
-        }
+        skipped_hooks::mark(&mut pod, original, self.instance.spec.velero_hooks.as_ref());
         Some(pod)
     }
 }
