@@ -159,7 +159,13 @@ async fn add_automation(
             }
             let mut read = Automation::read(resource, &fields, object);
             match &of_vms {
-                Some(routes) if routes.has(&table, &resource.name(), object) => continue,
+                Some(routes) if routes.has(&table, &resource.name(), object) => {
+                    // Site Recovery releases only its own hold.
+                    if read.release.is_none() {
+                        continue;
+                    }
+                    read.hold = None;
+                }
                 // It may be a VM's. What Testudo has held is still released.
                 None if table.get(&resource.name()).hold.is_empty() => read.hold = None,
                 _ => {}

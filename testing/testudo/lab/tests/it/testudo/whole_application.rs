@@ -268,6 +268,36 @@ async fn what_leads_to_a_vm_of_site_recovery_is_neither_held_nor_released_nor_ov
 }
 
 #[tokio::test(start_paused = true)]
+async fn what_testudo_has_held_is_released_also_if_it_now_leads_to_a_vm() -> Result<()> {
+    const CONTROLLER: &str = "external-dns.alpha.kubernetes.io/controller";
+    let user = lab().await?;
+    define(&user, "kubevirt.io/v1", "VirtualMachine").await?;
+    let balancer =
+        json!({"type": "LoadBalancer", "selector": {"app": "ledger"}, "ports": [{"port": 80}]});
+    let service = object("v1", "Service", "ledger", balancer);
+    user.protect(&small_shop().with(service), json!({})).await?;
+    let services = user.objects("west", "Service", "shop");
+    let held = services.get("ledger").await?;
+    assert_eq!(
+        held["metadata"]["annotations"][CONTROLLER],
+        "testudo-standby"
+    );
+
+    let template = json!({"template": {"metadata": {"labels": {"app": "ledger"}}}});
+    let mut vm = object("kubevirt.io/v1", "VirtualMachine", "ledger", template);
+    vm["metadata"]["labels"] = json!({"siterecovery.trilio.io/protection-request": "ledger"});
+    user.install("west", &App::new("shop").with(vm)).await?;
+    let without_sync = json!({"lossless": false, "skipFinalSync": true});
+    user.operate("shop", "failover", without_sync).await?;
+    let found = services.get("ledger").await?;
+    assert!(
+        found["metadata"]["annotations"][CONTROLLER].is_null(),
+        "{found}"
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_secret_has_the_standbys_owner_after_the_first_sync() -> Result<()> {
     const API: &str = "bitnami.com/v1alpha1";
     let user = lab().await?;
