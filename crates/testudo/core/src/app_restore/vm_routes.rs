@@ -1,11 +1,11 @@
 //! What a restore does with the [`VmRoutes`] in its backup. Velero cannot leave an object out by its name, so a rule makes
-//! each equal to what the standby has.
+//! one that is not Testudo's to update equal to what the standby has.
 
 use std::collections::BTreeSet;
 
 use farshore_common::external_dns::{self, CONTROLLER, SITE_RECOVERY_STANDBY};
 use farshore_common::inventory::Resource;
-use farshore_common::object::{annotation, find, name, namespace, path, text};
+use farshore_common::object::{annotation, find, label, name, namespace, path, text};
 use farshore_common::words;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part};
 use farshore_testudo_api::meta::annotations::ORIGINAL_FIELDS;
@@ -16,6 +16,9 @@ use super::Target;
 use super::plan::{Contents, is_drill, only_for, takes_resource};
 use crate::modifiers::system::{annotate, patch, rule};
 use crate::other_engines::{SERVICES, VMS, VmRoutes, kind_of};
+
+/// The label of the copies that Site Recovery makes, and keeps equal to their originals.
+const COPY_LABEL: &str = "siterecovery.trilio.io/zone";
 
 /// An instance's selector may take a Service without its VM, whose standby is on the target.
 fn routes(contents: &Contents, target: &Target) -> VmRoutes {
@@ -51,13 +54,20 @@ pub fn to_read(
         .collect()
 }
 
-/// The rule that leaves the standby's object as it is. A new one arrives held for Site Recovery, as does one that Testudo
-/// has held before the VM was protected.
+/// Whether the standby's object follows the backup. One that is not held may be serving the VM.
+fn is_updated(object: &Value, there: &Value) -> bool {
+    let is_carried = !label(object, COPY_LABEL).is_empty() || !label(there, COPY_LABEL).is_empty();
+    !annotation(there, ORIGINAL_FIELDS).is_empty()
+        || (annotation(there, CONTROLLER) == SITE_RECOVERY_STANDBY && !is_carried)
+}
+
+/// The rule that leaves the standby's object as it is. A new one arrives held for Site Recovery, as does one that
+/// [`is_updated`].
 pub(super) fn keep(resource: &str, object: &Value, target: &Target) -> ResourceModifierRule {
     let all = target.vm_routes.get(resource);
     let there = all.and_then(|all| find(all, namespace(object), name(object)));
     let mut patches = Vec::new();
-    if let Some(there) = there.filter(|it| annotation(*it, ORIGINAL_FIELDS).is_empty()) {
+    if let Some(there) = there.filter(|it| !is_updated(object, it)) {
         for path in ["/metadata/labels", "/metadata/annotations", "/spec"] {
             let value = there.pointer(path).cloned().unwrap_or_else(|| json!({}));
             patches.push(patch("add", path, &value.to_string()));
@@ -87,4 +97,35 @@ pub(super) fn shared(
             words::list(&names)
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn service(is_copy: bool, hold: &str) -> Value {
+        let zone = if is_copy { "metro" } else { "" };
+        let metadata = json!({"namespace": "shop", "name": "ledger", "labels": {COPY_LABEL: zone}, "annotations": {CONTROLLER: hold}});
+        json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {}})
+    }
+
+    #[test]
+    fn only_a_held_service_that_site_recovery_does_not_carry_is_updated() {
+        let held = SITE_RECOVERY_STANDBY;
+        for (object, there, is_frozen) in [
+            (service(false, ""), service(false, held), false),
+            (service(false, ""), service(true, held), true),
+            (service(true, ""), service(false, held), true),
+            (service(false, held), service(false, ""), true),
+        ] {
+            let mut target = Target::default();
+            target.vm_routes.insert(SERVICES.into(), vec![there]);
+            let patches = keep(SERVICES, &object, &target).patches;
+            assert_eq!(
+                patches.iter().any(|it| it.path == "/spec"),
+                is_frozen,
+                "{object}"
+            );
+        }
+    }
 }
