@@ -136,6 +136,8 @@ pub struct Target {
     pub vms: Vec<Value>,
     /// The objects of [`vm_routes::to_read`], by resource.
     pub vm_routes: BTreeMap<String, Vec<Value>>,
+    /// The resources among those that the credential may not list.
+    pub vm_routes_forbidden: BTreeSet<String>,
     /// What earlier runs of the ResourceSync may have given an owner, as `resource/namespace/name`.
     pub linked: BTreeSet<String>,
     /// All PersistentVolumes if [`binding::needs_all_volumes`], else those of [`binding::volumes_to_read`] and

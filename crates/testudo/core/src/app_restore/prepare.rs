@@ -20,7 +20,7 @@ use super::plan::{mapped, only_for, takes};
 use super::redirect::Redirects;
 use super::{
     Pass, Plan, Step, Target, batch, binding, drill_copy, endpoints, left_out, prune, scan,
-    skeleton,
+    skeleton, vm_routes,
 };
 use crate::copies::velero_timeout;
 use crate::kinds;
@@ -107,6 +107,8 @@ impl Pass<'_> {
             &target.table,
         );
         let left_out = left_out.or_else(|| plan.of_other_engines.narrow(&mut narrowed.template));
+        let forbidden = vm_routes::leave_out_forbidden(&mut narrowed, target);
+        let left_out = (left_out.into_iter().chain(forbidden)).reduce(|a, b| format!("{a} {b}"));
         if let Some(why) = left_out::unchanged_routes(&narrowed, &plan.contents, &target.table) {
             return Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
         }

@@ -13,9 +13,11 @@ use farshore_testudo_api::restore_policy::ResourceModifierRule;
 use serde_json::{Value, json};
 
 use super::Target;
+use super::left_out::exclude;
 use super::plan::{Contents, is_drill, only_for, takes_resource};
 use crate::modifiers::system::{annotate, patch, rule};
 use crate::other_engines::{SERVICES, VMS, VmRoutes, kind_of};
+use crate::served::grant_resource;
 
 /// The label of the copies that Site Recovery makes, and keeps equal to their originals.
 const COPY_LABEL: &str = "siterecovery.trilio.io/zone";
@@ -52,6 +54,26 @@ pub fn to_read(
     let all = restored(spec, contents, target).into_iter();
     all.map(|(resource, object)| (kind_of(&resource, object), namespace(object).into()))
         .collect()
+}
+
+/// Leaves out the kinds that could not be read: Velero would overwrite a route that serves a VM. Returns the sentences about that.
+pub(super) fn leave_out_forbidden(spec: &mut AppRestoreSpec, target: &Target) -> Option<String> {
+    let first = target.vm_routes_forbidden.first()?;
+    let all = Vec::from_iter(target.vm_routes_forbidden.iter().map(String::as_str));
+    for resource in &all {
+        exclude(&mut spec.template, resource);
+    }
+    Some(format!(
+        "Testudo does not restore {} on cluster {}: one leads to a VM that Site Recovery protects, and the credential may not list them. Grant each kind. Run: {}",
+        words::list(&all),
+        spec.cluster,
+        grant_resource(
+            &spec.cluster,
+            &format!("testudo-{first}"),
+            "get,list,patch",
+            first
+        )
+    ))
 }
 
 /// Whether the standby's object follows the backup. One that is not held may be serving the VM.
@@ -107,6 +129,20 @@ mod tests {
         let zone = if is_copy { "metro" } else { "" };
         let metadata = json!({"namespace": "shop", "name": "ledger", "labels": {COPY_LABEL: zone}, "annotations": {CONTROLLER: hold}});
         json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {}})
+    }
+
+    #[test]
+    fn a_kind_that_may_not_be_listed_is_left_out_and_named() {
+        let mut spec: AppRestoreSpec = crate::typed(
+            json!({"cluster": "west", "backupSource": "b", "template": {"includedNamespaces": ["shop"]}}),
+        );
+        let (mut target, object) = (Target::default(), service(false, ""));
+        assert_eq!(leave_out_forbidden(&mut spec, &target), None);
+        assert!(takes_resource(&spec.template, SERVICES, &object));
+        target.vm_routes_forbidden.insert(SERVICES.into());
+        let said = leave_out_forbidden(&mut spec, &target).unwrap();
+        assert!(said.contains("--resource=services"), "{said}");
+        assert!(!takes_resource(&spec.template, SERVICES, &object));
     }
 
     #[test]

@@ -303,7 +303,10 @@ async fn read_vm_routes(
                 .extend(found),
             Seen::Unknown(why) if why.kind != CauseKind::Forbidden => return Err(why.into()),
             // An outdated role must not end the syncs.
-            Seen::Unknown(_) | Seen::Absent => {}
+            Seen::Unknown(_) => {
+                target.vm_routes_forbidden.insert(kind.name());
+            }
+            Seen::Absent => {}
         }
     }
     Ok(())
