@@ -11,7 +11,7 @@ use farshore_common::words::list;
 use farshore_common::{Cause, Note, Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{AVAILABLE, FINAL_SYNC_RUNNING, PEER_READY, ROLLED_BACK};
-use farshore_ramen_api::drpc::Stage;
+use farshore_ramen_api::drpc::{Phase, Stage};
 use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::vrg::Role;
@@ -110,9 +110,16 @@ fn returns_first(o: &Observed, home: &str) -> bool {
         Stage::Promoting => primary.action == Some(Action::Relocate),
         Stage::Placed => false,
     });
+    // The last of several members is alone too, but only after the group's VRGs were withdrawn.
+    let is_only_member = o.peers.iter().all(|peer| peer.path == own)
+        && o.status()
+            .is_none_or(|status| status.phase != Some(Phase::Deleting));
+    let can_return = |site: &Site| {
+        (site.view.present()).is_some_and(|vrg| !is_deleted(&vrg.metadata)) && !site.is_retired()
+    };
     o.drpc.metadata.deletion_timestamp.is_some()
         && is_stopped
-        && (o.group().is_none() || o.peers.iter().all(|peer| peer.path == own))
+        && (o.group().is_none() || is_only_member)
         && !promoted.is_some_and(Site::is_retired)
         && !recover::is_needed(o)
         && checks::fault(o).is_none()
@@ -120,8 +127,7 @@ fn returns_first(o: &Observed, home: &str) -> bool {
             .placement
             .object()
             .is_some_and(|(_, placement)| is_deleted(placement))
-        && o.site(home)
-            .is_some_and(|site| site.view.present().is_some() && !site.is_retired())
+        && o.site(home).is_some_and(can_return)
 }
 
 fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> {

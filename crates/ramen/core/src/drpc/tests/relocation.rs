@@ -234,6 +234,27 @@ fn a_deletion_waits_for_a_slow_return_unless_the_promoted_target_is_given_up() {
 }
 
 #[test]
+fn a_deletion_that_has_begun_does_not_turn_into_a_return() {
+    for is_last_member in [true, false] {
+        let mut env = DrpcEnv::deployed();
+        env.ask(RELOCATE, "west");
+        env.run_to("west", Stage::Promoting);
+        let deleted = Some(Time(env.now));
+        env.o.drpc.metadata.deletion_timestamp.clone_from(&deleted);
+        if is_last_member {
+            env.with_peer(|peer| peer.deleted = true);
+            env.step();
+            assert_eq!(env.status().phase, Some(Phase::Deleting));
+            env.o.peers = Arc::default();
+        } else if let Seen::Present(vrg) = &mut env.site("east").view {
+            vrg.metadata.deletion_timestamp = deleted;
+        }
+        env.step();
+        assert_eq!(env.status().phase, Some(Phase::Deleting));
+    }
+}
+
+#[test]
 fn a_failover_takes_over_from_a_relocation_whose_source_is_lost() {
     let mut env = DrpcEnv::deployed();
     env.ask(RELOCATE, "west");
