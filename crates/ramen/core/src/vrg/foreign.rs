@@ -8,7 +8,7 @@ use farshore_common::object::{annotation, creation_time, is_deleted, name, names
 use farshore_common::words::{list, list_by};
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::conditions::{CLUSTER_DATA_READY, FOREIGN_PVCS, NO_CLUSTER_DATA_CONFLICT};
-use farshore_ramen_api::meta::annotations::RESTORED;
+use farshore_ramen_api::meta::annotations::{RESTORED, RETAINED};
 
 use super::{Observed, Pass, pvc, restore, summary};
 use crate::stored;
@@ -67,12 +67,16 @@ pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Pvc> {
     foreign
 }
 
-/// Whether a VRG without a store takes a PVC for a replica. A user has then bound it to its volume, or a demotion has marked it.
+/// Whether a VRG without a store takes a PVC for a replica. A user has then bound it to its volume, or Ramen has marked
+/// the PVC or its volume.
 fn is_prepared(o: &Observed, claim: &Pvc) -> bool {
     let is_new = pvc::volume_name(claim).is_empty()
         || o.volume(claim)
             .is_some_and(|it| it.is_provisioned_for(claim));
-    o.store_profiles().is_empty() && (!is_new || !annotation(claim, RESTORED).is_empty())
+    let is_marked = !annotation(claim, RESTORED).is_empty()
+        || o.volume(claim)
+            .is_some_and(|it| !annotation(it, RETAINED).is_empty());
+    o.store_profiles().is_empty() && (!is_new || is_marked)
 }
 
 /// The foreign PVCs of a primary: those that were here before the application was. Sets ForeignPVCs, and returns the

@@ -211,10 +211,10 @@ fn without_a_store_a_promotion_takes_no_volume_that_was_provisioned_here_unless_
     let mark = marks[annotations::RESTORED].as_str().unwrap();
 
     (o.claims, o.volumes) = (Vec::new(), Vec::new());
-    for name in ["stranger", "leftover", "by-hand"] {
+    for name in ["stranger", "leftover", "kept-here", "by-hand"] {
         add_claim(&mut o, name, "sc", now());
     }
-    for volume in &mut o.volumes[..2] {
+    for volume in &mut o.volumes[..3] {
         edit(volume, |it| {
             it["metadata"]["annotations"] = json!({"pv.kubernetes.io/provisioned-by": "csi"});
             it["metadata"]["creationTimestamp"] = json!(now());
@@ -223,13 +223,17 @@ fn without_a_store_a_promotion_takes_no_volume_that_was_provisioned_here_unless_
     edit(&mut o.claims[1], |it| {
         it["metadata"]["annotations"] = json!({annotations::RESTORED: mark})
     });
+    edit(&mut o.volumes[2], |it| {
+        it["metadata"]["annotations"][annotations::RETAINED] = json!("retained");
+    });
     let standby = decide(&o, now());
     assert!(!has(&standby, FOREIGN_PVCS), "it would hold a failover");
     (o.vrg.status, o.vrg.spec.replication_state) = (Some(standby.status), "primary".into());
     for _ in 0..2 {
         let decision = decide(&o, now());
-        let taken = ["stranger", "leftover", "by-hand"].map(|it| touches(&decision, it));
-        assert_eq!(taken, [false, true, true]);
+        let taken =
+            ["stranger", "leftover", "kept-here", "by-hand"].map(|it| touches(&decision, it));
+        assert_eq!(taken, [false, true, true, true]);
         assert_says(
             &decision,
             FOREIGN_PVCS,
