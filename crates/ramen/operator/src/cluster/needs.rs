@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use farshore_common::inventory::{Inventory, Rules};
+use farshore_common::inventory::{Id, Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
 use farshore_ramen_api::added::Capture;
@@ -16,6 +16,7 @@ use farshore_ramen_core::vrg::needs::{Captured, reference};
 use farshore_runtime::frame::{Frame, lock};
 use farshore_runtime::needs::{lacks, unserved};
 use farshore_velero::stored::{each_file, resource_at};
+use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -127,16 +128,12 @@ async fn read_details(frame: &Frame, o: &mut Observed) -> Result<(), Cause> {
         let copy = objects.get_if_served(&entry.name).await?;
         o.inventory.copies.insert(entry.id(), copy);
     }
+    let mut checks = Vec::new();
     for id in o.secrets_to_check() {
-        // The operator may create Secrets, and not read them. Only a dry run that is admitted proves the name to be free.
-        let metadata = json!({"namespace": id.namespace, "name": id.name});
-        let empty =
-            json!({"apiVersion": SECRET.api_version, "kind": SECRET.kind, "metadata": metadata});
-        let secrets = frame.local::<Value>(SECRET, &id.namespace);
-        if matches!(secrets.dry_run_admitted(&empty).await, Ok(Some(_))) {
-            o.inventory.absent_secrets.insert(id);
-        }
+        checks.push(absent_secret(frame, id));
     }
+    let absent = join_all(checks).await;
+    o.inventory.absent_secrets = absent.into_iter().flatten().collect();
     for name in o.definitions_to_read() {
         let definition = frame.local::<Value>(DEFINITION, "").get(&name).await?;
         o.inventory.definitions.extend(definition);
@@ -147,6 +144,17 @@ async fn read_details(frame: &Frame, o: &mut Observed) -> Result<(), Cause> {
         }
     }
     Ok(())
+}
+
+/// The Secret, if it is known not to exist. The operator may create Secrets, and not read them. Only a dry run that is
+/// admitted in time proves the name to be free.
+async fn absent_secret(frame: &Frame, id: Id) -> Option<Id> {
+    let metadata = json!({"namespace": id.namespace, "name": id.name});
+    let empty =
+        json!({"apiVersion": SECRET.api_version, "kind": SECRET.kind, "metadata": metadata});
+    let secrets = frame.local::<Value>(SECRET, &id.namespace);
+    let answer = timeout(INVENTORY_WAIT, secrets.dry_run_admitted(&empty)).await;
+    matches!(answer, Ok(Ok(Some(_)))).then_some(id)
 }
 
 /// Whether the operator has a permission.

@@ -36,15 +36,16 @@ pub(super) fn record(pass: &mut Pass) {
 }
 
 impl Observed {
-    /// The restored Secrets that the last capture lacks, once that is read.
+    /// The restored Secrets that the last capture lacks, if their deletion would be reported now.
     pub fn secrets_to_check(&self) -> Vec<Id> {
-        let Some(captured) = &self.needs.captured else {
+        let (Some(captured), Some(_)) = (&self.needs.captured, self.current_objects()) else {
             return Vec::new();
         };
+        let emptied = emptied(self, &captured.contents);
         let secrets = (self.added.restored_objects.iter()).filter(|it| it.resource().is_secret());
         let lacking = secrets
             .map(Entry::id)
-            .filter(|id| !captured.contents.has(id));
+            .filter(|id| !captured.contents.has(id) && !emptied.contains(id.namespace.as_str()));
         lacking.take(MOST_DELETED).collect()
     }
 }

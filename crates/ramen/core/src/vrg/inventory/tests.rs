@@ -545,6 +545,16 @@ fn a_secret_that_is_only_excluded_from_captures_is_named_and_not_deleted() {
 }
 
 #[test]
+fn a_secret_is_checked_only_if_its_deletion_would_be_reported() {
+    let all = [map("kept", "x"), secret("key", None), web(json!({}))];
+    assert!(after_restore(&all, &all[..1]).secrets_to_check().is_empty());
+    let mut west = after_restore(&all, &all[2..]);
+    assert_eq!(west.secrets_to_check().len(), 1);
+    west.inventory.objects = None;
+    assert!(west.secrets_to_check().is_empty());
+}
+
+#[test]
 fn an_emptied_namespace_reports_no_deletion() {
     let all = [map("kept", "x"), secret("key", None), web(json!({}))];
     let deleted = |restored: &[Value], now: &[Value]| {
