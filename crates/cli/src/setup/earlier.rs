@@ -210,6 +210,12 @@ const TURNED_ON: &[Rule] = &[
         applies: |it| it["spec"]["volSyncSpec"]["disabled"] != true,
         text: "VolSync copies the PVCs that the storage does not mirror, unless volSyncSpec.disabled is true",
     },
+    Rule {
+        component: Ramen,
+        resource: "drclusters",
+        applies: |it| it["spec"]["s3ProfileName"] == "NoS3",
+        text: "a failover takes no PVC that was provisioned on its target, unless it has Ramen's mark. Annotate each that a standby's VRG names in NoClusterDataConflict",
+    },
 ];
 
 fn has_no_schedule(sync: &Value) -> bool {

@@ -56,8 +56,13 @@ pub(super) fn on_secondary<'a>(pass: &mut Pass<'a>) -> Vec<&'a Pvc> {
             [] => "the VRG has no S3 store".into(),
             unreadable => format!("{} cannot be read", list(unreadable)),
         };
-        let problem = Problem::new(fact, format!("PVC {} does", names(&others)))
+        let mut problem = Problem::new(fact, format!("PVC {} does", names(&others)))
             .advise(format!("Its owner is unknown, because {why}"));
+        if o.store_profiles().is_empty() && others.iter().any(|claim| !is_prepared(o, claim)) {
+            problem = problem.advise(format!(
+                "If it has the application's data, annotate it with {RESTORED}=True, or a failover will not take it"
+            ));
+        }
         (Some(problem), Vec::new())
     };
     if problem.is_some() {
