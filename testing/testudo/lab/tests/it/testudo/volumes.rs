@@ -179,7 +179,7 @@ async fn what_a_stopped_site_wrote_unseen_survives_a_sync_a_restore_and_a_reprot
     user.operate("shop", "synconce", json!({})).await?;
     run_unseen(&user, "east").await?;
     says(&user.sync("DataSync", DATA).await?, "TargetInUse", "web");
-    Ok(())
+    order_is_kept_and_saved(&user, "east").await
 }
 
 #[tokio::test(start_paused = true)]
