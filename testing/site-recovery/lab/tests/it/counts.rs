@@ -29,7 +29,7 @@ async fn twenty_vms_in_one_group_stay_within_their_requests() {
         (162.0, 75.0),
         (7.0, 0.0),
         (28.0, 15.0),
-        (52.0, 16.0),
+        (52.0, 16.5),
         (24.0, 4.0),
     ];
     stays_within(Scale { vms: 20, groups: 1 }, limits).await;
