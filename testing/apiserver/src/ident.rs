@@ -47,8 +47,8 @@ impl Ident {
     pub fn signing_key(&self) -> [u8; 32] {
         let base = splitmix(self.seed ^ splitmix(4));
         let mut key = [0; 32];
-        for (n, part) in (0..).zip(key.chunks_exact_mut(8)) {
-            part.copy_from_slice(&splitmix(base ^ n).to_be_bytes());
+        for (n, part) in (0..).zip(key.as_chunks_mut().0) {
+            *part = splitmix(base ^ n).to_be_bytes();
         }
         key
     }

@@ -335,7 +335,7 @@ impl Hub {
         let hint =
             format!("Ctrl-C ends the wait, not the operation. To follow it again, run: {again}");
         // A host has its own keyboard.
-        let hint = Cell::new(Some(hint).filter(|_| !host::is_present()));
+        let hint = Cell::new((!host::is_present()).then_some(hint));
         let next = format!("Nothing was cancelled. Run: {again}");
         wait::until(&self.cluster, limit, &next, async || {
             let (seen, hint) = (poll().await, hint.take());

@@ -222,7 +222,7 @@ impl Group {
                 .vms
                 .iter()
                 .any(|vm| vm.disks.disconnected || vm.protection == ProtectionPhase::Degraded);
-        let figures = Some(figures).filter(|_| !behind);
+        let figures = (!behind).then_some(figures);
         vec![
             self.name.clone(),
             cell(self.active_cluster.as_ref()),

@@ -11,12 +11,8 @@ const GPT_LVM: &[u8] = b"\x79\xd3\xd6\xe6\x07\xf5\xc2\x44\xa2\x3c\x23\x8f\x2a\x3
 
 pub(crate) fn find(head: &[u8]) -> Vec<Signature> {
     let table = head.get(446..512).filter(|t| t.ends_with(&[0x55, 0xaa]));
-    let types = Vec::from_iter(
-        table
-            .unwrap_or_default()
-            .chunks_exact(16)
-            .map(|entry| entry[4]),
-    );
+    let (entries, _) = table.unwrap_or_default().as_chunks::<16>();
+    let types = Vec::from_iter(entries.iter().map(|entry| entry[4]));
     let mut found = Vec::new();
     if types.iter().any(|type_| *type_ != 0) {
         found.push(Signature::PartitionTable);

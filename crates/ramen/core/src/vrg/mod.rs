@@ -698,11 +698,10 @@ fn fault(o: &Observed) -> Option<String> {
     } else if spec.dry_run {
         "spec.dryRun is not supported, and nothing is promoted while it is set. Remove the field."
             .into()
-    } else if let Some(seen) = seen.filter(|seen| (1..*seen).contains(&given)) {
+    } else {
+        let seen = seen.filter(|seen| (1..*seen).contains(&given))?;
         format!(
             "The spec has epoch {given}, but this cluster has seen epoch {seen}: the hub was restored from an old backup. The volumes are unchanged until the DRPC catches up. See the DRPC's condition Available."
         )
-    } else {
-        return None;
     })
 }

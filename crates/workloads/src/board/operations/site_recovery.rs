@@ -285,7 +285,7 @@ impl OperationRecord for TestFailover {
                 ),
                 (
                     "Not yet removed",
-                    Some(list(&status.leftovers)).filter(|_| !status.leftovers.is_empty()),
+                    (!status.leftovers.is_empty()).then(|| list(&status.leftovers)),
                 ),
             ]),
             operation: Operation {

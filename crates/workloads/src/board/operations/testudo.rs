@@ -173,10 +173,7 @@ impl OperationRecord for DisasterDrill {
             workloads: copy.collect(),
             facts: facts([
                 ("Recovery point", point.cloned()),
-                (
-                    "Namespaces",
-                    Some(list(&mapping)).filter(|_| !mapping.is_empty()),
-                ),
+                ("Namespaces", (!mapping.is_empty()).then(|| list(&mapping))),
                 (
                     "Target cluster reachable",
                     checked.map(|checked| yes(checked.cluster_reachable)),

@@ -171,10 +171,9 @@ fn left_quiesced(plan: &Plan, run: &Run) -> Option<String> {
         .iter()
         .filter_map(command)
         .find(|(name, _)| !run.inverse_ops.contains(name))?;
-    Some(format!(
-        "hook {ran} was started and has no inverseOp, and hook {skipped} was skipped"
-    ))
-    .filter(|_| !run.restores)
+    (!run.restores).then(|| {
+        format!("hook {ran} was started and has no inverseOp, and hook {skipped} was skipped")
+    })
 }
 
 fn step_failed(run: &mut Run, plan: &Plan, step: &Entry, why: String) {

@@ -73,7 +73,7 @@ impl ClusterLink<'_> {
             .and_then(|(shown, _)| shown.copy);
         // To unpack the copy for each write would cost too much, and only a writer that has caught up with the claim matters.
         let copy = known.filter(|it| it.writer.epoch >= claimed).or_else(|| {
-            let Stored { writer, .. } = SLOT.read(Some(&shown).filter(|_| claimed > 0)?)?;
+            let Stored { writer, .. } = SLOT.read((claimed > 0).then_some(&shown)?)?;
             Some(Stored {
                 writer,
                 ..Stored::default()
