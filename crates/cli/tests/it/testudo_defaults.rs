@@ -91,9 +91,7 @@ fn a_manifest_the_cli_and_the_console_protect_drill_and_fail_over_a_namespace_al
             "kubectl {HUB} patch storagerepository lab --type merge -p '{patch}'"
         ));
     };
-    t.does(&format!(
-        "kubectl {HUB} wait --for=create storagerepository/lab --timeout=2m"
-    ));
+    t.does("kubectl apply -f .farshore/testudo.yaml");
     allow_http(false);
     t.does("kubectl apply -f examples/testudo/1-config.yaml");
     for name in FRONT_ENDS {

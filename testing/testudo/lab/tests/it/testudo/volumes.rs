@@ -169,6 +169,14 @@ async fn what_a_stopped_site_wrote_unseen_survives_a_sync_a_restore_and_a_reprot
     let message = text(&refused["message"]);
     assert!(message.contains("farshore.io/overwrite="), "{refused}");
     says(&user.sync("DataSync", DATA).await?, "TargetInUse", "web");
+    // Until that sync, the instance was Protected with a standby that has more than its last backup.
+    let violations = user.testudo.oracle.take_violations();
+    assert!(
+        violations
+            .iter()
+            .all(|it| it.contains("shop/web on west has")),
+        "{violations:?}"
+    );
     order_is_kept_and_saved(&user, "west").await?;
 
     user.operate("shop", "failover", json!({})).await?;
