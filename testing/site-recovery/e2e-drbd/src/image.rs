@@ -19,6 +19,7 @@ const TOOLS: [&str; 7] = [
     "/lib/drbd/drbdsetup-84",
     "/usr/sbin/nft",
 ];
+const LOADER_CACHE: &str = "/etc/ld.so.cache";
 const MODULES: &str = "virtio_pci virtio_blk virtio_net virtio_console drbd nf_tables xxhash_generic tls gcm ctr ghash_generic";
 
 /// A folder that is removed when this is dropped. The crate `tempfile` turns on a feature of what kube uses, and so
@@ -131,6 +132,8 @@ fn add_programs(root: &Path, (program, place): (&Path, &str)) -> anyhow::Result<
     for file in libraries.chain(TOOLS) {
         copy(Path::new(file), root, file)?;
     }
+    // A compiler that is not Debian's brings libraries that the loader finds only by its cache.
+    copy(Path::new(LOADER_CACHE), root, LOADER_CACHE)?;
     for applet in shell(root, "/bin/busybox --list")?
         .lines()
         .filter(|a| *a != "busybox")
