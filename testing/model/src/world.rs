@@ -153,13 +153,13 @@ impl World {
             };
             all.extend((0..targets).map(|target| Action::Fault(fault, target)));
         }
-        for site in 0..2 {
+        for (site, state) in self.sites.iter().enumerate() {
             all.extend([
                 Action::NoticeLoss(site),
                 Action::FinishResync(site),
                 Action::WriteAlone(site),
             ]);
-            if self.sites[site].delayed.is_some() {
+            if state.delayed.is_some() {
                 all.push(Action::RunDelayedCommand(site));
             } else {
                 all.extend([Action::Reconcile(site), Action::Attach(site)]);

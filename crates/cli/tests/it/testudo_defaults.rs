@@ -4,7 +4,7 @@ use farshore_needs::needs;
 use serde_json::{Value, json};
 
 use crate::five_commands::console;
-use crate::terminal::{Terminal, says};
+use crate::terminal::Terminal;
 
 /// Each front end protects the namespace of its name.
 const FRONT_ENDS: [&str; 3] = ["manifest", "cli", "console"];
@@ -155,11 +155,11 @@ fn a_manifest_the_cli_and_the_console_protect_drill_and_fail_over_a_namespace_al
         "/console/drills",
         json!({"namespaceMapping": {"console": "console-drill"}}),
     );
-    for drill in reach(&t, "disasterdrills", "state", "Completed") {
-        says(
-            &drill["status"]["steps"].to_string(),
-            &["All pods are ready"],
-        );
+    reach(&t, "disasterdrills", "state", "Completed");
+    let of_drills = list(&t, &format!("{HUB} get disasteroperations"));
+    assert_eq!(of_drills.len(), FRONT_ENDS.len());
+    for operation in of_drills {
+        assert_eq!(operation["spec"]["waitUntilReady"], true, "{operation}");
     }
     for name in FRONT_ENDS {
         let policies = list(
