@@ -61,6 +61,11 @@ async function submit(zone: Schema["Zone"], asked: Schema["VmSelection"], vms: s
   return group && `/groups/${zone.namespace}/${group}`;
 }
 
+/** PatternFly labels the steps' menu "Wizard toggle", with no prop to change that. Speech input needs the text that it shows. */
+function nameToggleByItsText(wizard: HTMLElement | null): void {
+  wizard?.querySelector(".pf-v6-c-wizard__toggle")?.removeAttribute("aria-label");
+}
+
 export function ProtectWizard({ zone, given }: { zone: Schema["Zone"]; given: Partial<Form> }) {
   const [close, navigate] = [useClose(), useNavigate()];
   const [form, setForm] = useState<Form>({ ...EMPTY, sourceCluster: zone.clusters[0] ?? "", ...given });
@@ -89,6 +94,7 @@ export function ProtectWizard({ zone, given }: { zone: Schema["Zone"]; given: Pa
   return (
     <Modal isOpen variant="large" aria-labelledby="protect" onEscapePress={close}>
       <Wizard
+        ref={nameToggleByItsText}
         height={680}
         isVisitRequired
         onClose={close}
