@@ -179,9 +179,10 @@ function Effect({ of: { plan, workloads, name } }: { of: Planned }) {
     <>
       {plan.dataAtRisk.length > 0 ? <Sentences of={plan.dataAtRisk} /> : lastKnown}
       <details>
-        <summary aria-label={`Steps of ${name}`}>
+        <summary>
           {plan.steps.length > 0 ? count(plan.steps.length, "step") : "Steps unknown"}
           {plan.cautions.length > 0 && `, ${count(plan.cautions.length, "warning")}`}
+          <span className="pf-v6-screen-reader"> for {name}</span>
         </summary>
         <Sentences of={[...plan.cautions, ...(plan.downtime ? [`Expected downtime: ${plan.downtime}`] : [])]} />
         <ol className="pf-v6-c-list">
