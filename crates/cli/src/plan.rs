@@ -1,8 +1,8 @@
 //! The plan of a failover: the zone manager's response to a dry run.
 
 use anyhow::bail;
-use farshore_api::FailoverRequest;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_core::failover::plan::WHOLE;
 use kube::{Client, Resource};
 

@@ -114,7 +114,7 @@ pub struct Line {
 
 impl Line {
     /// Keeps a default wait going while any of this work advances.
-    pub fn awaiting<'a>(mut self, all: impl IntoIterator<Item = &'a Work>) -> Self {
+    pub fn awaiting(mut self, all: impl IntoIterator<Item = Work>) -> Self {
         for work in all {
             self.last_progress = self.last_progress.max(work.last_progress);
             self.is_syncing |= work.is_syncing;
@@ -123,7 +123,8 @@ impl Line {
     }
 
     /// The same for the work of its own object, whose bytes and time left it shows.
-    pub fn showing(mut self, work: &Work) -> Self {
+    pub fn showing(mut self, object: &impl serde::Serialize) -> Self {
+        let work = Work::of(object);
         work.add_to(&mut self.why);
         self.awaiting([work])
     }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::meta::{MANAGER_LEASE, labels};
-use farshore_api::zone::ZoneCluster;
-use farshore_api::{DRBDResource, ProtectionZone};
 use farshore_common::{Cause, CauseKind, ObjectRef, Seen, lease};
 use farshore_runtime::Connector;
 use farshore_runtime::failure::{cause_of, timed_out};
+use farshore_site_recovery_api::meta::{MANAGER_LEASE, labels};
+use farshore_site_recovery_api::zone::ZoneCluster;
+use farshore_site_recovery_api::{DRBDResource, ProtectionZone};
 use farshore_site_recovery_core::explain::{ClusterObjects, ZoneObjects};
 use farshore_workloads::board::objects::namespace_of;
 use farshore_workloads::board::probe_of;

@@ -1,8 +1,8 @@
 //! The reads for [`farshore_workloads::dependents`]. None of them fails: what cannot be read becomes a warning.
 
-use farshore_api::{ProtectionGroup, VmRef};
 use farshore_common::{Seen, meta};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_site_recovery_api::{ProtectionGroup, VmRef};
 use farshore_workloads::dependents::{self, Dependents, ZonePoints};
 use kube::{Client, Resource};
 use serde::de::DeserializeOwned;

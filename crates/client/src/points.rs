@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::restore_request::OrphanedPoints;
-use farshore_api::testudo::{DisasterConfig, DisasterPolicy};
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
-use farshore_common::extension::Extended;
 use farshore_common::{meta, object};
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::restore_request::OrphanedPoints;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
+use farshore_testudo_api::{DisasterConfig, DisasterPolicy};
 use farshore_workloads::points::schedule::{Change, Surroundings};
 use farshore_workloads::points::{Group, Restore, Route, Way, Workload, path};
 use kube::{Client, Resource};
@@ -25,11 +24,12 @@ async fn list_if_allowed<K: DeserializeOwned>(hub: &Client, path: &str) -> kube:
 }
 
 pub(crate) async fn orphaned(hub: &Client, namespace: &str) -> kube::Result<Vec<OrphanedPoints>> {
-    let zones: Vec<Extended<ProtectionZone>> =
+    let zones: Vec<ProtectionZone> =
         list_if_allowed(hub, &rest::collection::<ProtectionZone>(namespace)).await?;
     Ok(zones
         .into_iter()
-        .flat_map(|it| it.extension.status.orphaned_points)
+        .filter_map(|it| it.status)
+        .flat_map(|it| it.orphaned_points)
         .collect())
 }
 
@@ -111,12 +111,12 @@ pub async fn surroundings(hub: &Client, workload: &Workload) -> kube::Result<Sur
                 rest::list_as(hub, &rest::collection::<ProtectionRequest>(&own.namespace)).await?;
         }
         Workload::DisasterInstance(own) => {
-            let namespace = meta::namespace(&own.object.metadata);
+            let namespace = meta::namespace(&own.metadata);
             found.policies =
                 rest::list_as(hub, &rest::collection::<DisasterPolicy>(namespace)).await?;
             let configs: Vec<DisasterConfig> =
                 rest::list_as(hub, &DisasterConfig::url_path(&(), None)).await?;
-            found.config = meta::named(&configs, &own.object.spec.config).cloned();
+            found.config = meta::named(&configs, &own.spec.config).cloned();
         }
         Workload::Application => {}
     }

@@ -1,10 +1,10 @@
 //! The reads of the hub for [`farshore_workloads::report`]. What the hub refuses is named in the report, and is no error.
 
-use farshore_api::ProtectionGroup;
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::{DisasterGroup, DisasterInstance};
 use farshore_plan_api::RecoveryRun;
+use farshore_ramen_api::DRPlacementControl;
 use farshore_runtime::rejection::classify;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_testudo_api::{DisasterGroup, DisasterInstance};
 use farshore_workloads::board::operations::Details;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::report::Records;

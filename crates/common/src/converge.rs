@@ -27,6 +27,8 @@ pub enum Write {
     Create(Kind, Value),
     /// Sends a merge patch.
     Patch(Kind, Value),
+    /// Sends a merge patch to the status.
+    PatchStatus(Kind, Value),
     /// Deletes the object, if it still has this UID.
     Delete(Kind, Value),
 }
@@ -56,6 +58,7 @@ impl std::fmt::Debug for Write {
         let (verb, kind, object) = match self {
             Self::Create(kind, object) => ("creating", kind, object),
             Self::Patch(kind, object) => ("changing", kind, object),
+            Self::PatchStatus(kind, object) => ("changing the status of", kind, object),
             Self::Delete(kind, object) => ("deleting", kind, object),
         };
         let object = crate::ObjectRef::new(kind.kind, namespace(object), name(object));

@@ -1,16 +1,11 @@
 //! Post-processing of derived CustomResourceDefinitions.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
-use kube::CustomResourceExt;
-use schemars::JsonSchema;
 use serde_json::Value;
 
-use crate::extension::Extensible;
-use crate::object::items;
+use crate::object::{items, label};
 
 /// Derived CRDs, made ready to install.
 pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
@@ -24,67 +19,9 @@ pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDef
     all
 }
 
-/// The CRD of a kind with its later fields.
-pub fn extended<K: Extensible + CustomResourceExt>() -> CustomResourceDefinition {
-    with_status_fields::<K::StatusExtension>(with_fields::<K::SpecExtension>(K::crd()))
-}
-
-/// Adds the fields of `T` to the spec of a CRD, at any depth.
-pub fn with_fields<T: JsonSchema>(crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    with_fields_in::<T>(crd, "spec")
-}
-
-/// Adds the fields of `T` to the status of a CRD, at any depth.
-pub fn with_status_fields<T: JsonSchema>(
-    crd: CustomResourceDefinition,
-) -> CustomResourceDefinition {
-    with_fields_in::<T>(crd, "status")
-}
-
-fn with_fields_in<T: JsonSchema>(
-    mut crd: CustomResourceDefinition,
-    part: &str,
-) -> CustomResourceDefinition {
-    let schema = schemars::generate::SchemaSettings::openapi3()
-        .with(|settings| settings.inline_subschemas = true)
-        .with_transform(kube::core::schema::StructuralSchemaRewriter)
-        .into_generator()
-        .into_root_schema_for::<T>();
-    let fields = schema.get("properties").cloned();
-    let fields: BTreeMap<String, JSONSchemaProps> = fields
-        .and_then(|fields| serde_json::from_value(fields).ok())
-        .unwrap_or_default();
-    let parts = crd.spec.versions.iter_mut().filter_map(|version| {
-        let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
-        root.properties.as_mut()?.get_mut(part)?.properties.as_mut()
-    });
-    parts.for_each(|part| extend(part, fields.clone()));
-    crd
-}
-
-fn extend(
-    fields: &mut BTreeMap<String, JSONSchemaProps>,
-    added: BTreeMap<String, JSONSchemaProps>,
-) {
-    for (name, mut schema) in added {
-        match fields.get_mut(&name).and_then(fields_of) {
-            Some(below) => extend(
-                below,
-                fields_of(&mut schema)
-                    .map(std::mem::take)
-                    .unwrap_or_default(),
-            ),
-            None => drop(fields.insert(name, schema)),
-        }
-    }
-}
-
-/// The fields of an object, or of a list's items.
-fn fields_of(schema: &mut JSONSchemaProps) -> Option<&mut BTreeMap<String, JSONSchemaProps>> {
-    match &mut schema.items {
-        Some(JSONSchemaPropsOrArray::Schema(items)) => items.properties.as_mut(),
-        _ => schema.properties.as_mut(),
-    }
+/// Whether the Operator Lifecycle Manager has installed this CRD, and would undo a change of it.
+pub fn is_managed_by_olm(crd: &Value) -> bool {
+    label(crd, "olm.managed") == "true"
 }
 
 /// The paths of the fields that the CRD `wanted` has, and that an API server with the CRD `installed` would drop.

@@ -5,6 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
 /// An earlier state of a workload that can be tested and restored.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Point {
@@ -13,7 +14,6 @@ pub struct Point {
     /// When its data began to be taken. A point of production has every write from before this time.
     pub time: Time,
     /// It holds no write from after this time, which the tools show as its time. By default, `time`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
     /// Why it was taken.
     pub reason: PointReason,
@@ -26,7 +26,6 @@ pub struct Point {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
     /// When a test last verified it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
 }
 

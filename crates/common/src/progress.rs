@@ -20,9 +20,9 @@ const PREDICTION_MARGIN: i32 = 2;
 const SLOWEST_CLONE_BYTES_PER_SECOND: i64 = 25 << 20;
 
 /// How far a copy of data has come.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Progress {
     /// The most bytes that were done so far.
     pub bytes_done: i64,
@@ -31,10 +31,8 @@ pub struct Progress {
     /// When the remaining work last shrank, or was first seen.
     pub last_progress_time: Time,
     /// The recent rate, once it has been measured.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<i64>,
     /// The time left at that rate, from `lastProgressTime`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seconds_left: Option<i64>,
 }
 
@@ -144,7 +142,7 @@ pub struct Timeout {
 }
 
 impl Timeout {
-    /// API servers and earlier releases store defaults, so only another value shows a user's choice.
+    /// API servers store defaults, so only another value shows a user's choice.
     pub fn new(stored: Option<SignedDuration>, default: SignedDuration) -> Self {
         let limit = stored.unwrap_or(default);
         Self {

@@ -28,20 +28,17 @@ const PERIODS: [(i64, &str); 4] = [
 const MANY_POINTS: usize = 100;
 
 /// Keeps fewer points as they age. Beyond these ages, the first point of each week stays until the retention ends.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
-#[non_exhaustive]
 pub struct Thinning {
     /// How long every point stays. Default `6h`.
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = [age_rule()]))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub all: Option<String>,
     /// How long the first point of each hour stays. Default `2d`.
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = [age_rule()]))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hourly: Option<String>,
     /// How long the first point of each day in UTC stays. By default, for the whole retention.
     #[schemars(length(max = 64), extend("x-kubernetes-validations" = [age_rule()]))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub daily: Option<String>,
 }
 

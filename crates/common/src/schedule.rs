@@ -147,7 +147,7 @@ pub fn until(at: Timestamp, now: Timestamp) -> Duration {
     at.duration_since(now).try_into().unwrap_or_default()
 }
 
-/// An expression as Velero and our earlier releases read it: `@every 1d` becomes `@every 24h`. Others are kept.
+/// An expression as Velero reads it: `@every 1d` becomes `@every 24h`. Others are kept.
 pub fn for_go(expression: &str) -> String {
     let convert = || {
         let interval = split_zone(expression).1.strip_prefix("@every ")?;

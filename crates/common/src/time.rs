@@ -97,8 +97,7 @@ pub fn age(text: &str) -> Result<Duration, InvalidDuration> {
     duration(text.strip_suffix(" ago").unwrap_or(&text))
 }
 
-/// A duration as Go reads it, for Velero and for our own earlier releases: `30d` becomes `720h`. A text that they read
-/// already is kept, so that an upgrade rewrites no object.
+/// A duration as Go reads it, for Velero: `30d` becomes `720h`. A text that Go reads already is kept.
 pub fn go_duration(text: &str) -> Result<String, InvalidDuration> {
     let length = duration(text)?;
     if length > LONGEST_IN_GO {

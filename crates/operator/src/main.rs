@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
-use farshore_api::meta::images;
-use farshore_api::{ramen, testudo};
+use farshore_ramen_api as ramen;
 use farshore_runtime::{
     CancellationToken, Clock, Connector, Process, ProcessError, beside, health,
 };
+use farshore_site_recovery_api::meta::images;
+use farshore_testudo_api as testudo;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::util::SubscriberInitExt;
 

@@ -76,12 +76,15 @@ pub fn write<'a>(
 ) -> BoxFuture<'a, Result<(), ReconcileError>> {
     Box::pin(async move {
         for write in all {
-            let (Write::Create(kind, it) | Write::Patch(kind, it) | Write::Delete(kind, it)) =
-                write;
+            let (Write::Create(kind, it)
+            | Write::Patch(kind, it)
+            | Write::PatchStatus(kind, it)
+            | Write::Delete(kind, it)) = write;
             let objects = cluster(*kind, namespace(it));
             match write {
                 Write::Create(..) => objects.create(it).await.map(drop)?,
                 Write::Patch(..) => objects.merge(name(it), it).await?,
+                Write::PatchStatus(..) => objects.merge_status(name(it), it).await?,
                 Write::Delete(..) => objects.delete_uid(name(it), uid(it)).await?,
             }
         }

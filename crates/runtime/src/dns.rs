@@ -38,7 +38,6 @@ pub struct Dns(Option<Arc<Exchange>>);
 
 /// What a server has answered. A name that does not exist has no records.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Answer {
     /// Whether the server has the name's zone.
     pub authoritative: bool,
@@ -48,7 +47,6 @@ pub struct Answer {
 
 /// One record. Names are in lower case, without a final dot.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Record {
     /// The name that has it.
     pub name: String,

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// The warnings, in order, that creating `object` in the collection at `path` would bring. kube's own `create` drops them.
 pub async fn warnings(client: &Client, path: &str, object: &Value) -> kube::Result<Vec<String>> {
-    let request = http::Request::post(format!("{path}?dryRun=All"));
+    let request = http::Request::post(dry_run(path));
     send(
         client,
         request.header(CONTENT_TYPE, "application/json"),
@@ -23,13 +23,19 @@ pub async fn patch_warnings(
     path: &str,
     patch: &Value,
 ) -> kube::Result<Vec<String>> {
-    let request = http::Request::patch(format!("{path}?dryRun=All"));
+    let request = http::Request::patch(dry_run(path));
     send(
         client,
         request.header(CONTENT_TYPE, "application/merge-patch+json"),
         patch,
     )
     .await
+}
+
+/// `path` may have a query.
+fn dry_run(path: &str) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}dryRun=All")
 }
 
 async fn send(

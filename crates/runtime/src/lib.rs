@@ -9,6 +9,7 @@ mod clock;
 mod connect;
 mod connection;
 pub mod converge;
+pub mod definitions;
 pub mod dns;
 pub mod dry_run;
 mod endpoint;

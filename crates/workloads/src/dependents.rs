@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::restore_request::OrphanedPoints;
-use farshore_api::testudo::{DisasterGroup, DisasterInstance};
-use farshore_api::{ProtectionGroup, VmRef};
-use farshore_common::extension::Extended;
 use farshore_common::{Cause, Seen, meta, words};
 use farshore_plan_api::run::Phase;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_site_recovery_api::restore_request::OrphanedPoints;
+use farshore_site_recovery_api::{ProtectionGroup, VmRef};
+use farshore_testudo_api::{DisasterGroup, DisasterInstance};
 
 use crate::board::objects::{id, id_of};
 use crate::board::plans::named;
@@ -76,7 +75,7 @@ fn points(workload: &Workload) -> Option<String> {
 }
 
 /// What a zone reports of its points: its groups, and the points of those that were deleted.
-pub type ZonePoints = (Vec<Extended<ProtectionGroup>>, Vec<OrphanedPoints>);
+pub type ZonePoints = (Vec<ProtectionGroup>, Vec<OrphanedPoints>);
 
 /// For VMs in no group. They are no step of a plan, but the points of their former groups have them.
 pub fn of_vms(namespace: &str, zone: &Seen<ZonePoints>, vms: &[VmRef]) -> Vec<String> {
@@ -86,8 +85,8 @@ pub fn of_vms(namespace: &str, zone: &Seen<ZonePoints>, vms: &[VmRef]) -> Vec<St
     let has_one = |theirs: &[VmRef]| theirs.iter().any(|vm| vms.contains(vm));
     let mut names = BTreeSet::new();
     for group in groups {
-        let details = &group.extension.status.point_details;
-        if details.iter().any(|it| has_one(&it.former_members)) {
+        let mut details = group.status.iter().flat_map(|it| &it.point_details);
+        if details.any(|it| has_one(&it.former_members)) {
             names.insert(meta::name(&group.metadata));
         }
     }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::testudo::{DisasterGroup, DisasterInstance};
 use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{
     DEFAULT_TIMEOUT_SECONDS, Mode, ObjectRef, RecoveryPlanSpec, SecretRef, Site, Step,
 };
 use farshore_plan_core::validate;
+use farshore_testudo_api::{DisasterGroup, DisasterInstance};
 
 use crate::board::objects::id;
 use crate::board::plans::covered;
@@ -76,6 +76,7 @@ impl NewPlan<'_> {
             chosen.insert(subject.id.clone());
         }
         let spec = RecoveryPlanSpec {
+            automatic: false,
             primary: self.site(self.from),
             recovery: self.site(to),
             steps: steps(objects, board, chosen),
@@ -87,8 +88,7 @@ impl NewPlan<'_> {
                 self.from
             ));
         }
-        validate::plan(&spec.clone().into())
-            .map_err(|why| format!("the plan would be invalid: {why}"))?;
+        validate::plan(&spec).map_err(|why| format!("the plan would be invalid: {why}"))?;
         Ok(Draft { spec, warnings })
     }
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::meta::annotations::ORIGINAL_VOLUMES;
-use farshore_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_common::object::{self, items, text};
 use farshore_common::progress::rounded;
 use farshore_common::{quantity, spelling, words};
+use farshore_site_recovery_api::meta::annotations::ORIGINAL_VOLUMES;
+use farshore_site_recovery_api::protection_request::{ProtectionRequestSpec, SyncMode};
 use farshore_site_recovery_core::drbd::sync::{Link, offline_limit};
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use farshore_api::ramen::{self, DRCluster, DRPlacementControl, DRPolicy, DRTest};
-use farshore_api::testudo::{
-    self, Cluster, DisasterConfig, DisasterDrill, DisasterGroup, DisasterInstance,
-    DisasterOperation,
-};
-use farshore_api::{
+use farshore_common::object::{path, text};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_ramen_api::{self as ramen, DRCluster, DRPlacementControl, DRPolicy, DRTest};
+use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     RestoreRequest, TestFailover,
 };
-use farshore_common::extension::Extended;
-use farshore_common::object::{path, text};
-use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_testudo_api::{
+    self as testudo, Cluster, DisasterConfig, DisasterDrill, DisasterGroup, DisasterInstance,
+    DisasterOperation,
+};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -23,9 +22,9 @@ use kube::core::ApiResource;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::board::objects::{Object, WithWork, id_of};
+use crate::board::LEASES;
+use crate::board::objects::Object;
 use crate::board::rows::{self, Engine};
-use crate::board::{LEASES, Work};
 
 pub(crate) trait Kind:
     Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static
@@ -57,7 +56,11 @@ impl Engine {
     /// Where discovery tells whether it is installed.
     pub fn api_version(self) -> String {
         match self {
-            Self::SiteRecovery => format!("{}/{}", farshore_api::GROUP, farshore_api::VERSION),
+            Self::SiteRecovery => format!(
+                "{}/{}",
+                farshore_site_recovery_api::GROUP,
+                farshore_site_recovery_api::VERSION
+            ),
             Self::Testudo => testudo::API_VERSION.into(),
             Self::Ramen => ramen::API_VERSION.into(),
             Self::Plans => RecoveryPlan::api_version(&()).into(),
@@ -68,7 +71,7 @@ impl Engine {
         let mut all = match self {
             Self::SiteRecovery => vec![
                 namespaced::<ProtectionZone>(),
-                namespaced::<Extended<ProtectionGroup>>(),
+                namespaced::<ProtectionGroup>(),
                 namespaced::<ProtectionRequest>(),
                 namespaced::<ReplicationGroupStatus>(),
                 namespaced::<FailoverRequest>(),
@@ -92,10 +95,7 @@ impl Engine {
                 global::<DRPolicy>(),
                 global::<DRCluster>(),
             ],
-            Self::Plans => vec![
-                namespaced::<Extended<RecoveryPlan>>(),
-                namespaced::<RecoveryRun>(),
-            ],
+            Self::Plans => vec![namespaced::<RecoveryPlan>(), namespaced::<RecoveryRun>()],
         };
         all.push(Source {
             fields: format!("involvedObject.apiVersion={}", self.api_version()),
@@ -122,20 +122,11 @@ fn global<K: Kind<Scope = ClusterResourceScope>>() -> Source {
 }
 
 fn source<K: Kind>(namespaced: bool) -> Source {
-    let parse = |object: Value| {
-        let work = Work::read(&object);
-        let object = Arc::new(serde_json::from_value::<K>(object)?);
-        if work == Work::default() {
-            return Ok(object as Object);
-        }
-        let id = id_of(&*object);
-        Ok(Arc::new(WithWork { id, object, work }) as Object)
-    };
     Source {
         resource: ApiResource::erase::<K>(&()),
         namespaced,
         fields: String::new(),
-        parse,
+        parse: |object| Ok(Arc::new(serde_json::from_value::<K>(object)?)),
     }
 }
 

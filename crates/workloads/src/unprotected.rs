@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations, labels};
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::restore_request::RESTORED_BY;
-use farshore_api::testudo::{DisasterDrill, DisasterInstance};
-use farshore_api::{ProtectionRequest, ProtectionZone};
 use farshore_common::kubevirt::Vm;
 use farshore_common::object::{self, annotation, label};
 use farshore_common::text::fits;
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations, labels};
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::protection::STATE_LABEL;
+use farshore_testudo_api::{DisasterDrill, DisasterInstance};
 use serde_json::Value;
 
 use crate::board::{HubObjects, is_replica};
@@ -21,8 +21,8 @@ const SYSTEM: [&str; 2] = ["kube-*", "openshift-*"];
 const OWN: [&str; 9] = [
     WORKLOAD_NAMESPACE,
     farshore_site_recovery_core::points::record::NAMESPACE,
-    farshore_api::ramen::meta::NAMESPACE,
-    farshore_api::testudo::meta::NAMESPACE,
+    farshore_ramen_api::meta::NAMESPACE,
+    farshore_testudo_api::meta::NAMESPACE,
     farshore_plan_api::NAMESPACE,
     farshore_plan_api::SITE_NAMESPACE,
     "site-recovery-system",

@@ -2,11 +2,14 @@
 //! a server any more, though its tasks may still be winding down. A process can be told to die at
 //! one of its writes: just before it is sent, or after it was carried out and before the answer.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
+use farshore_common::migrate;
+use farshore_runtime::frame::lock;
 use futures::future::{BoxFuture, FutureExt};
-use http::{Method, Request};
+use http::{Method, Request, Response, Uri};
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use tower::{BoxError, Layer, Service};
@@ -21,6 +24,46 @@ struct Life {
     cluster: String,
     dead: CancellationToken,
     doom: Mutex<Option<(u32, CrashPoint)>>,
+    migration_crashes: MigrationCrashes,
+}
+
+/// Once it is turned on, a process dies after each write of a migration that succeeds. It also dies after it has first
+/// written a CRD, which leaves old and new CRDs side by side. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct MigrationCrashes(Arc<Mutex<Option<Crashes>>>);
+
+#[derive(Debug, Default)]
+struct Crashes {
+    count: usize,
+    /// The processes that have written a CRD, with their clusters.
+    defining: BTreeSet<(String, String)>,
+}
+
+impl MigrationCrashes {
+    /// Turns it on, for running processes and later ones.
+    pub fn turn_on(&self) {
+        lock(&self.0).get_or_insert_default();
+    }
+
+    /// How many processes have died of it.
+    pub fn count(&self) -> usize {
+        lock(&self.0).as_ref().map_or(0, |crashes| crashes.count)
+    }
+
+    /// Whether a process dies after this write has succeeded.
+    fn strikes(&self, life: &Life, uri: &Uri) -> bool {
+        let mut crashes = lock(&self.0);
+        let Some(crashes) = crashes.as_mut() else {
+            return false;
+        };
+        let who = (life.process.clone(), life.cluster.clone());
+        let strikes = uri
+            .query()
+            .is_some_and(|query| query.contains(migrate::MANAGER))
+            || (uri.path().contains("/customresourcedefinitions/") && crashes.defining.insert(who));
+        crashes.count += usize::from(strikes);
+        strikes
+    }
 }
 
 /// When at a write a process dies.
@@ -38,6 +81,16 @@ impl Fence {
         Self(Arc::new(Life {
             process: process.into(),
             cluster: cluster.into(),
+            ..Life::default()
+        }))
+    }
+
+    /// As [`Self::of`], for a process that may be killed during a migration.
+    pub(crate) fn of_pod(process: &str, cluster: &str, crashes: &MigrationCrashes) -> Self {
+        Self(Arc::new(Life {
+            process: process.into(),
+            cluster: cluster.into(),
+            migration_crashes: crashes.clone(),
             ..Life::default()
         }))
     }
@@ -106,12 +159,12 @@ pub struct Fenced<S> {
     fence: Fence,
 }
 
-impl<S, B> Service<Request<B>> for Fenced<S>
+impl<S, B, Answer> Service<Request<B>> for Fenced<S>
 where
-    S: Service<Request<B>>,
+    S: Service<Request<B>, Response = Response<Answer>>,
     S::Error: Into<BoxError>,
     S::Future: Send + 'static,
-    S::Response: Send + 'static,
+    Answer: Send + 'static,
 {
     type Response = S::Response;
     type Error = BoxError;
@@ -135,10 +188,16 @@ where
             self.fence.kill();
             return async move { Err(gone()) }.boxed();
         }
+        let written = is_write(&request).then(|| request.uri().clone());
         let (answer, fence) = (self.inner.call(request), self.fence.clone());
         async move {
             let answer = answer.await.map_err(Into::into);
-            if dies == Some(CrashPoint::AfterApplied) {
+            let succeeded = answer.as_ref().is_ok_and(|it| it.status().is_success());
+            let life = &fence.0;
+            if dies == Some(CrashPoint::AfterApplied)
+                || (succeeded
+                    && written.is_some_and(|uri| life.migration_crashes.strikes(life, &uri)))
+            {
                 fence.kill();
             }
             // What arrives after the end is not read.

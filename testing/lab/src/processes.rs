@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::faults::short;
-use crate::fence::{CrashPoint, Fence};
+use crate::fence::{CrashPoint, Fence, MigrationCrashes};
 use crate::logs::Log;
 use crate::objects::{Objects, items, text};
 use crate::pod_network::{PodNetwork, PodPorts};
@@ -133,6 +133,7 @@ struct Inner {
     running: Mutex<BTreeMap<String, Running>>,
     /// UIDs of pods that run nothing.
     idle: Mutex<BTreeSet<String>>,
+    migration_crashes: MigrationCrashes,
 }
 
 /// One container, through all its lives.
@@ -174,6 +175,7 @@ impl Processes {
             shutdown,
             running: Mutex::default(),
             idle: Mutex::default(),
+            migration_crashes: MigrationCrashes::default(),
         }))
     }
 
@@ -339,6 +341,11 @@ impl Processes {
         self.each(process, cluster, |life| life.fence.kill_at_write(n, moment))
     }
 
+    /// The switch that kills processes during a migration.
+    pub(crate) fn migration_crashes(&self) -> &MigrationCrashes {
+        &self.0.migration_crashes
+    }
+
     fn each(&self, process: &str, cluster: Option<&str>, what: impl Fn(&Life)) -> Vec<String> {
         let running = lock(&self.0.running);
         running
@@ -387,7 +394,7 @@ async fn supervise(
 ) {
     let mut pause = Duration::from_millis(200);
     loop {
-        let fence = Fence::of(start.program.image, &start.cluster);
+        let fence = Fence::of_pod(start.program.image, &start.cluster, &lab.migration_crashes);
         let client = match lab.wire.client(&start.cluster, &start.token, &fence).await {
             Ok(client) => client,
             Err(error) => {

@@ -20,10 +20,10 @@ pub fn render() -> anyhow::Result<String> {
          [Compatibility](compatibility.md) lists where Farshore differs from the products whose APIs it implements.\n",
     );
     for crd in [
-        farshore_api::crds::all(),
-        farshore_api::testudo::crds::all(),
-        farshore_api::ramen::crds::hub(),
-        farshore_api::ramen::crds::cluster(),
+        farshore_site_recovery_api::crds::all(),
+        farshore_testudo_api::crds::all(),
+        farshore_ramen_api::crds::hub(),
+        farshore_ramen_api::crds::cluster(),
         farshore_plan_api::crds(),
     ]
     .concat()

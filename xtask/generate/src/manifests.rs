@@ -67,16 +67,20 @@ fn binds_group(binding: &Value) -> bool {
 
 /// Texts by their path in the repository.
 pub fn render() -> anyhow::Result<BTreeMap<String, String>> {
-    let crds = Vec::from_iter(farshore_api::crds::all().iter().map(|crd| json!(crd)));
+    let crds = Vec::from_iter(
+        farshore_site_recovery_api::crds::all()
+            .iter()
+            .map(|crd| json!(crd)),
+    );
     let mut files = BTreeMap::new();
     for crd in &crds {
         files.insert(format!("{CRDS}/{}.yaml", name(crd)), yaml([crd])?);
     }
     for (folder, crds) in [
         (PLAN_CRDS, farshore_plan_api::crds()),
-        (TESTUDO_CRDS, farshore_api::testudo::crds::all()),
-        (RAMEN_HUB_CRDS, farshore_api::ramen::crds::hub()),
-        (RAMEN_CLUSTER_CRDS, farshore_api::ramen::crds::cluster()),
+        (TESTUDO_CRDS, farshore_testudo_api::crds::all()),
+        (RAMEN_HUB_CRDS, farshore_ramen_api::crds::hub()),
+        (RAMEN_CLUSTER_CRDS, farshore_ramen_api::crds::cluster()),
     ] {
         for crd in crds.iter().map(|crd| json!(crd)) {
             files.insert(format!("{folder}/{}.yaml", name(&crd)), yaml([&crd])?);

@@ -36,12 +36,7 @@ fn engine(folder: &str) -> Option<&str> {
 fn knows_all_engines(folder: &str) -> bool {
     matches!(
         folder,
-        "crates/api"
-            | "crates/cli"
-            | "crates/client"
-            | "crates/console"
-            | "crates/operator"
-            | "crates/workloads"
+        "crates/cli" | "crates/client" | "crates/console" | "crates/operator" | "crates/workloads"
     ) || folder.starts_with("testing/bin/")
         || folder.starts_with("testing/plan/")
         || folder.starts_with("xtask")
@@ -167,7 +162,7 @@ mod tests {
             ("crates/runtime -> testing/apiserver", "what tests it"),
             ("crates/cli tests testing/lab", "what tests it"),
             ("crates/a/core -> crates/b/api", "depend on another"),
-            ("crates/a/core -> crates/api", "depend on another"),
+            ("crates/a/core -> crates/workloads", "depend on another"),
             ("crates/a/core tests crates/cli", "depend on another"),
             ("testing/a/lab -> crates/cli", "depend on another"),
             ("testing/a/lab tests testing/b/lab", "depend on another"),

@@ -34,13 +34,7 @@ pub fn crate_violations() -> anyhow::Result<Vec<String>> {
         }
         all.push(read);
     }
-    let mut found = crates::violations(&all);
-    if !modules::only_reexports(&std::fs::read_to_string(
-        root().join("crates/api/src/lib.rs"),
-    )?)? {
-        found.push("crates/api may only re-export".into());
-    }
-    Ok(found)
+    Ok(crates::violations(&all))
 }
 
 /// The import cycles in every library and program, each with its imports.

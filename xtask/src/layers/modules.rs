@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
-use syn::{Item, UseTree};
+use syn::UseTree;
 
 /// The segments of a path.
 type Segments = Vec<String>;
@@ -72,20 +72,6 @@ pub fn cycles(root: &Path, read: Read<'_>) -> anyhow::Result<Vec<String>> {
         }
     }
     Ok(found.into_values().collect())
-}
-
-/// Whether a file holds nothing but `use` declarations, also inside its modules.
-pub fn only_reexports(source: &str) -> anyhow::Result<bool> {
-    fn is_reexport(item: &Item) -> bool {
-        match item {
-            Item::Mod(module) => module
-                .content
-                .as_ref()
-                .is_some_and(|(_, items)| items.iter().all(is_reexport)),
-            other => matches!(other, Item::Use(_)),
-        }
-    }
-    Ok(syn::parse_file(source)?.items.iter().all(is_reexport))
 }
 
 impl Modules<'_> {
@@ -333,13 +319,5 @@ mod tests {
                 "Import cycle in src/lib.rs:\n  m::a -> m::b: src/m/a.rs uses super::b::B\n  m::b -> m::a: src/m/other.rs uses crate::m::a::A"
             ]
         );
-    }
-
-    #[test]
-    fn a_definition_is_no_reexport() {
-        assert!(only_reexports("pub use a::*; pub mod b { pub use c::D; }").unwrap());
-        for source in ["pub struct A;", "pub mod b { pub fn f() {} }", "mod b;"] {
-            assert!(!only_reexports(source).unwrap(), "{source}");
-        }
     }
 }

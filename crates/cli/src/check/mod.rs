@@ -13,7 +13,7 @@ use std::cell::RefCell;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use farshore_api::zone_settings::gates::HUB_ON_SITE;
+use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
 use serde_json::{Value, json};
 
 use self::finding::{Outcome, Report};

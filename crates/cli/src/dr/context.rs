@@ -1,7 +1,7 @@
 //! What every verb starts with: the hub, and the flags that narrow it.
 
-use farshore_api::ProtectionZone;
 use farshore_common::{meta, spelling};
+use farshore_site_recovery_api::ProtectionZone;
 
 use super::inventory::Inventory;
 use super::name::Name;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::RPOEvent;
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_api::testudo::DisasterInstance;
 use farshore_common::object::text;
 use farshore_common::words;
+use farshore_site_recovery_api::RPOEvent;
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_testudo_api::DisasterInstance;
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Serialize;

@@ -441,7 +441,7 @@ impl Request<'_> {
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::ramen::meta::labels::GLOBAL_VGR;
+    use farshore_ramen_api::meta::labels::GLOBAL_VGR;
 
     use super::super::fixtures::*;
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::DRPlacementControl;
 use farshore_common::spelling;
+use farshore_ramen_api::DRPlacementControl;
 use farshore_workloads::board::operations::Sort;
 use farshore_workloads::board::rows::Component;
 use farshore_workloads::board::{Board, Verdict, Work};
@@ -105,7 +105,7 @@ impl Inventory {
     }
 
     /// The progress of an object, of its members, and of the operations that run on it.
-    pub fn work<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = &'a Work> {
+    pub fn work<'a>(&'a self, of: &'a Object) -> impl Iterator<Item = Work> {
         let running = self.operations(of).filter(|it| !it.ended);
         let all = self.family(of).into_iter().chain(running);
         all.filter_map(|it| self.resources.work(&it.id))

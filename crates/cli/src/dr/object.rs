@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::DisasterGroup;
 use farshore_common::{meta, words};
+use farshore_testudo_api::DisasterGroup;
 use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject};
 use farshore_workloads::board::{Board, Health, Verdict};
 use farshore_workloads::unprotected::namespaces_of;

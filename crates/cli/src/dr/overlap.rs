@@ -1,7 +1,7 @@
 //! What is protected already, and stands in the way of a new protection.
 
-use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_common::{object, words};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_workloads::board::is_in;
 use farshore_workloads::unprotected::is_workload;
 use kube::ResourceExt;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::FailoverRequest;
 use farshore_common::{meta, words};
 use farshore_plan_api::plan::{CheckResult, Mode};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::preview::{Preview, preview};
+use farshore_site_recovery_api::FailoverRequest;
 use farshore_workloads::board::Health;
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::board::outages::{Recovery, runs_from};

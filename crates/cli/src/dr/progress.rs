@@ -1,21 +1,20 @@
 //! Where a request to an engine stands, and waiting for its end.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
-use farshore_api::ramen::drpc::Stage;
-use farshore_api::ramen::test::TestPhase;
-use farshore_api::ramen::{Action, DRPlacementControl, DRTest};
-use farshore_api::restore_request::RestorePhase;
-use farshore_api::testudo::drill::{DrillState, reason::CLEANUP_FAILED};
-use farshore_api::testudo::instance::FsmState;
-use farshore_api::testudo::operation::OperationState;
-use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
-use farshore_api::{FailoverRequest, RestoreRequest};
 use farshore_common::object::{self, text};
 use farshore_common::{conditions, words};
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::run::Phase;
-use farshore_workloads::board::Work;
+use farshore_ramen_api::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
+use farshore_ramen_api::drpc::Stage;
+use farshore_ramen_api::test::TestPhase;
+use farshore_ramen_api::{Action, DRPlacementControl, DRTest};
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::restore_request::RestorePhase;
+use farshore_site_recovery_api::{FailoverRequest, RestoreRequest};
+use farshore_testudo_api::drill::{DrillState, reason::CLEANUP_FAILED};
+use farshore_testudo_api::instance::FsmState;
+use farshore_testudo_api::operation::OperationState;
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::Value;
 
@@ -258,7 +257,7 @@ fn look(name: &str, before: &Value, now: Option<&Value>) -> anyhow::Result<(Line
     let why = standing.message.map(|why| why.replace('\n', " "));
     let mut line = line(name, &standing.state, why);
     if let (Some(now), None) = (now, standing.end) {
-        line = line.showing(&Work::read(now));
+        line = line.showing(now);
     }
     Ok((line, standing.end))
 }

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_api::VmRef;
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::{self as testudo_api, DisasterPolicy, StorageRepository};
 use farshore_common::spelling;
 use farshore_common::words;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::VmRef;
+use farshore_testudo_api::{self as testudo_api, DisasterPolicy, StorageRepository};
 use farshore_workloads::fleet::check_group_name;
 use kube::ResourceExt;
 

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::meta::annotations::SCHEDULING_DISABLED;
+use farshore_ramen_api::meta::annotations::SCHEDULING_DISABLED;
 
-use farshore_api::ramen::extension::Extended;
-use farshore_api::ramen::test::{NetworkIsolation, refusal};
-use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy, DRTest};
 use farshore_common::{meta, object, spelling, words};
+use farshore_ramen_api::test::{NetworkIsolation, refusal};
+use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, DRTest};
 use farshore_ramen_core::drpc::is_removed_by_user;
 use farshore_runtime::dry_run;
 use farshore_workloads::assess::ramen::{self, Request};
@@ -95,13 +94,15 @@ pub fn home(inventory: &Inventory, object: &Object) -> Option<String> {
 }
 
 /// A new DRTest.
-pub async fn test(hub: &Hub, object: &Object, options: &TestOptions) -> anyhow::Result<Proposal> {
+pub async fn test(
+    hub: &Hub,
+    object: &Object,
+    drpc: &DRPlacementControl,
+    options: &TestOptions,
+) -> anyhow::Result<Proposal> {
     let (name, client) = (&object.reference, &hub.cluster.client);
     let mut proposal = Proposal::new(name, format!("Test {name}"));
-    // The inventory has only the released fields, which do not tell what VolSync replicates.
-    let path = rest::path::<DRPlacementControl>(&object.namespace, &object.name);
-    let drpc: Extended<DRPlacementControl> = rest::typed(rest::get(client, &path).await?)?;
-    if let Some(why) = refusal(&drpc) {
+    if let Some(why) = refusal(drpc) {
         return Ok(proposal.blocked(why));
     }
     let standby = object.standby_cluster.as_deref().unwrap_or("the standby");
@@ -232,9 +233,9 @@ pub fn protect(inventory: &Inventory, new: &NewApplication) -> anyhow::Result<Pr
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::ramen::conditions::PROTECTED;
-    use farshore_api::ramen::meta::labels::GLOBAL_VGR;
-    use farshore_api::ramen::policy::DrType;
+    use farshore_ramen_api::conditions::PROTECTED;
+    use farshore_ramen_api::meta::labels::GLOBAL_VGR;
+    use farshore_ramen_api::policy::DrType;
 
     use super::super::fixtures::*;
     use super::*;

@@ -1,11 +1,11 @@
 //! `kubectl dr restore`: makes a recovery point production, or creates VMs from it.
 
-use farshore_api::VmRef;
-use farshore_api::failover_request::FailoverType;
-use farshore_api::restore_request::CopyTarget;
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::restore_request::CopyTarget;
 use farshore_workloads::assess::restore::assess;
 use farshore_workloads::points::{self, Way};
 

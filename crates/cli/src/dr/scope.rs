@@ -1,6 +1,6 @@
 //! kubectl's flags that say where to look.
 
-use farshore_api::names;
+use farshore_site_recovery_api::names;
 
 use super::object::Object;
 use crate::cluster::{Access, name};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ProtectionZone;
 use farshore_common::object;
+use farshore_site_recovery_api::ProtectionZone;
 pub use farshore_workloads::unprotected::Contents;
 use farshore_workloads::unprotected::Protected;
 use futures::future::join_all;
@@ -116,7 +116,7 @@ pub fn unprotected(inventory: &Inventory, sites: &BySite<Contents>) -> Vec<Unpro
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::meta::labels;
+    use farshore_site_recovery_api::meta::labels;
     use serde_json::json;
 
     use super::super::fixtures::*;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::testudo::DisasterInstance;
 use farshore_common::kind::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, STORAGE_CLASS};
 use farshore_common::snapshot::SNAPSHOT_CLASS;
+use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_core::sync::snapshots::Source;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -65,7 +65,8 @@ impl Test {
         };
         let proposal = match (object.kind, self.cleanup) {
             (Kind::Drpc, false) if !self.options.names_vms() => {
-                let mut test = ramen::test(hub, object, &self.options).await?;
+                let drpc = inventory.resource(object)?;
+                let mut test = ramen::test(hub, object, drpc, &self.options).await?;
                 // With --wait, the result names that command.
                 if !waiting.wait {
                     let purpose = "The copy stays until it expires, unless you remove it.";
@@ -87,7 +88,7 @@ impl Test {
                 proposal.warnings = dry_run::warnings(client, &path, &test).await?;
                 let vms = inventory.members(object).filter_map(|it| {
                     inventory
-                        .resource::<farshore_api::ProtectionRequest>(it)
+                        .resource::<farshore_site_recovery_api::ProtectionRequest>(it)
                         .ok()
                 });
                 let vms = Vec::from_iter(vms.map(|it| it.spec.vm_name.as_str()));

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::testudo::drill::DrillState;
-use farshore_api::testudo::instance::DEFAULT_SCHEDULE;
-use farshore_api::testudo::operation::{NetworkIsolation, OperationType};
-use farshore_api::testudo::points::name_point;
-use farshore_api::testudo::policy::PolicyType;
-use farshore_api::testudo::{
-    DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
-};
 use farshore_common::points::Point;
 use farshore_common::{meta, spelling, text, words};
+use farshore_testudo_api::drill::DrillState;
+use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
+use farshore_testudo_api::operation::{NetworkIsolation, OperationType};
+use farshore_testudo_api::policy::PolicyType;
+use farshore_testudo_api::{
+    DisasterConfig, DisasterDrill, DisasterInstance, DisasterOperation, DisasterPolicy,
+};
 use farshore_workloads::assess::testudo::{Request, assess};
 use kube::Resource;
 use serde_json::{Value, json};
@@ -290,7 +289,7 @@ pub fn drill(
     let spec = json!({ "namespaceMapping": mapping, "confirmed": true });
     let mut drill = request::<DisasterDrill>(object, "drill", spec);
     if let Some(point) = point {
-        name_point(&mut drill, &point.name);
+        drill["spec"]["point"] = json!(point.name);
     }
     let warning = if no_isolation {
         drill["spec"]["networkIsolation"] = json!(NetworkIsolation::None);

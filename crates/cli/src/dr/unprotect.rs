@@ -2,10 +2,10 @@
 
 use farshore_common::{conditions, words};
 
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::ramen::conditions::{AVAILABLE, PEER_READY};
-use farshore_api::testudo::DisasterInstance;
 use farshore_client::dependents;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::conditions::{AVAILABLE, PEER_READY};
+use farshore_testudo_api::DisasterInstance;
 use serde_json::Value;
 
 use super::context::Context;

@@ -1,9 +1,9 @@
 //! `kubectl dr wait`: for scripts, and to follow an operation again after Ctrl-C.
 
-use farshore_api::RestoreRequest;
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterDrill, DisasterOperation};
 use farshore_common::words;
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::RestoreRequest;
+use farshore_testudo_api::{DisasterDrill, DisasterOperation};
 use farshore_workloads::board::Health;
 use serde_json::json;
 use tokio::time::Instant;

@@ -1,8 +1,8 @@
 //! Finds what is wrong with a collected object, for the summary.
 
-use farshore_api::conditions::{failover, request};
 use farshore_common::object::{items, name, text};
 use farshore_common::words::count;
+use farshore_site_recovery_api::conditions::{failover, request};
 use jiff::Timestamp;
 use serde_json::Value;
 

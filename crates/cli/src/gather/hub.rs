@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::meta::components::{MANAGER_CONTROL_PLANE, PROTECTIONZONE_CONTROLLER};
-use farshore_api::meta::{MANAGER_LEASE, labels};
-use farshore_api::names::zone_namespace;
 use farshore_common::object::{name, namespace, text};
 use farshore_runtime::Connector;
+use farshore_site_recovery_api::meta::components::{
+    MANAGER_CONTROL_PLANE, PROTECTIONZONE_CONTROLLER,
+};
+use farshore_site_recovery_api::meta::{MANAGER_LEASE, labels};
+use farshore_site_recovery_api::names::zone_namespace;
 use farshore_site_recovery_core::explain::ZoneObjects;
 use serde_json::{Value, json};
 

@@ -71,7 +71,7 @@ fn collect_with(
             true => sites::find(&reader, &engines, &connector, &own).await,
             false => BTreeMap::new(),
         };
-        if is_up && (engines.serves(farshore_api::GROUP) || !engines.any()) {
+        if is_up && (engines.serves(farshore_site_recovery_api::GROUP) || !engines.any()) {
             (zones, failure) = hub::collect(&reader, &connector, engines.any()).await;
         }
         engines::collect_logs(&reader, &engines).await;

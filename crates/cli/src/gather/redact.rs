@@ -103,7 +103,7 @@ fn is_free_text(key: &str) -> bool {
             | "targetValue"
             | "mergePatches"
             | "strategicPatches"
-            | farshore_api::ramen::hub_copy::COPY
+            | farshore_ramen_api::hub_copy::COPY
     )
 }
 

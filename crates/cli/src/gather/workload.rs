@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
-use farshore_api::names;
 use farshore_common::Seen;
 use farshore_common::object::{items, name, namespace, text};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels};
+use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::explain::ClusterObjects;
 use futures::future::join_all;
 use futures::{StreamExt, stream};

@@ -1,8 +1,9 @@
 //! What can be installed, and where the installation guides put it.
 
-use farshore_api::meta::{components, labels};
-use farshore_api::{ramen, testudo};
 use farshore_common::object::label;
+use farshore_ramen_api as ramen;
+use farshore_site_recovery_api::meta::{components, labels};
+use farshore_testudo_api as testudo;
 use serde_json::{Value, json};
 
 /// An engine, or an addition to the engines.
@@ -68,7 +69,7 @@ impl Component {
                 namespace: "site-recovery-system",
                 label: components::PROTECTIONZONE_CONTROLLER,
                 api: "siterecovery.trilio.io/v1alpha1",
-                crds: || json!(farshore_api::crds::all()),
+                crds: || json!(farshore_site_recovery_api::crds::all()),
             },
             Self::Testudo => Package {
                 chart: "testudo-operator",

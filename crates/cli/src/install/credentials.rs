@@ -1,10 +1,10 @@
 //! The credentials with which the engines reach their sites, as the hub's objects name them.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::meta::KUBECONFIG_KEY;
 use farshore_common::object::{items, name, namespace, text};
 use farshore_common::text::is_name;
 use farshore_runtime::frame::kubeconfig;
+use farshore_site_recovery_api::meta::KUBECONFIG_KEY;
 use serde_json::{Value, json};
 
 use super::component::Component;

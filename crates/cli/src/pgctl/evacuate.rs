@@ -1,12 +1,13 @@
 //! `pgctl node evacuate`: fails over the groups whose primary disks are on a node, so that it can be drained. With
 //! `--within-site` it moves every replica to another node instead, so that the node can be retired.
 
-use farshore_api::meta::annotations::ALLOW_SINGLE_SITE;
-use farshore_api::policy_settings::PolicyAdditions;
-use farshore_api::protection_group::CurrentState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest};
 use farshore_common::{meta, words};
+use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
+use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, FailoverRequest, ProtectionGroup, ProtectionRequest,
+};
 use farshore_site_recovery_core::protection::policy;
 use farshore_site_recovery_core::protection::replace_node::{MOVING_NODE, requested};
 use farshore_site_recovery_core::protection::settled::drain::is_standby_drained;
@@ -214,7 +215,7 @@ impl Evacuate {
             self.node, self.cluster
         );
         let poll = async || {
-            let all = session.list_with_work().await?;
+            let all = session.list().await?;
             Ok(protect::awaiting(all, |request| !is_moving(&request)))
         };
         session
@@ -262,12 +263,9 @@ impl Evacuate {
     async fn await_sync(&self, session: &Session) -> anyhow::Result<Vec<ProtectionRequest>> {
         let again = format!("node evacuate {} --cluster {}", self.node, self.cluster);
         let poll = async || {
-            let mut here = session.list_with_work::<ProtectionRequest>().await?;
-            here.retain(|(request, _)| self.is_here(request));
-            if let Some((back, _)) = here
-                .iter()
-                .find(|(request, _)| self.is_primary_here(request))
-            {
+            let mut here = session.list::<ProtectionRequest>().await?;
+            here.retain(|request| self.is_here(request));
+            if let Some(back) = here.iter().find(|request| self.is_primary_here(request)) {
                 let why = format!("VM {} has come to node {} meanwhile", back.vm(), self.node);
                 return Err(session.error(Exit::Error, &why, &again));
             }
@@ -291,14 +289,12 @@ impl Evacuate {
         standbys: &[ProtectionRequest],
         has_failed_over: bool,
     ) -> anyhow::Result<()> {
-        let (groups, policies, settings) = futures::try_join!(
+        let (groups, policies) = futures::try_join!(
             session.list::<ProtectionGroup>(),
-            session.list::<DRBDReplicationPolicy>(),
-            session.list::<PolicyAdditions>()
+            session.list::<DRBDReplicationPolicy>()
         )?;
         let is_strict = |request: &&ProtectionRequest| {
             let policy = policy::governing(&policies, &session.zone, request);
-            let own = policy.and_then(|it| meta::named(&settings, &it.name_any()));
             let mut vms = groups
                 .iter()
                 .flat_map(|it| &it.status)
@@ -307,7 +303,7 @@ impl Evacuate {
                 (&it.namespace, &it.name) == (&request.spec.vm_namespace, &request.spec.vm_name)
                     && it.state == CurrentState::Stopped
             });
-            own.is_some_and(|own| own.spec.strict)
+            policy.is_some_and(|it| it.spec.strict)
                 && !is_standby_drained(request)
                 && (!is_off || has_failed_over)
                 && meta::annotation(&request.metadata, ALLOW_SINGLE_SITE) != "true"

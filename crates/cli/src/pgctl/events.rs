@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use farshore_api::{ProtectionGroup, RPOEvent};
 use farshore_common::words;
+use farshore_site_recovery_api::{ProtectionGroup, RPOEvent};
 
 use super::session::Session;
 use crate::cluster::name;

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use farshore_api::conditions::failover::TARGET_RUNNING;
-use farshore_api::conditions::zone::AUTHENTICATION_FAILED;
-use farshore_api::failover_request::{FailoverRequestSpec, FailoverState, FailoverType};
-use farshore_api::meta::annotations::FAILBACK;
-use farshore_api::{FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone};
 use farshore_common::{CauseKind, conditions};
+use farshore_site_recovery_api::conditions::failover::TARGET_RUNNING;
+use farshore_site_recovery_api::conditions::zone::AUTHENTICATION_FAILED;
+use farshore_site_recovery_api::failover_request::{
+    FailoverRequestSpec, FailoverState, FailoverType,
+};
+use farshore_site_recovery_api::meta::annotations::FAILBACK;
+use farshore_site_recovery_api::{FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone};
 use farshore_site_recovery_core::failover::plan::{WHOLE, for_display};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
 use farshore_workloads::assess::Severity;

@@ -1,9 +1,9 @@
 //! `pgctl failover status`, `list` and `abort`: failovers that were requested. Test failovers are found the same way.
 
-use farshore_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
-use farshore_api::failover_request::{FailoverState, StepState};
-use farshore_api::{FailoverRequest, ProtectionGroup};
 use farshore_common::{conditions, spelling, text, words};
+use farshore_site_recovery_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
+use farshore_site_recovery_api::failover_request::{FailoverState, StepState};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup};
 use farshore_workloads::board::Health;
 use farshore_workloads::board::objects::id;
 use farshore_workloads::board::operations::{Operation, OperationRecord, seconds};
@@ -100,7 +100,9 @@ pub async fn find<K: Kind + OperationRecord>(
         let mut known = Vec::from_iter(all.iter().map(ResourceExt::name_any));
         all.retain(|it| it.name_any() == name || title(it) == name || is_of(it, name));
         if all.is_empty() {
-            let groups = session.list::<farshore_api::ProtectionGroup>().await;
+            let groups = session
+                .list::<farshore_site_recovery_api::ProtectionGroup>()
+                .await;
             known.extend(groups.iter().flatten().map(ResourceExt::name_any));
             hint = spelling::hint(name, known);
         }

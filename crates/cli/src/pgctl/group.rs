@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::group::READY;
-use farshore_api::extension::Extended;
-use farshore_api::protection_group::{DesiredState, GroupMember};
-use farshore_api::{ProtectionGroup, ProtectionRequest};
 use farshore_client::dependents;
 use farshore_common::{conditions, spelling, text};
+use farshore_site_recovery_api::conditions::group::READY;
+use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use farshore_workloads::board::is_member;
 use farshore_workloads::board::objects::id_of;
 use farshore_workloads::fleet;
@@ -227,10 +226,8 @@ impl Verb {
 }
 
 async fn show(session: &Session, name: &str) -> anyhow::Result<()> {
-    let (group, requests) = futures::try_join!(
-        session.get::<Extended<ProtectionGroup>>(name),
-        session.list()
-    )?;
+    let (group, requests) =
+        futures::try_join!(session.get::<ProtectionGroup>(name), session.list())?;
     let members = group.spec.members.iter().map(|member| {
         let request = requests.iter().find(|request| is_member(member, request));
         vec![
@@ -247,7 +244,9 @@ async fn show(session: &Session, name: &str) -> anyhow::Result<()> {
         table("VM PROTECTION START-ORDER START-DELAY", members),
     ];
     parts.extend(trouble(&group));
-    if let (Some(rule), Some(status)) = (&group.extension.spec.rule, &group.extension.status.rule) {
+    if let Some(rule) = &group.spec.rule
+        && let Some(status) = group.status.as_ref().and_then(|it| it.rule.as_ref())
+    {
         let first = format!(
             "Rule for {}: {}.",
             fleet::selection(rule),

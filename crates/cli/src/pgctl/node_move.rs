@@ -1,10 +1,10 @@
 //! The move of one replica to another node of its site, for `vm replace-node` and `node evacuate --within-site`.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::conditions::request::NODE_LOST;
-use farshore_api::meta::annotations::REPLACE_NODE;
-use farshore_api::protection_request::ProtectionPhase;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::conditions::request::NODE_LOST;
+use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_core::protection::replace_node::{
     MOVING_NODE, PRIMARY, STANDBY, requested,
 };

@@ -2,22 +2,23 @@
 
 use std::collections::btree_map::{BTreeMap, Entry};
 
-use farshore_api::conditions::request::{
-    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
-};
-use farshore_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
-use farshore_api::policy_settings::PolicyAdditions;
-use farshore_api::protection_request::{ProtectionPhase, SyncMode};
-use farshore_api::zone_settings::annotations::VALIDATE;
-use farshore_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_client::dependents;
 use farshore_common::{conditions, spelling, words};
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::conditions::request::{
+    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
+};
+use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
+use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
+use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, VmRef,
+};
 use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::drbd::sync::{self, Link};
 use farshore_site_recovery_core::protection::policy;
 use farshore_site_recovery_core::rule::request::naming;
-use farshore_workloads::board::{Work, is_in};
+use farshore_workloads::board::is_in;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use serde_json::json;
@@ -172,13 +173,12 @@ pub fn progress(request: &ProtectionRequest) -> Line {
 
 /// One poll of a wait until all these requests are done. It has a line for each that is not.
 pub fn awaiting(
-    all: Vec<(ProtectionRequest, Work)>,
+    all: Vec<ProtectionRequest>,
     is_done: impl Fn(&ProtectionRequest) -> bool,
 ) -> Progress<Vec<ProtectionRequest>> {
-    let open = all.iter().filter(|(request, _)| !is_done(request));
-    let lines = Vec::from_iter(open.map(|(request, work)| progress(request).showing(work)));
-    let requests = all.into_iter().map(|(request, _)| request);
-    let end = lines.is_empty().then(|| requests.collect());
+    let open = all.iter().filter(|request| !is_done(request));
+    let lines = Vec::from_iter(open.map(|request| progress(request).showing(request)));
+    let end = lines.is_empty().then_some(all);
     Progress { lines, end }
 }
 
@@ -285,13 +285,10 @@ impl Protect {
                     return Err(session.error(Exit::Error, why, "vm list"));
                 }
                 let ends = [ProtectionPhase::Protected, ProtectionPhase::Failed];
-                let ended = now.iter().all(|(r, _)| ends.contains(&phase(r)));
+                let ended = now.iter().all(|r| ends.contains(&phase(r)));
                 Ok(Progress {
-                    lines: now
-                        .iter()
-                        .map(|(r, work)| progress(r).showing(work))
-                        .collect(),
-                    end: ended.then(|| Vec::from_iter(now.into_iter().map(|(r, _)| r))),
+                    lines: now.iter().map(|r| progress(r).showing(r)).collect(),
+                    end: ended.then_some(now),
                 })
             };
             let limit = self.options.waiting.timeout;
@@ -396,7 +393,6 @@ impl Protect {
         let target = session.peer_of(source)?;
         let failed = |cause| unreadable(source, &cause);
         let policies: Vec<DRBDReplicationPolicy> = session.list().await?;
-        let additions: Vec<PolicyAdditions> = session.list().await?;
         let mut link = Link {
             max_kibps: 0,
             min_kibps: 0,
@@ -429,7 +425,7 @@ impl Protect {
             let policy = policy::governing(&policies, &session.zone, &request);
             link.min_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.min_kibps);
             link.max_kibps = policy.map_or(0, |policy| policy.spec.resync_rate.max_kibps);
-            link.budget_kibps = policy.and_then(|it| policy::sync_budget(&additions, it));
+            link.budget_kibps = policy.and_then(|it| it.spec.sync_budget_kibps);
             let obstacle = farshore_site_recovery_core::zone::lvms::obstacle(&session.zone);
             let obstacle = obstacle.map(String::from);
             let mut plan = Plan::of(&request.spec, target, objects, obstacle);

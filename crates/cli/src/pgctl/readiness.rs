@@ -206,7 +206,7 @@ mod tests {
         };
         let mut resources = Resources::of(&[
             lease(farshore_plan_api::OPERATOR, "00:00"),
-            lease(farshore_api::testudo::meta::LEASE, "09:59"),
+            lease(farshore_testudo_api::meta::LEASE, "09:59"),
         ]);
         let results = |resources: &Resources| {
             let kinds = ["RecoveryPlan", "DisasterInstance", "DRPlacementControl"];

@@ -1,9 +1,9 @@
 //! `pgctl vm replace-node` and `split-brain resolve`: the two commands that can discard a replica.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::conditions::request::SPLIT_BRAIN;
-use farshore_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
-use farshore_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::conditions::request::SPLIT_BRAIN;
+use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use kube::ResourceExt;
 
 use super::node_move::{Replica, node_of};

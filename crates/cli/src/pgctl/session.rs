@@ -3,12 +3,12 @@
 use std::cell::Cell;
 use std::path::PathBuf;
 
-use farshore_api::meta::ZONE_NAMESPACE_PREFIX;
-use farshore_api::{ProtectionZone, names};
 use farshore_common::hub::rebuild::Command;
 use farshore_common::{Cause, CauseKind, spelling, words};
+use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
+use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_workloads::board;
 use farshore_workloads::board::objects::namespace_of;
-use farshore_workloads::board::{self, Work};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
@@ -258,7 +258,7 @@ impl Hub {
             // A user of one zone may not list the others.
             let others = self.zones().await.unwrap_or_default();
             let typed = namespace
-                .strip_prefix(farshore_api::meta::ZONE_NAMESPACE_PREFIX)
+                .strip_prefix(farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX)
                 .unwrap_or(namespace);
             let hint = spelling::hint(typed, others.iter().map(ResourceExt::name_any));
             anyhow::bail!(
@@ -308,15 +308,14 @@ impl Hub {
             return Ok(object);
         }
         self.until(waiting.timeout, again, async || {
-            let now = rest::get_opt(&self.cluster.client, &path(&object)).await?;
-            let now = now.map(with_work::<K>).transpose()?;
-            let Some((now, work)) = now.filter(|(now, _)| now.uid() == object.uid()) else {
+            let now = rest::find::<K>(&self.cluster.client, &path(&object)).await?;
+            let Some(now) = now.filter(|now| now.uid() == object.uid()) else {
                 let why = format!("{} was deleted during the wait", title(&object));
                 return Err(self.error(Exit::Error, &why, "status"));
             };
             let (mut lines, ended) = poll(&now);
             if let (Some(first), false) = (lines.first_mut(), ended) {
-                *first = first.clone().showing(&work);
+                *first = first.clone().showing(&now);
             }
             let end = ended.then_some(now);
             Ok(Progress { lines, end })
@@ -461,8 +460,7 @@ impl Session {
         }
         let poll = async || {
             let left = self.again(objects).await?;
-            let deleting =
-                |(one, work): &(K, Work)| line(&title(one), "Deleting", why(one)).showing(work);
+            let deleting = |one: &K| line(&title(one), "Deleting", why(one)).showing(one);
             Ok(Progress {
                 lines: left.iter().map(deleting).collect(),
                 end: left.is_empty().then_some(()),
@@ -476,33 +474,15 @@ impl Session {
         self.print_all(objects, &lines.join("\n"))
     }
 
-    /// As [`Self::list`], with the progress of each.
-    pub async fn list_with_work<K: Kind>(&self) -> anyhow::Result<Vec<(K, Work)>> {
-        let all = rest::list(
-            &self.cluster.client,
-            &rest::collection::<K>(&self.namespace),
-        )
-        .await?;
-        Ok(all.into_iter().map(with_work).collect::<Result<_, _>>()?)
-    }
-
     /// Those of the objects that still exist, as they are now.
-    pub async fn again<K: Kind>(&self, objects: &[K]) -> anyhow::Result<Vec<(K, Work)>> {
-        let mut now: Vec<(K, Work)> = match objects {
-            [one] => {
-                let found = rest::get_opt(&self.cluster.client, &path(one)).await?;
-                Vec::from_iter(found.map(with_work).transpose()?)
-            }
-            _ => self.list_with_work().await?,
+    pub async fn again<K: Kind>(&self, objects: &[K]) -> anyhow::Result<Vec<K>> {
+        let mut now: Vec<K> = match objects {
+            [one] => Vec::from_iter(rest::find(&self.cluster.client, &path(one)).await?),
+            _ => self.list().await?,
         };
-        now.retain(|(now, _)| objects.iter().any(|one| one.meta().uid == now.meta().uid));
+        now.retain(|now| objects.iter().any(|one| one.meta().uid == now.meta().uid));
         Ok(now)
     }
-}
-
-fn with_work<K: Kind>(object: Value) -> kube::Result<(K, Work)> {
-    let work = Work::read(&object);
-    Ok((rest::typed(object)?, work))
 }
 
 /// An object to create. The rest of its spec has the defaults.

@@ -1,16 +1,22 @@
 //! `pgctl status`: groups, their VMs, and what is wrong with them.
 
-use farshore_api::conditions::group::FAILOVER_IN_PROGRESS;
-use farshore_api::conditions::replication::{REACHABLE, STALE};
-use farshore_api::conditions::request::{CONNECTED, RECOVERABLE};
-use farshore_api::conditions::zone::{HIGH_LATENCY, MODULE_MISSING, REQUESTS_MISSING};
-use farshore_api::drbd::{ConnectionState, DiskState};
-use farshore_api::meta::MANAGER_LEASE;
-use farshore_api::protection_group::CurrentState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::replication_group_status::{ReplicationGroupStatusStatus, RpoStatus};
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus};
 use farshore_common::{conditions, lease, words};
+use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
+use farshore_site_recovery_api::conditions::replication::{REACHABLE, STALE};
+use farshore_site_recovery_api::conditions::request::{CONNECTED, RECOVERABLE};
+use farshore_site_recovery_api::conditions::zone::{
+    HIGH_LATENCY, MODULE_MISSING, REQUESTS_MISSING,
+};
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
+use farshore_site_recovery_api::meta::MANAGER_LEASE;
+use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::replication_group_status::{
+    ReplicationGroupStatusStatus, RpoStatus,
+};
+use farshore_site_recovery_api::{
+    ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
+};
 use farshore_workloads::board::Work;
 use farshore_workloads::board::is_in;
 use jiff::Timestamp;
@@ -291,7 +297,7 @@ impl Status {
                 Ok(Progress {
                     lines: groups
                         .chain(problems)
-                        .map(|text| Line::from(text).awaiting(&report.work))
+                        .map(|text| Line::from(text).awaiting(report.work.clone()))
                         .collect(),
                     end: report.healthy.then_some(report),
                 })
@@ -315,14 +321,13 @@ impl Status {
         let (zone, groups, requests, replication) = futures::try_join!(
             session.get::<ProtectionZone>(&name),
             groups,
-            session.list_with_work::<ProtectionRequest>(),
+            session.list::<ProtectionRequest>(),
             session.list()
         )?;
         let grouped = requests
             .iter()
-            .filter(|(it, _)| groups.iter().any(|group| is_in(group, it)));
-        let work = grouped.map(|(_, work)| work.clone()).collect();
-        let requests = Vec::from_iter(requests.into_iter().map(|(request, _)| request));
+            .filter(|it| groups.iter().any(|group| is_in(group, it)));
+        let work = grouped.map(Work::of).collect();
         let mut problems = Vec::new();
         let silent = match session.get_opt(MANAGER_LEASE).await {
             Err(kube::Error::Api(status)) if status.code == 403 => {

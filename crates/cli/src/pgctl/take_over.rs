@@ -1,11 +1,11 @@
 //! `pgctl zone take-over`: confirms the hand-over of a zone's claims to this hub.
 
-use farshore_api::conditions::zone::{CLUSTERS_VALIDATED, READY};
-use farshore_api::meta::WORKLOAD_NAMESPACE;
-use farshore_api::zone_settings::annotations::TAKE_OVER;
-use farshore_api::{ProtectionZone, names};
 use farshore_common::conditions;
 use farshore_common::object::text;
+use farshore_site_recovery_api::conditions::zone::{CLUSTERS_VALIDATED, READY};
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::zone_settings::annotations::TAKE_OVER;
+use farshore_site_recovery_api::{ProtectionZone, names};
 use farshore_site_recovery_core::zone::hand_over::{Confirmation as HandOver, Record};
 use farshore_site_recovery_core::zone::{self, Claim};
 

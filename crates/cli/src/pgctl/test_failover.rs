@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::test::{COMPLETE, FAILED, GUESTS_SEEN, STARTED, VERIFIED};
-use farshore_api::test_failover::{NetworkIsolation, TestPhase};
-use farshore_api::{ProtectionGroup, TestFailover, restore};
 use farshore_common::{conditions, words};
+use farshore_site_recovery_api::conditions::test::{
+    COMPLETE, FAILED, GUESTS_SEEN, STARTED, VERIFIED,
+};
+use farshore_site_recovery_api::test_failover::{NetworkIsolation, TestPhase};
+use farshore_site_recovery_api::{ProtectionGroup, TestFailover, restore};
 use kube::ResourceExt;
 use serde_json::json;
 

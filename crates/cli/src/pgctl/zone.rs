@@ -1,11 +1,11 @@
 //! `pgctl zone`.
 
-use farshore_api::conditions::zone::{
+use farshore_common::{conditions, words};
+use farshore_site_recovery_api::conditions::zone::{
     CLUSTERS_VALIDATED, KUBECONFIG_SECRET_NOT_FOUND, MODULE_MISSING, READY,
 };
-use farshore_api::zone::ZonePhase;
-use farshore_api::{ProtectionRequest, ProtectionZone, names};
-use farshore_common::{conditions, words};
+use farshore_site_recovery_api::zone::ZonePhase;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, names};
 use kube::ResourceExt;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! The ServiceAccounts on a site and their tokens on the hub: those of `--grant-access`, and of Ramen's transport `direct`.
 
-use farshore_api::ramen::meta::labels::CLUSTER_ACCESS;
 use farshore_common::object::{self, name, namespace};
+use farshore_ramen_api::meta::labels::CLUSTER_ACCESS;
 use serde_json::{Value, json};
 
 use crate::install::component::Component;
@@ -82,7 +82,7 @@ impl<'a> Grant<'a> {
 
     /// Moves Testudo's Roles to Velero's namespace. A Cluster that exists has its own credential.
     async fn find_velero(&mut self, allow_install: bool) -> anyhow::Result<()> {
-        let (site, api) = (self.site, farshore_api::testudo::API_VERSION);
+        let (site, api) = (self.site, farshore_testudo_api::API_VERSION);
         let path = format!("/apis/{api}/clusters/{}", site.place.name);
         let cluster = rest::found(rest::get(&self.hub.cluster.client, &path).await)?;
         let path = "/apis/apps/v1/deployments?fieldSelector=metadata.name%3Dvelero";

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use farshore_api::conditions::zone::{MODULE_MISSING, READY};
-use farshore_api::meta::KUBECONFIG_KEY;
-use farshore_api::{DRBDReplicationPolicy, ProtectionZone, names};
 use farshore_chart::{ZONE_POINTS_ACCESS, merged};
 use farshore_common::object::{items, text};
 use farshore_common::problem::split_command;
 use farshore_common::spelling;
+use farshore_site_recovery_api::conditions::zone::{MODULE_MISSING, READY};
+use farshore_site_recovery_api::meta::KUBECONFIG_KEY;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
@@ -124,7 +124,7 @@ impl<'a> Zone<'a> {
             exists: stored.is_some(),
             object: stored.unwrap_or_else(|| {
                 json!({
-                    "apiVersion": format!("{}/v1alpha1", farshore_api::GROUP), "kind": "ProtectionZone",
+                    "apiVersion": format!("{}/v1alpha1", farshore_site_recovery_api::GROUP), "kind": "ProtectionZone",
                     "metadata": { "name": name, "namespace": home }, "spec": spec,
                 })
             }),

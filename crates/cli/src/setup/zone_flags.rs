@@ -1,7 +1,7 @@
 //! The flags that set fields of the zone and of its policy.
 
-use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_common::object::items;
+use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
@@ -89,7 +89,7 @@ fn require_one_of(sites: &[&str], site: &str, flag: &str) -> anyhow::Result<()> 
 /// By the CRD's own rules. The hub cannot be asked before it has the CRD.
 fn is_valid_loader(loader: &Value) -> bool {
     const LOADER: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/moduleLoader/additionalProperties";
-    let crds = json!(farshore_api::crds::all());
+    let crds = json!(farshore_site_recovery_api::crds::all());
     let rules = items(&crds).find_map(|crd| crd.pointer(LOADER));
     rules.is_some_and(|rules| schema::violation(rules, loader, "").is_none())
 }

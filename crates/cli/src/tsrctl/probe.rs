@@ -1,7 +1,7 @@
 //! Read-only checks of a cluster: the zone that has claimed it, and our permissions.
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_common::object::{annotation, items};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::Serialize;

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use farshore_api::meta::labels;
-use farshore_api::names;
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::names;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;

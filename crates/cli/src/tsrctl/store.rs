@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::KUBECONFIG_KEY;
-use farshore_api::zone_settings::gates::HUB_ON_SITE;
-use farshore_api::{ProtectionZone, names};
 use farshore_common::meta;
+use farshore_site_recovery_api::meta::KUBECONFIG_KEY;
+use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
+use farshore_site_recovery_api::{ProtectionZone, names};
 use farshore_site_recovery_core::zone::permissions::Permission;
 use farshore_workloads::board::probe_of;
 use k8s_openapi::api::core::v1::Secret;

@@ -1,7 +1,7 @@
 //! What the zone controller installs, in the hands of the real Helm.
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
 use farshore_needs::needs;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 
 use crate::quickstart;
 use crate::reader::Reader;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use farshore_api::ramen::{self, DRTest};
 use farshore_apiserver::{ApiServer, Options};
 use farshore_client::rest;
+use farshore_ramen_api::{self as ramen, DRTest};
 use serde_json::{Value, json};
 
 use crate::terminal::says;

@@ -6,11 +6,12 @@ mod cases;
 use std::path::Path;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::{ramen, testudo};
 use farshore_apiserver::{ApiServer, Options, Tls};
 use farshore_client::rest;
+use farshore_ramen_api as ramen;
 use farshore_runtime::CancellationToken;
 use farshore_runtime::frame::kubeconfig;
+use farshore_testudo_api as testudo;
 use serde_json::{Value, json};
 
 /// Serves these objects, and returns the kubeconfig.

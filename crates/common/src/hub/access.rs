@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{Stored, epoch_in};
+use crate::migrate::{self, NewerFormat};
 use crate::text::shell;
 use crate::{Cause, Problem, meta};
 
@@ -10,6 +11,8 @@ use crate::{Cause, Problem, meta};
 pub const SUPERSEDED: &str = "HubSuperseded";
 /// Reason of an object whose site has another hub's copy.
 pub const NOT_RECOVERED: &str = "HubNotRecovered";
+/// Reason of an object whose site has a copy that this release cannot read.
+pub const NEWER_FORMAT: &str = "NewerFormat";
 
 /// What a hub can show to one engine's site.
 ///
@@ -39,6 +42,8 @@ pub enum Refusal {
         /// That hub's epoch.
         epoch: i64,
     },
+    /// This release cannot read the copy, and would lose a part of it.
+    NewerFormat(NewerFormat),
 }
 
 impl<'a> Access<'a> {
@@ -65,7 +70,7 @@ impl<'a> Access<'a> {
     }
 
     /// Whether the hub may replace the `copy` on a site with this claim, which is 0 if there is none.
-    /// `wrote_it` is asked only about a copy of release 0.1.0, which does not name its writer.
+    /// `wrote_it` is asked only about a copy that does not name its writer.
     pub fn check(
         self,
         claimed: i64,
@@ -78,10 +83,14 @@ impl<'a> Access<'a> {
         if claimed > own {
             return Err(Refusal::Superseded { claimed, own });
         }
+        migrate::check(copy.map_or(0, |copy| copy.format)).map_err(Refusal::NewerFormat)?;
         let Some(other) = writer.filter(|_| written.is_none()) else {
             return Ok(());
         };
-        let is_adopted = || other.uid.is_none() && other.epoch <= self.highest && wrote_it();
+        let is_adopted = || {
+            other.uid.is_none()
+                && migrate::adopts_unsigned_copy(other.epoch, self.highest, wrote_it)
+        };
         match self.granted > other.epoch || is_adopted() {
             true => Ok(()),
             false => Err(Refusal::Foreign { epoch: other.epoch }),
@@ -95,6 +104,7 @@ impl Refusal {
         match self {
             Self::Superseded { .. } => SUPERSEDED,
             Self::Foreign { .. } => NOT_RECOVERED,
+            Self::NewerFormat(_) => NEWER_FORMAT,
         }
     }
 
@@ -107,6 +117,7 @@ impl Refusal {
             Self::Foreign { epoch } => {
                 format!("cluster {cluster} has the copy of another hub (epoch {epoch})")
             }
+            Self::NewerFormat(newer) => format!("the hub's copy on cluster {cluster} {newer}"),
         })
     }
 
@@ -121,6 +132,10 @@ impl Refusal {
                 "This hub has not taken the site over",
                 "If that hub still runs, use it. If it is lost, rebuild it here from that copy",
             ),
+            Self::NewerFormat(_) => {
+                return Problem::new("This hub cannot use the site", self.cause(cluster))
+                    .advise("Upgrade this hub to the release that wrote the copy");
+            }
         };
         let command = format!("pgctl recover --from {}", shell(cluster));
         (Problem::new(fact, self.cause(cluster)).advise(advice)).run(command)

@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Hub;
+use crate::migrate;
 use crate::object::{annotation, text};
 
 /// The fields of a copy that name its writer. They are part of its text, so no write can change one without the other.
@@ -39,7 +40,7 @@ pub struct Slot {
     pub body: Body,
     /// The annotation that says when it last changed, in seconds since 1970.
     pub saved_at: Option<&'static str>,
-    /// The annotation in which release 0.1.0 kept the writer's epoch.
+    /// The annotation that repeats the writer's epoch, as its claim on the site.
     pub epoch: Option<&'static str>,
 }
 
@@ -50,13 +51,23 @@ pub struct Stored {
     pub writer: Hub,
     /// When it last changed, in seconds since 1970. 0 if that is not kept.
     pub saved_at: i64,
+    /// Its format. 0 if it names none.
+    pub format: i64,
     /// All its fields.
     pub content: Value,
 }
 
 impl Stored {
-    /// Its content, unless that is damaged.
+    /// Brings the objects in it to the current format.
+    #[must_use]
+    pub fn open(mut self, steps: &[migrate::Step]) -> Self {
+        migrate::open_within(steps, &mut self.content);
+        self
+    }
+
+    /// Its content, unless that is damaged or has a newer format.
     pub fn decode<T: DeserializeOwned>(&self) -> Option<T> {
+        migrate::check(self.format).ok()?;
         T::deserialize(&self.content).ok()
     }
 
@@ -73,6 +84,7 @@ impl Stored {
 
 fn signed(content: &impl Serialize, hub: &Hub) -> Value {
     let mut signed = json!(content);
+    signed[migrate::FIELD] = migrate::FORMAT.into();
     signed[WRITER_EPOCH] = hub.epoch.into();
     match (&hub.uid, signed.as_object_mut()) {
         (Some(uid), _) => signed[WRITER] = uid.as_str().into(),
@@ -111,6 +123,7 @@ impl Slot {
                 epoch: content[WRITER_EPOCH].as_i64().unwrap_or(0),
             },
             saved_at: 0,
+            format: content[migrate::FIELD].as_i64().unwrap_or(0),
             content,
         })
     }

@@ -5,7 +5,7 @@ mod access;
 mod copy;
 pub mod rebuild;
 
-pub use access::{Access, NOT_RECOVERED, Refusal, SUPERSEDED};
+pub use access::{Access, NEWER_FORMAT, NOT_RECOVERED, Refusal, SUPERSEDED};
 pub use copy::{Body, Slot, Stored, only, portable};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -31,7 +31,7 @@ pub const NOT_COPIED: &str = "NotCopied";
 /// A hub, or the writer of a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hub {
-    /// UID of its [`NAMESPACE`]. None for release 0.1.0, and for an operator that still has the roles of that release.
+    /// UID of its [`NAMESPACE`]. None if a copy does not name its writer.
     pub uid: Option<String>,
     /// It rises each time the hub takes sites over from another.
     pub epoch: i64,

@@ -28,7 +28,6 @@ const IDLE_WEBHOOK: &str = "A webhook with failurePolicy Fail blocks the writes 
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Entry {
     /// Its kind.
     pub kind: String,

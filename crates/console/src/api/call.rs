@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{FromRequestParts, RawPathParams};
-use farshore_api::names;
 use farshore_client::rest;
 use farshore_common::text::is_name;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::names;
 use farshore_workloads::board::objects::path_in;
 use http::request::Parts;
 

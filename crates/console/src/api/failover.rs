@@ -1,9 +1,9 @@
 //! Failovers and test failovers of Site Recovery.
 
-use farshore_api::failover_request::FailoverType;
-use farshore_api::meta::annotations::FAILBACK;
-use farshore_api::test_failover::NetworkIsolation;
-use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover, names, restore};
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::meta::annotations::FAILBACK;
+use farshore_site_recovery_api::test_failover::NetworkIsolation;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover, names, restore};
 use farshore_site_recovery_core::failover::plan::for_display;
 use farshore_workloads::assess::Severity;
 use farshore_workloads::assess::site_recovery::assess;

@@ -1,8 +1,8 @@
 //! Protecting namespaces with Testudo.
 
-use farshore_api::testudo::policy::{PolicyState, PolicyType};
-use farshore_api::testudo::{DisasterConfig, DisasterInstance, DisasterPolicy};
 use farshore_common::text::is_name;
+use farshore_testudo_api::policy::{PolicyState, PolicyType};
+use farshore_testudo_api::{DisasterConfig, DisasterInstance, DisasterPolicy};
 use kube::ResourceExt;
 use schemars::JsonSchema;
 use serde::Deserialize;

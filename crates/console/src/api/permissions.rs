@@ -1,10 +1,12 @@
 //! A user's permissions, so that a page can disable its buttons. The hub still authorizes each request.
 
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
-use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, TestFailover};
 use farshore_client::rest;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, TestFailover,
+};
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use serde_json::json;
 
 use super::Call;

@@ -1,10 +1,10 @@
 //! The recovery points of a workload: their list, schedule and restore.
 
-use farshore_api::VmRef;
-use farshore_api::restore_request::CopyTarget;
 use farshore_client::{points, rest};
 use farshore_common::points::Point;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::restore_request::CopyTarget;
 use farshore_workloads::assess::restore::assess;
 use farshore_workloads::points::schedule::{Change, PointSchedule};
 use farshore_workloads::points::{

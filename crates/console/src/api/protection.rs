@@ -1,9 +1,9 @@
 //! Protecting VMs, and managing groups.
 
-use farshore_api::protection_group::DesiredState;
-use farshore_api::protection_request::SyncMode;
-use farshore_api::{ProtectionGroup, ProtectionRequest, names};
 use farshore_client::dependents;
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::protection_request::SyncMode;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, names};
 use farshore_workloads::board::is_in;
 use farshore_workloads::board::objects::id_of;
 use http::StatusCode;

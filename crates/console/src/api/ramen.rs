@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use farshore_api::ramen::extension::Extended;
-use farshore_api::ramen::meta::labels;
-use farshore_api::ramen::test::refusal;
-use farshore_api::ramen::{Action, DRCluster, DRPlacementControl, DRPolicy, DRTest};
-use farshore_api::test_failover::NetworkIsolation;
 use farshore_client::rest;
 use farshore_common::meta::{self, path};
 use farshore_common::words::{count, list};
+use farshore_ramen_api::meta::labels;
+use farshore_ramen_api::test::refusal;
+use farshore_ramen_api::{Action, DRCluster, DRPlacementControl, DRPolicy, DRTest};
+use farshore_site_recovery_api::test_failover::NetworkIsolation;
 use futures::{StreamExt, TryStreamExt, stream};
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -50,7 +49,6 @@ pub struct Moves {
 /// A test failover of an application.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct ApplicationTest {
     /// Seconds from the result until the copy is removed. Default: one hour.
     ttl_seconds: Option<i32>,
@@ -60,7 +58,7 @@ pub struct ApplicationTest {
 }
 
 pub async fn start_test(call: Call, asked: ApplicationTest) -> Result<Written> {
-    let drpc: Extended<DRPlacementControl> = call.get().await?;
+    let drpc: DRPlacementControl = call.get().await?;
     let name = call.name("name");
     if let Some(why) = refusal(&drpc) {
         return Err(ApiError::conflict(format!(

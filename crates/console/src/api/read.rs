@@ -1,9 +1,9 @@
 //! What is read: lists from the board, details and histories from the hub.
 
 use axum::response::Response;
-use farshore_api::meta::labels;
-use farshore_api::testudo::{DataSync, DisasterInstance};
-use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
+use farshore_site_recovery_api::meta::labels;
+use farshore_site_recovery_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
+use farshore_testudo_api::{DataSync, DisasterInstance};
 use farshore_workloads::board::plans::PlanRow;
 use farshore_workloads::board::runs::Run;
 use http::StatusCode;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use farshore_api::ramen::{Action, DRPlacementControl};
-use farshore_api::testudo::DisasterOperation;
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
+use farshore_ramen_api::{Action, DRPlacementControl};
+use farshore_testudo_api::DisasterOperation;
 use farshore_workloads::board::objects::path_in;
 use futures::future::join;
 use futures::{StreamExt, stream};

@@ -1,8 +1,8 @@
 //! What each side of a split brain has written, and the choice of the side to keep.
 
-use farshore_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
-use farshore_api::{ProtectionRequest, ProtectionZone};
 use farshore_common::object::{items, name, namespace};
+use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
+use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
 use futures::future::join_all;
 use http::StatusCode;
 use kube::ResourceExt;

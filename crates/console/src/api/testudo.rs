@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::test_failover::NetworkIsolation;
-use farshore_api::testudo::operation::OperationType;
-use farshore_api::testudo::points::name_point;
-use farshore_api::testudo::{DisasterDrill, DisasterInstance, DisasterOperation};
+use farshore_site_recovery_api::test_failover::NetworkIsolation;
+use farshore_testudo_api::operation::OperationType;
+use farshore_testudo_api::points::name_point;
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_workloads::assess::testudo::{Request, assess};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -64,6 +64,11 @@ async fn instance(call: &Call, asked: &InstanceOperation) -> Result<DisasterInst
     ) {
         return Err(ApiError::invalid(
             "A drill is not an operationType. Start it at /api/v1/testudo/instances/{namespace}/{name}/drills.",
+        ));
+    }
+    if asked.operation_type == OperationType::Restore {
+        return Err(ApiError::invalid(
+            "A restore needs a recovery point. Start it at /api/v1/points/disasterinstances/{namespace}/{name}/restore.",
         ));
     }
     if asked.lossless == Some(true) && asked.operation_type != OperationType::Failover {

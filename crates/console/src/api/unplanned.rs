@@ -1,6 +1,6 @@
 //! The engines' own plans for the unplanned failover of a workload that is named by its id.
 
-use farshore_api::ramen::Action;
+use farshore_ramen_api::Action;
 
 use super::Call;
 use super::failover::{self, Failover};

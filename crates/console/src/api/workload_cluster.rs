@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::conditions::zone::CLUSTERS_VALIDATED;
-use farshore_api::{ProtectionZone, names};
 use farshore_client::rest;
 use farshore_common::conditions;
 use farshore_common::text::is_name;
+use farshore_site_recovery_api::conditions::zone::CLUSTERS_VALIDATED;
+use farshore_site_recovery_api::{ProtectionZone, names};
 use k8s_openapi::api::core::v1::Secret;
 use kube::Client;
 use serde_json::Value;

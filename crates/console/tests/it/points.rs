@@ -1,7 +1,7 @@
 //! Recovery points: their list, and the requests that test and restore one.
 
-use farshore_api::recovery_points::REQUEST_RETENTION;
-use farshore_api::restore::POINT;
+use farshore_site_recovery_api::recovery_points::REQUEST_RETENTION;
+use farshore_site_recovery_api::restore::POINT;
 use serde_json::{Value, json};
 
 use crate::support::*;

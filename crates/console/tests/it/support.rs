@@ -21,9 +21,9 @@ pub const FAILOVER: &str = "/api/v1/zones/metro/groups/shop/failover";
 /// The path and body of each CRD and role. They are generated once, since that costs more than most tests.
 static INSTALLED: LazyLock<Vec<(&str, Vec<u8>)>> = LazyLock::new(|| {
     let kinds = [
-        farshore_api::crds::all(),
-        farshore_api::testudo::crds::all(),
-        farshore_api::ramen::crds::hub(),
+        farshore_site_recovery_api::crds::all(),
+        farshore_testudo_api::crds::all(),
+        farshore_ramen_api::crds::hub(),
     ];
     let mut all = Vec::new();
     for crd in kinds.iter().flatten() {

@@ -11,7 +11,6 @@ pub type DnsSteps = BTreeMap<String, Dns>;
 /// A DNS name, and its targets on each site.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Dns {
     /// The name, in lower case and without a final dot.
     pub name: String,

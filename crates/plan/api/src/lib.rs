@@ -4,13 +4,12 @@
 #![allow(clippy::duplicated_attributes)]
 
 pub mod dns;
-pub mod extension;
 pub mod plan;
 pub mod run;
-pub mod spec;
 
-use farshore_common::crds::{extended, finished};
+use farshore_common::crds::finished;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt;
 pub use plan::RecoveryPlan;
 pub use run::RecoveryRun;
 
@@ -44,5 +43,5 @@ pub const FINALIZER: &str = "farshore.io/run";
 
 /// Both CRDs. They are installed on the hub.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    finished(vec![extended::<RecoveryPlan>(), extended::<RecoveryRun>()])
+    finished(vec![RecoveryPlan::crd(), RecoveryRun::crd()])
 }

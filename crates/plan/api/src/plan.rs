@@ -8,6 +8,8 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::dns::Dns;
+
 /// The steps that recover a service or a whole site, with their dependencies. A RecoveryRun executes them.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
@@ -51,6 +53,10 @@ pub struct RecoveryPlanSpec {
     pub primary: Site,
     /// The other site: the target of a failover.
     pub recovery: Site,
+    /// Starts an unplanned run, as the plan's author, when one of its ProtectionGroups has the condition FailoverDue. A
+    /// workload that could lose data waits for an approval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
     /// The steps, at most 200. Those that do not depend on each other run in parallel.
     pub steps: Vec<Step>,
     /// Tests the plan on a schedule, with the permissions of the user who last changed the spec.
@@ -98,6 +104,7 @@ pub struct TestSchedule {
 }
 
 /// One step. Set exactly one of protectionGroup, disasterInstance, disasterGroup, drPlacementControls, job, probe, approval and dns.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
@@ -113,7 +120,6 @@ pub struct Step {
     pub timeout_seconds: i32,
     /// What a failure does. Abort ends the run, SkipDependents leaves out the steps that depend on this one, and Continue runs
     /// them too. The default is Abort in a planned run, failback or restore, and SkipDependents otherwise.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<OnFailure>,
     /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals, DNS and probes from the hub.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -126,26 +132,22 @@ pub struct Step {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_pod_ready_check: bool,
     /// Fails over a group of VMs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection_group: Option<ObjectRef>,
     /// Fails over a Testudo application.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disaster_instance: Option<ObjectRef>,
     /// Fails over each member of a Testudo group, in the order of its levels. The group's own policy does not apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disaster_group: Option<ObjectRef>,
     /// Fails over Ramen applications together. All members of a global group must be in one step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dr_placement_controls: Vec<ObjectRef>,
     /// Runs a Job.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<Job>,
     /// Waits until a server responds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probe: Option<Probe>,
     /// Waits until a user approves.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<Approval>,
+    /// Points a DNS name at the run's target, through external-dns on the hub, and waits until its servers agree.
+    pub dns: Option<Dns>,
 }
 
 /// The `timeoutSeconds` of a step that sets none.
@@ -202,22 +204,19 @@ fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
 }
 
 /// A pod that tries a server until it responds. Set exactly one of host and vm.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Probe {
     /// A namespace on the run's target; in a test, its test copy. Without this, the pod runs on the hub, in the plan's namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// A host name or address. Give a Service its short name, so that a test reaches the test copy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
     /// A VirtualMachine in the namespace, whose first address is probed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm: Option<String>,
     /// The TCP port.
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
     /// Sends an HTTP GET, which must succeed. Without this, a TCP connection is enough.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<Http>,
 }
 
@@ -257,13 +256,13 @@ impl RecoveryPlanSpec {
 }
 
 impl Step {
-    /// Whether this step of a valid plan changes DNS. That field is [a later one](crate::extension::ExtendedStep), so this
-    /// type shows only that no other is set.
+    /// Whether this step of a valid plan changes DNS. A run has that field in `status.dns`, so its copy of the
+    /// step shows only that no other is set.
     pub fn is_dns(&self) -> bool {
-        self.kinds() == 0
+        self.dns.is_some() || self.kinds() == 0
     }
 
-    /// How many of the fields are set that make it a workload, a Job, a probe or an approval.
+    /// How many of the fields are set that make it a workload, a Job, a probe, an approval or a change of DNS.
     pub fn kinds(&self) -> usize {
         let kinds = [
             self.protection_group.is_some(),
@@ -273,6 +272,7 @@ impl Step {
             self.job.is_some(),
             self.probe.is_some(),
             self.approval.is_some(),
+            self.dns.is_some(),
         ];
         kinds.into_iter().filter(|is_set| *is_set).count()
     }
@@ -295,35 +295,30 @@ impl Approval {
 }
 
 /// Whether the plan would work now, and when that was last tested.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryPlanStatus {
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The site that the checks are for: the recovery site, unless all workloads are there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// The checks of all steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<Check>,
     /// The predicted time of an unplanned run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prediction: Option<Prediction>,
     /// The median time of each action, such as `start/db`, in earlier runs. It outlives the runs, and the hub.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub measured_milliseconds: BTreeMap<String, i64>,
     /// The last test that passed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified: Option<Verification>,
     /// The steps that were added, changed or removed since that test, or whose workload's spec has changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changed_since_verified: Vec<Change>,
     /// The last time at which a test was due.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_schedule_time: Option<Time>,
     /// The next one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_schedule_time: Option<Time>,
     /// Conditions: Ready, Verified and Copied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

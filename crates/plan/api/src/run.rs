@@ -3,16 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use farshore_common::progress::Progress;
 use farshore_common::{LocalRef, meta, string_enum};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::dns::DnsSteps;
 use crate::plan::{Approval, Check, Fingerprint, Mode, Prediction, RecoveryPlanSpec};
 
 /// Executes a RecoveryPlan once, with the permissions of the user who created the run. When it has ended, it is the record.
 /// Only paused, abort and approvals can change.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "farshore.io",
@@ -46,20 +49,15 @@ pub struct RecoveryRunSpec {
     /// Restore stops the workloads, and starts them from recovery points.
     pub mode: Mode,
     /// Each workload starts from its newest recovery point before this time. A restore needs it, and a test may have it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Time>,
     /// One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
     /// With `before`, it is the site of the recovery points.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// The run fails if the plan has another generation. The default is the plan's when the run is created.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_generation: Option<i64>,
     /// The run fails if the plan has another UID. The default is the plan's when the run is created.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan_uid: Option<String>,
     /// The reason for this run, for the record.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Starts no further step. Steps that run continue, and stopped workloads stay stopped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -71,8 +69,13 @@ pub struct RecoveryRunSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approvals: Vec<GivenApproval>,
     /// The user who created the run. The webhook sets it, and refuses a new run that has it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_by: Option<User>,
+    /// In a restore: no workload keeps its present data as an undo point.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_undo_point: bool,
+    /// Set by the operator on a run that an automatic plan has started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
 }
 
 /// An approval that was given.
@@ -111,55 +114,63 @@ string_enum! {
 }
 
 /// Progress of a run, and then its record.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryRunStatus {
     /// The phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
     /// Progress, or the result with its cause.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The site that the workloads go to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// The plan when the run began, with a step for each member of a DisasterGroup. Later changes of the plan do not apply.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = without_dns_and_automatic)]
     pub plan: Option<RecoveryPlanSpec>,
+    /// The field dns of each step that had one when the run began.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dns: DnsSteps,
     /// In a test: for each step, the value or hash of each of its fields, and of its workload's, when the run began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprints: Option<BTreeMap<String, Fingerprint>>,
     /// With `spec.before`: the recovery point of each step that has one, chosen when the run began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub points: Option<BTreeMap<String, StepPoint>>,
     /// What the run does, in an order in which it can be done.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steps: Option<Vec<Task>>,
+    /// The copies of data that the running actions wait for, in sum.
+    pub progress: Option<Progress>,
+    /// For each running action that has copied data: when it last made progress. A default timeout counts from then.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_progress_times: BTreeMap<String, Time>,
     /// The checks that did not pass.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checks: Option<Vec<Check>>,
     /// The prediction when the run began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prediction: Option<Prediction>,
     /// Why no further step starts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort_reason: Option<String>,
     /// When the run began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<MicroTime>,
     /// When it ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<MicroTime>,
     /// Seconds from the first request to an engine until the last step of the stage Recover. Only a completed run has it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rto_seconds: Option<i64>,
     /// The largest `dataLoss.seconds` of the steps. Absent if one is unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo_seconds: Option<i64>,
     /// Conditions: Complete, and Failed once the run has ended otherwise.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// A run's copy of its plan has neither field.
+fn without_dns_and_automatic(plan: &mut schemars::Schema) {
+    for (fields, name) in [
+        ("/properties", "automatic"),
+        ("/properties/steps/items/properties", "dns"),
+    ] {
+        if let Some(fields) = plan.pointer_mut(fields).and_then(|it| it.as_object_mut()) {
+            fields.remove(name);
+        }
+    }
 }
 
 /// The recovery point that a step's workload starts from.
@@ -172,6 +183,7 @@ pub struct StepPoint {
 }
 
 /// One action of a run. A step of the plan may have several.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Task {
@@ -190,31 +202,24 @@ pub struct Task {
     /// Its state.
     pub state: State,
     /// Progress, or the result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// When it began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<MicroTime>,
     /// When it ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: Option<MicroTime>,
     /// Its duration in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub milliseconds: Option<i64>,
     /// The median duration in earlier runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub predicted_milliseconds: Option<i64>,
     /// Of an approval: the users and groups that it waits for. If the step names none, the user who requested the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub owners: Vec<String>,
     /// Of an approval: the seconds from its start until it fails.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<i32>,
     /// Whether its request or Job was seen to exist. It is not created a second time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub requested: bool,
     /// Of a Job or probe: when its deletion began, after an abort or its timeout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cancel_time: Option<MicroTime>,
     /// Whether its request or Job was not seen to end. The message names it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -223,7 +228,6 @@ pub struct Task {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_off: bool,
     /// The writes that the target lacks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_loss: Option<DataLoss>,
     /// In a test: the copy of each namespace of the workload.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -4,7 +4,6 @@ use farshore_common::kind::{JOB, SECRET};
 use farshore_common::{Cause, Seen};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::User;
-use farshore_plan_api::spec::ExtendedSpec;
 use serde_json::{Value, json};
 
 use crate::facts::{
@@ -46,7 +45,7 @@ fn to_write(step: &Step, namespace: &str) -> Vec<Access> {
     if (step.job.is_some() || step.probe.is_some()) && site_namespace(step).is_none() {
         needed.push(("create", Key::new(JOB, namespace, "")));
     }
-    if step.is_dns() {
+    if step.dns.is_some() {
         needed
             .extend(["create", "patch"].map(|verb| (verb, Key::new(DNS_ENDPOINT, namespace, ""))));
     }
@@ -56,18 +55,19 @@ fn to_write(step: &Step, namespace: &str) -> Vec<Access> {
 /// What a plan's author needs, who chooses the Jobs and names of other users' runs. Steps that are as in `old` need nothing,
 /// so that a plan can be adapted in a disaster.
 pub(crate) fn to_author(
-    plan: &ExtendedSpec,
-    old: Option<&ExtendedSpec>,
+    plan: &RecoveryPlanSpec,
+    old: Option<&RecoveryPlanSpec>,
     namespace: &str,
 ) -> Vec<Access> {
     let mut needed = Vec::new();
     for step in &plan.steps {
-        let dns = plan.dns.get(&step.name);
+        let dns = step.dns.as_ref();
         let is_same = |known: &Step| {
             (&known.name, &known.job, &known.probe, &known.modes)
                 == (&step.name, &step.job, &step.probe, &step.modes)
+                && known.dns == step.dns
         };
-        if old.is_some_and(|old| old.steps.iter().any(is_same) && old.dns.get(&step.name) == dns) {
+        if old.is_some_and(|old| old.steps.iter().any(is_same)) {
             continue;
         }
         needed.extend(to_write(step, namespace));

@@ -2,14 +2,11 @@
 
 use farshore_common::admission::{Change, Reason, Refusal};
 use farshore_common::{Seen, meta, spelling};
-use farshore_plan_api::extension::Extended;
-use farshore_plan_api::plan::{Mode, RecoveryPlanStatus};
+use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Action, GivenApproval, RecoveryRunSpec, State, User};
-use farshore_plan_api::spec::ExtendedSpec;
 use farshore_plan_api::{ABORTED_BY, AUTHOR, RESTORED, RecoveryPlan, RecoveryRun};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::access::{self, Refused};
@@ -19,16 +16,6 @@ use crate::{points, run, validate};
 
 /// The operations of a JSON patch, or why the request is refused.
 pub type Admission = Result<Vec<Value>, Refusal>;
-
-/// A plan as a user has sent it. Unlike [`Extended`], it is decoded in one pass, so that an error has its field's path.
-#[derive(Clone, Debug, Deserialize)]
-#[non_exhaustive]
-pub struct SubmittedPlan {
-    #[serde(default)]
-    pub metadata: ObjectMeta,
-    pub spec: ExtendedSpec,
-    pub status: Option<RecoveryPlanStatus>,
-}
 
 fn refusal(reason: Reason, field: &str, why: impl AsRef<str>) -> Refusal {
     Refusal {
@@ -63,7 +50,7 @@ fn authorize(
 }
 
 /// A warning about a valid plan.
-pub fn plan_warning(change: &Change<SubmittedPlan>) -> Option<String> {
+pub fn plan_warning(change: &Change<RecoveryPlan>) -> Option<String> {
     let (Change::Create { new } | Change::Update { new, .. }) = change else {
         return None;
     };
@@ -72,7 +59,7 @@ pub fn plan_warning(change: &Change<SubmittedPlan>) -> Option<String> {
 }
 
 /// Validates a plan, and records who has changed its spec.
-pub fn plan(change: &Change<SubmittedPlan>, user: &User, facts: &Facts) -> Admission {
+pub fn plan(change: &Change<RecoveryPlan>, user: &User, facts: &Facts) -> Admission {
     let (new, author) = match change {
         Change::Delete { .. } => return Ok(Vec::new()),
         Change::Update { old, new } if old.spec == new.spec => {
@@ -115,9 +102,9 @@ fn annotate(object: &ObjectMeta, key: &str, value: &str) -> Option<Value> {
     (before.unwrap_or_default() != value).then(|| add("/metadata/annotations", json!(annotations)))
 }
 
-/// The webhook of runs: [`run()`], and the rules that need a clock or the later fields.
+/// The webhook of runs: [`run()`], and the rules that need a clock.
 pub fn run_at(
-    change: &Change<Extended<RecoveryRun>>,
+    change: &Change<RecoveryRun>,
     user: &User,
     operator: &str,
     facts: &Facts,
@@ -129,35 +116,8 @@ pub fn run_at(
     {
         let before = new.spec.before.as_ref().map(|time| time.0);
         points::require_past(before, now).map_err(|why| invalid(&why.field, why.why))?;
-        if new.extension.spec.automatic {
-            return Err(invalid("spec.automatic", "is set by the operator"));
-        }
     }
-    if let Change::Update { old, new } = change
-        && old.extension.spec.automatic != new.extension.spec.automatic
-    {
-        return Err(invalid("spec.automatic", "cannot change"));
-    }
-    let field = "spec.skipUndoPoint";
-    let released = match change {
-        Change::Delete { .. } => return Ok(Vec::new()),
-        Change::Create { new }
-            if new.extension.spec.skip_undo_point && new.spec.mode != Mode::Restore =>
-        {
-            return Err(invalid(field, "needs the mode Restore"));
-        }
-        Change::Update { old, new } if old.extension.spec != new.extension.spec => {
-            return Err(invalid(field, "cannot change. Create a new run"));
-        }
-        Change::Create { new } => Change::Create {
-            new: new.object.clone(),
-        },
-        Change::Update { old, new } => Change::Update {
-            old: old.object.clone(),
-            new: new.object.clone(),
-        },
-    };
-    run(&released, user, operator, facts)
+    run(change, user, operator, facts)
 }
 
 /// Records who creates, approves or aborts a run, and keeps the record from being changed. `operator` is the operator's user name.
@@ -184,6 +144,12 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
     if spec.requested_by.is_some() {
         let why = "is set by the operator. A run from a backup does not run again; remove the field to start a new one";
         return Err(refusal(Reason::Forbidden, "spec.requestedBy", why));
+    }
+    if spec.automatic {
+        return Err(invalid("spec.automatic", "is set by the operator"));
+    }
+    if spec.skip_undo_point && spec.mode != Mode::Restore {
+        return Err(invalid("spec.skipUndoPoint", "needs the mode Restore"));
     }
     if !spec.approvals.is_empty() {
         return Err(invalid(
@@ -233,6 +199,15 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
 }
 
 fn update(old: &RecoveryRun, new: &RecoveryRun, user: &User) -> Admission {
+    if old.spec.automatic != new.spec.automatic {
+        return Err(invalid("spec.automatic", "cannot change"));
+    }
+    if old.spec.skip_undo_point != new.spec.skip_undo_point {
+        return Err(invalid(
+            "spec.skipUndoPoint",
+            "cannot change. Create a new run",
+        ));
+    }
     let fixed = |spec: &RecoveryRunSpec| RecoveryRunSpec {
         paused: false,
         abort: false,

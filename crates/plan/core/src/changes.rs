@@ -68,7 +68,8 @@ fn of_step(step: &Step, facts: &Facts) -> Fingerprint {
         let is_readable = text.len() <= LONGEST && field != "job.template";
         all.insert(field, if is_readable { text } else { hash(value) });
     }
-    all.remove("name");
+    // A test never changes DNS, so it has shown nothing about that field.
+    all.retain(|field, _| field != "name" && !field.starts_with("dns."));
     all
 }
 

@@ -1,7 +1,6 @@
 //! The checks of all steps, as one list.
 
 use farshore_common::{Cause, object, words};
-use farshore_plan_api::dns::DnsSteps;
 use farshore_plan_api::plan::{Check, CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -15,7 +14,6 @@ use crate::steps::{self, Scope};
 /// failover, so they can be repeated often.
 pub fn readiness<'a>(
     plan: &'a RecoveryPlanSpec,
-    dns: &'a DnsSteps,
     (namespace, name): (&'a str, &'a str),
     facts: &'a Facts,
     settings: &'a Settings,
@@ -24,7 +22,6 @@ pub fn readiness<'a>(
     let target = standby(plan, facts);
     let scope = Scope {
         plan,
-        dns,
         namespace,
         name,
         mode: Mode::Planned,
@@ -159,15 +156,7 @@ fn of_one(step: Value, facts: &Facts, now: Timestamp) -> Vec<Check> {
     let plan = json!({ "primary": { "name": "a.invalid" }, "recovery": { "name": "b.invalid" }, "steps": [step] });
     let plan = serde_json::from_value(plan).unwrap_or_default();
     let plan = crate::graph::resolve(&plan, facts).unwrap_or(plan);
-    let mut checks = readiness(
-        &plan,
-        &DnsSteps::new(),
-        ("", ""),
-        facts,
-        &Settings::default(),
-        now,
-    )
-    .1;
+    let mut checks = readiness(&plan, ("", ""), facts, &Settings::default(), now).1;
     checks.retain(|check| !["Sites", "GlobalGroup", "Pods"].contains(&check.name.as_str()));
     for check in &mut checks {
         check.step = check.step.strip_prefix("it.").unwrap_or_default().into();

@@ -7,8 +7,9 @@ use farshore_common::hub::{self, Access, Body, Hub, Refusal, Slot, Stored, epoch
 use farshore_common::kind::CONFIG_MAP;
 use farshore_common::object::annotation;
 use farshore_common::{Cause, Seen, conditions, meta};
-use farshore_plan_api::plan::{RecoveryPlanStatus, Verification, condition, reason};
-use farshore_plan_api::spec::ExtendedSpec;
+use farshore_plan_api::plan::{
+    RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
+};
 use farshore_plan_api::{COPY, RecoveryPlan, SITE_NAMESPACE};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -36,7 +37,7 @@ pub struct PlanCopy {
     /// When the hub's object was created.
     pub created: Option<Timestamp>,
     pub generation: Option<i64>,
-    pub spec: ExtendedSpec,
+    pub spec: RecoveryPlanSpec,
     /// The values of the operator's chart that select its images.
     pub values: Value,
     #[serde(flatten)]
@@ -208,7 +209,6 @@ pub(crate) fn refused(plan: &RecoveryPlan) -> Option<&str> {
 /// The writes that bring the copies up to date, and the condition `Copied`: its reason and message.
 pub(crate) fn keep(
     plan: &RecoveryPlan,
-    spec: &ExtendedSpec,
     status: &RecoveryPlanStatus,
     facts: &Facts,
     settings: &Settings,
@@ -254,7 +254,7 @@ pub(crate) fn keep(
             name: name.into(),
             created: created(plan),
             generation: plan.metadata.generation,
-            spec: spec.clone(),
+            spec: plan.spec.clone(),
             values: settings.values.clone(),
             record: Record::of(status),
         };

@@ -121,7 +121,6 @@ impl Key {
 
 /// What a DNS server is asked.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Question {
     /// None is the hub's resolver.
     pub server: Option<IpAddr>,

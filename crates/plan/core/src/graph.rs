@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::Seen;
 use farshore_plan_api::plan::{Approval, Mode, ObjectRef, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, Stage, State, Task};
-use farshore_plan_api::spec::ExtendedSpec;
 use farshore_testudo_api::DisasterGroup;
 
 use crate::facts::{Facts, Key, LEVELS};
@@ -20,7 +19,7 @@ const RECHECK: &str = "recheck";
 /// The plan, valid and in order, with a step for each member of a DisasterGroup. A group that cannot be read stays one
 /// step, whose checks fail.
 pub fn resolve(spec: &RecoveryPlanSpec, facts: &Facts) -> Result<RecoveryPlanSpec, Invalid> {
-    validate::released_fields(spec)?;
+    validate::plan(spec)?;
     let (mut steps, mut last_of) = (Vec::new(), BTreeMap::<&str, Vec<String>>::new());
     for step in validate::in_order(&spec.steps)? {
         let before = step.depends_on.iter().flat_map(|name| &last_of[&**name]);
@@ -44,15 +43,6 @@ pub fn resolve(spec: &RecoveryPlanSpec, facts: &Facts) -> Result<RecoveryPlanSpe
         test: None,
         ..spec.clone()
     })
-}
-
-/// As [`resolve`], for a reader that has the later fields too.
-pub(crate) fn resolve_extended(
-    spec: &ExtendedSpec,
-    facts: &Facts,
-) -> Result<RecoveryPlanSpec, Invalid> {
-    validate::plan(spec)?;
-    resolve(spec, facts)
 }
 
 fn levels(step: &Step, facts: &Facts) -> Vec<Vec<Step>> {
@@ -104,7 +94,7 @@ pub(crate) fn name(action: Action, step: &str) -> String {
 
 /// The name of the action that does what a step is for. A change of DNS has no [`Action`] of its own, which is a released enum.
 fn main_name(action: Action, step: &Step) -> String {
-    match step.is_dns() {
+    match step.dns.is_some() {
         true => format!("dns/{}", step.name),
         false => name(action, &step.name),
     }
@@ -167,7 +157,7 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
             continue;
         }
         let action = match mode {
-            _ if step.job.is_some() || step.is_dns() => Action::Job,
+            _ if step.job.is_some() || step.dns.is_some() => Action::Job,
             _ if step.probe.is_some() => Action::Probe,
             _ if step.approval.is_some() => Action::Approval,
             Mode::Planned | Mode::Failback | Mode::Restore => Action::Start,

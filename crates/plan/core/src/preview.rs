@@ -97,7 +97,6 @@ pub fn preview(
     let mut tasks = graph::tasks(&resolved, mode, chosen.is_some());
     let scope = Scope {
         plan: &resolved,
-        dns: &Default::default(),
         namespace,
         name,
         mode,

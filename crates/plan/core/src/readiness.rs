@@ -5,12 +5,10 @@ use std::time::Duration;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::schedule::{self, Schedule};
 use farshore_common::{Cause, Note, meta, words};
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{
     Check, Mode, RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
 use farshore_plan_api::run::{Action, Phase, State};
-use farshore_plan_api::spec::ExtendedSpec;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -41,12 +39,11 @@ pub struct Decision {
 /// Names a plan that was stored before the webhook checked its author, or whose author has lost a permission. It still runs.
 fn report_author(
     plan: &RecoveryPlan,
-    spec: &ExtendedSpec,
     facts: &Facts,
     status: &mut RecoveryPlanStatus,
     now: Timestamp,
 ) {
-    let needed = access::to_author(spec, None, meta::namespace(&plan.metadata));
+    let needed = access::to_author(&plan.spec, None, meta::namespace(&plan.metadata));
     let all = &mut status.conditions;
     match author(plan).map(|author| access::authorize(&author, &needed, facts)) {
         Some(Err(Refused::Denied(why))) => conditions::set(
@@ -67,13 +64,12 @@ fn report_author(
 
 /// Decides about a plan. `last_error` is why its copies could not be written.
 pub fn decide(
-    plan: &Extended<RecoveryPlan>,
+    plan: &RecoveryPlan,
     facts: &Facts,
     settings: &Settings,
     last_error: Option<&Cause>,
     now: Timestamp,
 ) -> Decision {
-    let spec = ExtendedSpec::from(plan);
     let plan = &copies::with_record(plan, facts);
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let mut out = Decision {
@@ -86,11 +82,11 @@ pub fn decide(
     out.status.observed_generation = plan.metadata.generation;
     out.status.measured_milliseconds = predict::measured(plan, Mode::Unplanned, facts);
     let history = predict::history(plan, facts);
-    let resolved = graph::resolve_extended(&spec, facts);
+    let resolved = graph::resolve(&plan.spec, facts);
     let (ready, verified) = match &resolved {
         Ok(resolved) => {
             let (target, all) =
-                checks::readiness(resolved, &spec.dns, (namespace, name), facts, settings, now);
+                checks::readiness(resolved, (namespace, name), facts, settings, now);
             let ready = match checks::summary(&all) {
                 None => (true, reason::CHECKS_PASSED, passed(&target.name, &all)),
                 Some(problem) if all.iter().any(checks::blocks) => {
@@ -119,7 +115,7 @@ pub fn decide(
     };
     let (copied, about_copies);
     (out.copies, copied, about_copies) =
-        copies::keep(plan, &spec, &out.status, facts, settings, last_error);
+        copies::keep(plan, &out.status, facts, settings, last_error);
     for (type_, (holds, reason, message)) in [
         (condition::READY, ready),
         (condition::VERIFIED, verified),
@@ -145,12 +141,12 @@ pub fn decide(
         );
     }
     copies::report_credentials(plan, &mut out.status.conditions, facts, now);
-    report_author(plan, &spec, facts, &mut out.status, now);
+    report_author(plan, facts, &mut out.status, now);
     let knows_runs = facts.list::<Value>(RUN, namespace).present().is_some();
     if knows_runs && !copies::is_refusal(copied) {
         test_on_schedule(plan, &history, &mut out, now);
     }
-    if !spec.automatic {
+    if !plan.spec.automatic {
         conditions::remove(&mut out.status.conditions, condition::AUTOMATIC);
     } else if knows_runs {
         let resolved = match copies::is_refusal(copied) {
@@ -168,7 +164,7 @@ pub fn decide(
     out.commands.extend(match copies::is_refusal(copied) {
         // This hub's external-dns would keep undoing what the other hub's runs change.
         true => endpoint::remove(&plan.metadata, facts),
-        false => endpoint::keep(&plan.metadata, &spec.dns, is_idle, facts),
+        false => endpoint::keep(&plan.metadata, &plan.spec.steps, is_idle, facts),
     });
     out
 }

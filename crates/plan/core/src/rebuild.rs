@@ -130,12 +130,10 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
         return;
     };
     let (namespace, name) = (newest.namespace.as_str(), &newest.name);
-    let mut restored = RecoveryPlan::new(name, newest.spec.released.clone());
+    let mut restored = RecoveryPlan::new(name, newest.spec.clone());
     restored.metadata.namespace = Some(namespace.into());
     restored.metadata.annotations = Some([(RESTORED.into(), "true".into())].into());
-    let mut manifest = json!(restored);
-    manifest["spec"] = json!(newest.spec);
-    let Some(object) = plan.admit(&manifest, &[(PLAN, namespace)]) else {
+    let Some(object) = plan.admit(&json!(restored), &[(PLAN, namespace)]) else {
         return;
     };
     let address = object.address();
@@ -164,7 +162,7 @@ fn restore(facts: &Facts, situation: &Situation, copies: &[&Found], plan: &mut R
         plan.must_exceed(site.claimed, site.copy.as_ref(), checked);
         is_new |= checked.is_err();
     }
-    if is_new && effective.spec.steps.iter().any(|step| step.is_dns()) {
+    if is_new && effective.spec.steps.iter().any(|step| step.dns.is_some()) {
         advise_on_dns(plan);
     }
     plan.steps

@@ -8,7 +8,6 @@ use farshore_plan_api::run::{Action, Task};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::PROTECTED;
 use farshore_testudo_api::DisasterInstance;
-use farshore_testudo_api::extension::Extended;
 use jiff::SignedDuration;
 
 use crate::facts::{DRPC, Facts, INSTANCE, Key};
@@ -85,12 +84,12 @@ fn alone(step: &Step, target: &str, facts: &Facts) -> Option<Alone> {
             ..Alone::default()
         });
     };
-    let instance = facts.get::<Extended<DisasterInstance>>(&Key::of(INSTANCE, at));
+    let instance = facts.get::<DisasterInstance>(&Key::of(INSTANCE, at));
     let instance = instance.present()?;
     if instance.roles()?.0 == target {
         return None;
     }
-    let status = &instance.extension.status;
+    let status = instance.status.as_ref()?;
     Some(Alone {
         backup: plausible(status.expected_backup_seconds?),
         restore: plausible(status.expected_restore_seconds?),

@@ -15,7 +15,7 @@ use crate::access::{self, Refused};
 use crate::facts::{Command, Facts};
 use crate::graph::{is_in, is_workload};
 use crate::own_run::{author, own_run, run_name};
-use crate::steps::automatic::{due_since, group_of, leaves_failover_to_plans};
+use crate::steps::automatic::{due_since, group_of, leaves_failover_to_plans, witness_of};
 
 /// The status, reason and message of the condition.
 type Report = (Truth, &'static str, String);
@@ -73,7 +73,7 @@ fn start(
 ) -> Option<Report> {
     let due = steps(spec).filter_map(|step| {
         let group = group_of(step, facts)?;
-        let witness = group.extension.status.witness.as_ref()?;
+        let witness = witness_of(&group)?;
         let (source, target) = spec.pair(&witness.active_cluster);
         let term = Sha256::digest(format!("{} {}", meta::uid(&group.metadata), witness.term));
         let name = run_name(plan, &format!("auto-{:.10}", hex::encode(term)));

@@ -10,7 +10,6 @@ use farshore_common::spelling;
 use farshore_common::text::is_name;
 use farshore_plan_api::dns::Dns;
 use farshore_plan_api::plan::{Mode, ObjectRef, Probe, RecoveryPlanSpec, Step};
-use farshore_plan_api::spec::ExtendedSpec;
 
 use crate::dns::owner::RECORD_TYPE;
 use crate::dns::records::{CNAME, Records, is_host_name, record};
@@ -92,8 +91,8 @@ pub(crate) fn workloads_before<'a>(steps: &'a [Step], step: &'a Step) -> Vec<&'a
 }
 
 /// The first mistake.
-pub fn plan(spec: &ExtendedSpec) -> Result<(), Invalid> {
-    released_fields(spec)?;
+pub fn plan(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
+    structure(spec)?;
     let has_group = |it: &Step| {
         it.protection_group.is_some()
             && (it.modes.is_empty() || it.modes.contains(&Mode::Unplanned))
@@ -105,9 +104,8 @@ pub fn plan(spec: &ExtendedSpec) -> Result<(), Invalid> {
     )?;
     let mut names = BTreeMap::new();
     for (index, step) in spec.steps.iter().enumerate() {
-        let (at, own) = (format!("spec.steps[{index}]"), spec.dns.get(&step.name));
-        require(step.is_dns() == own.is_some(), &at, ONE_KIND)?;
-        let Some(own) = own else {
+        let at = format!("spec.steps[{index}]");
+        let Some(own) = &step.dns else {
             continue;
         };
         dns(spec, own, &format!("{at}.dns"))?;
@@ -131,8 +129,8 @@ pub fn plan(spec: &ExtendedSpec) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// The first mistake that shows without the later fields.
-pub(crate) fn released_fields(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
+/// The first mistake in the sites, in a step by itself, or in the order of the steps.
+fn structure(spec: &RecoveryPlanSpec) -> Result<(), Invalid> {
     for (field, site) in [("primary", &spec.primary), ("recovery", &spec.recovery)] {
         name(&site.name, format!("spec.{field}.name"))?;
         if let Some(secret) = &site.kubeconfig_secret_ref {
@@ -200,7 +198,7 @@ pub(crate) fn each_workload_once(steps: &[Step]) -> Result<(), Invalid> {
 }
 
 fn one_step(spec: &RecoveryPlanSpec, step: &Step, at: &str) -> Result<(), Invalid> {
-    require(step.kinds() <= 1, at, ONE_KIND)?;
+    require(step.kinds() == 1, at, ONE_KIND)?;
     for (field, key) in workloads(step) {
         label(&key.namespace, format!("{at}.{field}.namespace"))?;
         name(&key.name, format!("{at}.{field}.name"))?;

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use farshore_common::kind::ROLE_BINDING;
 pub use farshore_plan_api::IMAGE;
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::{COPY, FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
 use farshore_plan_core::{Settings, copies, readiness, run};
 use farshore_runtime::frame::{self, Controller, Engine, Frame, Watch};
@@ -64,6 +63,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             remote_read_timeout: Duration::from_secs(5),
             // Else a misspelled field of a Job would be dropped.
             strict: true,
+            migrations: &[],
         };
         let cx = Context {
             frame: Frame::new(&process, engine),
@@ -92,7 +92,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
     })
 }
 
-async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Result<Requeue> {
+async fn reconcile_plan(cx: &Context, mut plan: RecoveryPlan) -> Result<Requeue> {
     let frame = &cx.frame;
     let settings = &Settings {
         hub: frame.hub_at_least(0).await?,
@@ -108,13 +108,13 @@ async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Resul
         if let Err(error) = facts::execute(frame, &plan.metadata, &copies).await {
             tracing::warn!(%error, "the copy of a deleted plan stays on a site");
         }
-        frame.remove_finalizer(&mut plan.object, COPY).await?;
+        frame.remove_finalizer(&mut plan, COPY).await?;
         return Ok(Requeue::Change);
     }
     if plan.status.is_none() && grant::is_awaited(frame, &plan.metadata).await {
         return Ok(Requeue::After(grant::POLL));
     }
-    frame.add_finalizer(&mut plan.object, COPY).await?;
+    frame.add_finalizer(&mut plan, COPY).await?;
     let last_error = frame.failed_steps();
     let decide =
         |facts: &_| readiness::decide(&plan, facts, settings, last_error.as_ref(), frame.now());
@@ -126,15 +126,15 @@ async fn reconcile_plan(cx: &Context, mut plan: Extended<RecoveryPlan>) -> Resul
     if done.is_err() {
         readiness::keep_due(&mut status, plan.status.as_ref());
     }
-    frame.write_status(&mut plan.object, &status).await?;
+    frame.write_status(&mut plan, &status).await?;
     frame.publish(&plan, &decision.notes).await;
     granted.and(done).map(|()| Requeue::After(decision.again))
 }
 
-async fn reconcile_run(cx: &Context, mut run: Extended<RecoveryRun>) -> Result<Requeue> {
+async fn reconcile_run(cx: &Context, mut run: RecoveryRun) -> Result<Requeue> {
     let Context { frame, settings } = cx;
     if !run.has_ended() {
-        frame.add_finalizer(&mut run.object, FINALIZER).await?;
+        frame.add_finalizer(&mut run, FINALIZER).await?;
         if let Err(error) = grant::ensure(frame, "RecoveryRun", &run.metadata).await {
             tracing::debug!(%error, "the run has only its plan's permissions");
         }
@@ -152,20 +152,8 @@ async fn reconcile_run(cx: &Context, mut run: Extended<RecoveryRun>) -> Result<R
             .await
             .ok();
     }
-    let Extended {
-        object: mut run,
-        extension,
-        ..
-    } = run;
     // It is a conflict if the run was paused or aborted meanwhile, and then nothing is sent.
-    frame
-        .write_extended_status(
-            &mut run,
-            &decision.status,
-            &extension.status,
-            &decision.extension,
-        )
-        .await?;
+    frame.write_status(&mut run, &decision.status).await?;
     frame.publish(&run, &decision.notes).await;
     if ends {
         frame.remove_finalizer(&mut run, FINALIZER).await?;

@@ -1,11 +1,10 @@
 //! The admission webhooks of plans and runs.
 
 use farshore_common::admission::{Asked, Verdict};
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::run::User;
-use farshore_plan_api::{OPERATOR, RecoveryRun};
+use farshore_plan_api::{OPERATOR, RecoveryPlan, RecoveryRun};
 use farshore_plan_core::Facts;
-use farshore_plan_core::admission::{self, Admission, SubmittedPlan};
+use farshore_plan_core::admission::{self, Admission};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::webhook::{Mutation, Webhooks};
 use serde_json::Value;
@@ -19,24 +18,18 @@ pub fn all(frame: &Frame) -> Webhooks {
         frame.process().namespace
     );
     Webhooks::new()
-        .mutating(
-            "/recoveryplans",
-            move |asked: Asked<SubmittedPlan>, user| {
-                let warning = admission::plan_warning(&asked.change);
-                admit(for_plans.clone(), user, warning, move |user, facts| {
-                    admission::plan(&asked.change, user, facts)
-                })
-            },
-        )
-        .mutating(
-            "/recoveryruns",
-            move |asked: Asked<Extended<RecoveryRun>>, user| {
-                let (operator, now) = (operator.clone(), for_runs.now());
-                admit(for_runs.clone(), user, None, move |user, facts| {
-                    admission::run_at(&asked.change, user, &operator, facts, now)
-                })
-            },
-        )
+        .mutating("/recoveryplans", move |asked: Asked<RecoveryPlan>, user| {
+            let warning = admission::plan_warning(&asked.change);
+            admit(for_plans.clone(), user, warning, move |user, facts| {
+                admission::plan(&asked.change, user, facts)
+            })
+        })
+        .mutating("/recoveryruns", move |asked: Asked<RecoveryRun>, user| {
+            let (operator, now) = (operator.clone(), for_runs.now());
+            admit(for_runs.clone(), user, None, move |user, facts| {
+                admission::run_at(&asked.change, user, &operator, facts, now)
+            })
+        })
 }
 
 async fn admit(

@@ -5,6 +5,8 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Opaque;
+
 /// Registers a workload cluster. It is named after its ManagedCluster, or after the Secret with its kubeconfig.
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
@@ -141,6 +143,26 @@ pub struct DRClusterConfigStatus {
     /// VolumeGroupReplicationClasses with the label `groupreplicationid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_group_replication_classes: Vec<String>,
+    /// The NetworkFenceClasses for disaster recovery, by name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub network_fence_classes: Vec<String>,
+    /// The addresses from which the cluster's nodes reach each storage system.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub storage_access_details: Vec<StorageAccessDetail>,
+    /// Written only by RamenDR's operator.
+    #[serde(skip)]
+    #[schemars(!skip)]
+    pub network_attachments: Option<Vec<Opaque>>,
+}
+
+/// The clients of one CSI driver.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StorageAccessDetail {
+    /// The CSI driver.
+    pub storage_provisioner: String,
+    /// The clients' networks.
+    pub cidrs: Vec<String>,
 }
 
 /// Asks the storage vendor to prepare for a failover. The hub creates it.

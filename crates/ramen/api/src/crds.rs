@@ -1,17 +1,14 @@
 //! The CustomResourceDefinitions of Ramen.
 
-use farshore_common::crds::{extended, with_status_fields as with};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-
-use super::upstream_fields::{ClusterConfigStatus, DrpcStatus, PolicyStatus, VrgStatus};
 
 /// Those of the hub.
 pub fn hub() -> Vec<CustomResourceDefinition> {
     finished(vec![
-        with::<PolicyStatus>(super::DRPolicy::crd()),
+        super::DRPolicy::crd(),
         super::DRCluster::crd(),
-        with::<DrpcStatus>(extended::<super::DRPlacementControl>()),
+        super::DRPlacementControl::crd(),
         super::DRGlobalGroup::crd(),
         super::DRTest::crd(),
     ])
@@ -20,8 +17,8 @@ pub fn hub() -> Vec<CustomResourceDefinition> {
 /// Those of a workload cluster.
 pub fn cluster() -> Vec<CustomResourceDefinition> {
     finished(vec![
-        with::<ClusterConfigStatus>(extended::<super::DRClusterConfig>()),
-        with::<VrgStatus>(extended::<super::VolumeReplicationGroup>()),
+        super::DRClusterConfig::crd(),
+        super::VolumeReplicationGroup::crd(),
         super::ProtectedVolumeReplicationGroupList::crd(),
         super::test::VolumeReplicationGroupTest::crd(),
         super::MaintenanceMode::crd(),

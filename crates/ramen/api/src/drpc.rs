@@ -1,5 +1,6 @@
 //! DRPlacementControl: where one application runs, and its failover and relocation.
 
+use farshore_common::progress::Progress;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
 use kube::{CustomResource, KubeSchema};
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Action, Opaque, upstream_fields};
 
 /// Protects the PVCs of one application and decides on which cluster it runs.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -103,7 +105,6 @@ pub struct DRPlacementControlSpec {
     pub failover_cluster: String,
     /// Failover starts the application on failoverCluster without waiting for the other cluster; unreplicated data is lost.
     /// Relocate stops the application first and loses no data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
     /// The application's namespaces, for a DRPC in the ops namespace. Without kubeObjectProtection only their PVCs are protected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -112,11 +113,11 @@ pub struct DRPlacementControlSpec {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     /// Also captures the application's other resources with Velero, and restores them on the other cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "upstream_fields::kube_object_protection")]
     pub kube_object_protection: Option<Opaque>,
     /// Settings for the PVCs that VolSync replicates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "upstream_fields::vol_sync")]
     pub vol_sync_spec: Option<Opaque>,
     /// Copies the sa.scc annotations of the protected namespaces to the standby, if the hub's configuration has the same key.
@@ -162,42 +163,31 @@ string_enum! {
 }
 
 /// Where the application runs, and what it waits for.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRPlacementControlStatus {
     /// WaitForUser, Initiating, Deploying, Deployed, FailingOver, FailedOver, Relocating, Relocated or Deleting.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "upstream_fields::known"
-    )]
+    #[serde(default, deserialize_with = "upstream_fields::known")]
     #[schemars(with = "Option<String>")]
     pub phase: Option<Phase>,
     /// The current step of the action. Completed once the other cluster is a secondary again.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "upstream_fields::known"
-    )]
+    #[serde(default, deserialize_with = "upstream_fields::known")]
     #[schemars(with = "Option<String>")]
     pub progression: Option<Progression>,
     /// The generation that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The action and target to which actionStartTime refers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub observed_action: String,
     /// When the action was requested.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action_start_time: Option<Time>,
     /// Duration of the action, such as 42s.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub action_duration: String,
     /// The cluster on which the application was last placed. It has the newest data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred_decision: Option<PreferredDecision>,
     /// The cluster that was promoted last. The VRGs and the placement are derived from it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<Primary>,
     /// A global group that this application could not join, because the group runs on the other cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -213,26 +203,34 @@ pub struct DRPlacementControlStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// What the primary VRG reports.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_conditions: Option<ResourceConditions>,
     /// When this status last changed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_update_time: Option<Time>,
     /// The time up to which all PVCs are replicated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_time: Option<Time>,
     /// Duration of the slowest PVC's last sync.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_group_sync_duration: String,
     /// Bytes transferred by the last syncs of all PVCs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_bytes: Option<i64>,
     /// Number of failovers that placed the application.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<i64>,
     /// Number of relocations that placed the application.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relocations: Option<i64>,
+    /// When the capture ended from which a failover would restore the application's resources.
+    pub last_kube_object_protection_time: Option<Time>,
+    /// The first sync or resync that the condition Syncing names. The storage reports only completed syncs, so this counts
+    /// whole PVCs by their requested size.
+    pub progress: Option<Progress>,
+    /// When the running relocation stopped the application, or was released from its hold.
+    pub stop_time: Option<Time>,
+    /// When that relocation rolls back, unless it has placed the application on the target.
+    pub rollback_time: Option<Time>,
+    /// The names of the protected PVCs that VolSync replicates. The application can be tested if that is all of them.
+    #[serde(default, rename = "volSyncPVCs", skip_serializing_if = "Vec::is_empty")]
+    pub vol_sync_pvcs: Vec<String>,
+    /// With Ceph RBD: the newest sync of all PVCs. A failover during a transfer discards it, so lastGroupSyncTime is earlier.
+    pub newest_group_sync_time: Option<Time>,
 }
 
 /// A cluster in a placement decision.
@@ -312,4 +310,12 @@ pub struct ResourceMeta {
     /// Groups of PVCs that are replicated together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pvcgroups: Vec<super::vrg::PvcGroup>,
+    /// Written only by RamenDR's operator.
+    #[serde(skip)]
+    #[schemars(!skip)]
+    pub resource_version: Option<String>,
+    /// Written only by RamenDR's operator.
+    #[serde(rename = "protectedStaticIPVMs", skip)]
+    #[schemars(!skip)]
+    pub protected_static_ip_vms: Option<Vec<Opaque>>,
 }

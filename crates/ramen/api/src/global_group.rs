@@ -52,6 +52,7 @@ pub struct DRGlobalGroupStatus {
 }
 
 /// One DRPC.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupMember {
@@ -62,16 +63,13 @@ pub struct GroupMember {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// The DRPC's spec.action.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
     /// The requested cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub target: String,
     /// The DRPC's phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
     /// The DRPC's progression.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progression: Option<Progression>,
     /// What the DRPC waits for. Set only for the first 100 members, to keep the object small.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::inventory::{Entry, Id, Resource};
-use farshore_common::needs::UsedFields;
+use farshore_common::needs::{Api, UsedFields};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// The objects of an application on the cluster that runs it. It has names and checksums, and no content.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct InventoryStatus {
     /// The epoch in which it was taken.
     pub epoch: i64,
@@ -46,7 +45,6 @@ pub struct InventoryStatus {
 /// What the hub passes to the standby.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct ObjectList {
     /// The captured objects, as `Kind namespace/name`. One has a checksum if a restore would not update an existing copy.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -86,7 +84,6 @@ impl ObjectList {
 /// A captured object on this cluster.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RemovableObject {
     /// Its kind.
     pub kind: String,
@@ -128,7 +125,6 @@ impl RemovableObject {
 /// How a standby differs from its primary, beyond what is accepted.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Comparison {
     /// Checksum of the primary's `status.inventory.objects` with which it was compared.
     pub checksum: String,
@@ -153,4 +149,29 @@ pub struct Comparison {
     /// The namespace of the operator that lacks it.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub operator_namespace: String,
+}
+
+/// What a cluster must have before a capture is restored there.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Needs {
+    /// The custom resources in the capture.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub apis: Vec<Api>,
+    /// The cluster-scoped objects that it names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub objects: Vec<NeededObject>,
+}
+
+/// A cluster-scoped object.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NeededObject {
+    /// Its kind.
+    pub kind: String,
+    /// Its name.
+    pub name: String,
+    /// The first objects that name it.
+    pub needed_by: String,
+    /// Whether a pod cannot start without it.
+    pub essential: bool,
 }

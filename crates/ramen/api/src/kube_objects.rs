@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Captures the resources of an application with Velero, and restores them after a failover or relocation.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct KubeObjectProtection {
@@ -14,13 +15,11 @@ pub struct KubeObjectProtection {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub capture_interval: String,
     /// A Recipe on the primary cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipe_ref: Option<RecipeRef>,
     /// Values for `$NAME` and `${NAME}` in the Recipe.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub recipe_parameters: BTreeMap<String, Vec<String>>,
     /// Selects the resources, unless a Recipe has groups for them. All by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_object_selector: Option<LabelSelector>,
 }
 
@@ -36,7 +35,46 @@ pub struct RecipeRef {
     pub name: String,
 }
 
+/// The captures of an application's resources.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KubeObjectProtectionStatus {
+    /// The last complete capture.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capture_to_recover_from: Option<Capture>,
+    /// What the operator must remember of captures and restores.
+    #[serde(default)]
+    pub progress: Progress,
+}
+
+/// One capture.
+#[serde_with::skip_serializing_none]
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Capture {
+    /// Its folder in the bucket, below `kube-objects/`.
+    pub number: i64,
+    /// When it began.
+    pub start_time: Option<Time>,
+    /// When it ended.
+    pub end_time: Option<Time>,
+    /// The VRG's generation when it began.
+    pub start_generation: Option<i64>,
+}
+
+/// The progress of Velero's backups of resources, which count objects instead of bytes.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CaptureProgress {
+    /// The most objects that were backed up so far, summed over the S3 stores.
+    pub items_done: i64,
+    /// When that number last grew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_progress_time: Option<Time>,
+}
+
 /// What the operator must remember of captures and restores.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
@@ -53,14 +91,13 @@ pub struct Progress {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_reverted: Vec<String>,
     /// The workflow that is running.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
     /// The last workflow, if it failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<Failure>,
 }
 
 /// One run of a workflow. A step is recorded before it starts, so that no command runs twice.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
@@ -71,7 +108,6 @@ pub struct Run {
     #[serde(default)]
     pub number: i64,
     /// When it started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// The VRG's generation at that time.
     #[serde(default)]
@@ -86,7 +122,6 @@ pub struct Run {
     #[serde(default)]
     pub step: i64,
     /// When the current step or inverse operation started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_start_time: Option<Time>,
     /// Positions of the steps whose failure was tolerated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

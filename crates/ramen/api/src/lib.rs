@@ -9,13 +9,11 @@
 extern crate farshore_common;
 
 mod action;
-pub mod added;
 pub mod cluster;
 pub mod conditions;
 pub mod config;
 pub mod crds;
 pub mod drpc;
-pub mod extension;
 pub mod global_group;
 pub mod hub_copy;
 pub mod inventory;

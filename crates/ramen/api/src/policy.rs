@@ -7,9 +7,10 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::upstream_fields;
+use super::{Opaque, upstream_fields};
 
 /// Pairs two DRClusters and sets how often volumes are replicated between them.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -57,18 +58,13 @@ pub struct DRPolicySpec {
     #[serde(default)]
     pub volume_snapshot_class_selector: LabelSelector,
     /// Has no effect: VolSync replicates each PVC by itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_group_snapshot_class_selector: Option<LabelSelector>,
     /// Names of the two DRClusters.
     #[x_kube(validation = ("size(self) == 2", "drClusters requires a list of 2 clusters"))]
     #[x_kube(validation = ("self == oldSelf", "drClusters is immutable"))]
     pub dr_clusters: Vec<String>,
     /// Has no effect: addresses are not translated.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "upstream_fields::optional_reference"
-    )]
+    #[serde(default, deserialize_with = "upstream_fields::optional_reference")]
     #[schemars(with = "Option<upstream_fields::OptionalName>")]
     pub network_mapping_ref: Option<LocalRef>,
 }
@@ -97,6 +93,7 @@ string_enum! {
 }
 
 /// The storage classes that both clusters have.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRPolicyStatus {
@@ -104,17 +101,19 @@ pub struct DRPolicyStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// Derived from the peer classes. Absent while there are none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dr_type: Option<DrType>,
     /// Classes that are replicated.
-    #[serde(rename = "async", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "async")]
     pub async_: Option<PeerClasses>,
     /// Classes that are shared.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync: Option<PeerClasses>,
     /// The same as async.peerClasses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub peer_classes: Vec<PeerClass>,
+    /// Written only by RamenDR's operator.
+    #[serde(skip)]
+    #[schemars(!skip)]
+    pub network_peers: Option<Vec<Opaque>>,
 }
 
 /// Peer classes of one type.

@@ -46,6 +46,7 @@ pub struct RecipeSpec {
 }
 
 /// A set of resources or of PVCs.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Group {
@@ -68,7 +69,6 @@ pub struct Group {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_resource_types: Vec<String>,
     /// Selects objects by their labels.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
     /// Has no effect.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -78,10 +78,8 @@ pub struct Group {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub select_resource: String,
     /// Whether cluster-scoped objects are included. False by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include_cluster_resources: Option<bool>,
     /// Has no effect.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub included_namespaces_by_label: Option<LabelSelector>,
     /// Namespaces to include. By default, those that the VRG protects.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -90,10 +88,8 @@ pub struct Group {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_namespaces: Vec<String>,
     /// Resource types whose status is restored too.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_status: Option<RestoreStatus>,
     /// Whether its failure counts under failOn `essential-error` and `full-error`. True by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub essential: Option<bool>,
     /// Whether a restore updates objects that exist.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -113,6 +109,7 @@ pub struct RestoreStatus {
 }
 
 /// Operations on the objects that it selects.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Hook {
@@ -128,7 +125,6 @@ pub struct Hook {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub select_resource: String,
     /// Selects objects by their labels.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
     /// Also selects the object of this name, or those that match this regular expression.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -141,7 +137,6 @@ pub struct Hook {
     #[serde(default = "fail")]
     pub on_error: String,
     /// The default for its operations, in seconds. 300 if absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<i64>,
     /// The operations of an exec hook.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -153,7 +148,6 @@ pub struct Hook {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs: Vec<Job>,
     /// Whether its failure counts under failOn `essential-error` and `full-error`. True by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub essential: Option<bool>,
     /// Whether a check succeeds if it selects no object within its timeout.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::DRPlacementControl;
 use crate::drpc::Stage;
-use crate::extension::Extended;
 use crate::volsync::FOR_ALL_PVCS;
 
 /// On a DRPC whose VRGs are in another namespace, naming that: whoever may create a DRTest beside it may test it.
@@ -40,6 +39,7 @@ pub mod reason {
 /// Starts a copy of an application in new namespaces on its standby cluster, from the snapshots that VolSync has delivered.
 /// The application and its replication continue. The copy is removed when you set spec.cleanup, when it expires, when you
 /// delete the test, or when the application fails over.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -61,7 +61,6 @@ pub mod reason {
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct DRTestSpec {
     /// The DRPlacementControl, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
@@ -72,11 +71,9 @@ pub struct DRTestSpec {
     #[x_kube(validation = ("self == oldSelf", "networkIsolation is immutable"))]
     pub network_isolation: NetworkIsolation,
     /// Seconds that the copy may take to start. Its volumes get as long again, and more for large ones. 900 by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 604800))]
     pub timeout_seconds: Option<i32>,
     /// Seconds from the result until the copy is removed. 3600 by default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 60, max = 604800))]
     pub ttl_seconds: Option<i32>,
     /// Removes the copy, and keeps the result.
@@ -85,6 +82,7 @@ pub struct DRTestSpec {
 }
 
 /// The part of a DRTest that runs on the standby cluster. The hub creates and deletes it.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -105,7 +103,6 @@ pub struct DRTestSpec {
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct VolumeReplicationGroupTestSpec {
     /// The secondary VolumeReplicationGroup, in the same namespace.
     #[x_kube(validation = ("self == oldSelf", "vrgName is immutable"))]
@@ -114,10 +111,8 @@ pub struct VolumeReplicationGroupTestSpec {
     #[serde(default)]
     pub network_isolation: NetworkIsolation,
     /// As in the DRTest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_seconds: Option<i32>,
     /// As in the DRTest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_seconds: Option<i32>,
     /// As in the DRTest.
     #[serde(default)]
@@ -126,7 +121,6 @@ pub struct VolumeReplicationGroupTestSpec {
 
 string_enum! {
     /// Isolation of a test's pods.
-    #[non_exhaustive]
     pub enum NetworkIsolation { Isolated = "Isolated", None = "None" }
 }
 
@@ -142,17 +136,15 @@ impl Default for NetworkIsolation {
 
 string_enum! {
     /// Phase of a test. It stays Succeeded or Failed after the copy is removed.
-    #[non_exhaustive]
     pub enum TestPhase { Pending = "Pending", Running = "Running", Succeeded = "Succeeded", Failed = "Failed" }
 }
 
 /// Progress and result of a test.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TestStatus {
     /// Phase. Succeeded means that the copy's pods have become ready; with volumesOnly, that its PVCs are bound.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<TestPhase>,
     /// Why it has failed: Refused, CopyFailed, TimedOut, Interrupted or Cancelled.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -170,7 +162,6 @@ pub struct TestStatus {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub vrg_namespace: String,
     /// On the hub: the DRPC's lastGroupSyncTime when the test began. The copy has every write before this time.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_group_sync_time: Option<Time>,
     /// The copy's namespace for each of the application's.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -182,35 +173,27 @@ pub struct TestStatus {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub volumes_only: bool,
     /// The capture from which the application's objects are restored.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub capture: Option<TestedCapture>,
     /// How the copy differs from what a failover would start, a sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
     /// When it began.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When all of its PVCs were bound.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub volumes_ready_time: Option<Time>,
     /// When its present step times out.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
     /// When it succeeded or failed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// When the copy will be removed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expiry_time: Option<Time>,
     /// Since when nothing of the copy exists.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cleanup_time: Option<Time>,
 }
 
 /// The capture that a test restores.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct TestedCapture {
     /// When it ended.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -232,7 +215,7 @@ impl TestStatus {
 }
 
 /// Why an application can never be tested as it is protected. The operator, recovery plans and the tools all ask this.
-pub fn unsupported(drpc: &Extended<DRPlacementControl>) -> Option<String> {
+pub fn unsupported(drpc: &DRPlacementControl) -> Option<String> {
     // Admission sees only the DRTest, whose author may have no permission for the application's namespace.
     let (own, name) = meta::namespace_and_name(&drpc.metadata);
     let used = drpc.vrg_meta().map_or("", |vrg| &vrg.namespace);
@@ -249,7 +232,7 @@ pub fn unsupported(drpc: &Extended<DRPlacementControl>) -> Option<String> {
     }
     // PVCs of several namespaces can have the same name.
     let mut mirrored = all.to_vec();
-    for copied in &drpc.extension.status.vol_sync_pvcs {
+    for copied in drpc.status.iter().flat_map(|status| &status.vol_sync_pvcs) {
         if let Some(at) = mirrored.iter().position(|it| it == copied) {
             mirrored.remove(at);
         }
@@ -263,7 +246,7 @@ pub fn unsupported(drpc: &Extended<DRPlacementControl>) -> Option<String> {
 }
 
 /// Why a test cannot start now. It includes [`unsupported`].
-pub fn refusal(drpc: &Extended<DRPlacementControl>) -> Option<String> {
+pub fn refusal(drpc: &DRPlacementControl) -> Option<String> {
     let rests = drpc.primary().is_some_and(|it| {
         it.stage == Stage::Placed
             && (drpc.spec.action.is_none() || drpc.spec.target() == it.cluster)

@@ -1,8 +1,4 @@
-//! What RamenDR's CRDs accept and the released types do not hold: schemas that keep it, and readers that pass over it.
-
-#![allow(dead_code, reason = "the structs are schemas only")]
-
-use std::collections::BTreeMap;
+//! What RamenDR's CRDs accept beyond our types: schemas that keep it, and readers that pass over it.
 
 use farshore_common::LocalRef;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -10,8 +6,6 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
-
-use super::Opaque;
 
 /// Reads a value that the enum lacks as absent. RamenDR has more steps than Farshore, and writes "" for none.
 pub(crate) fn known<'de, D: Deserializer<'de>, T: DeserializeOwned>(
@@ -50,7 +44,7 @@ pub(crate) fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Defaul
     Ok(Option::deserialize(from)?.unwrap_or_default())
 }
 
-/// An object with these fields. Others are kept, as release 0.1.0 kept them.
+/// An object with these fields. Others are kept, because RamenDR's manifests may have them.
 fn open(properties: Value) -> Schema {
     json_schema!({"type": "object", "nullable": true, "x-kubernetes-preserve-unknown-fields": true, "properties": properties})
 }
@@ -100,61 +94,4 @@ pub(crate) fn vol_sync(_: &mut SchemaGenerator) -> Schema {
 
 pub(crate) fn static_ip_translation(_: &mut SchemaGenerator) -> Schema {
     open(json!({"ipTranslations": without_effect(objects())}))
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct PolicyStatus {
-    /// Written only by RamenDR's operator.
-    network_peers: Option<Vec<Opaque>>,
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ClusterConfigStatus {
-    /// Written only by RamenDR's operator.
-    network_attachments: Option<Vec<Opaque>>,
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct DrpcStatus {
-    resource_conditions: ResourceConditions,
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct ResourceConditions {
-    resource_meta: ResourceMeta,
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct ResourceMeta {
-    /// Written only by RamenDR's operator.
-    resource_version: Option<String>,
-    /// Written only by RamenDR's operator.
-    #[serde(rename = "protectedStaticIPVMs")]
-    protected_static_ip_vms: Option<Vec<Opaque>>,
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct VrgStatus {
-    /// Written only by RamenDR's operator.
-    #[serde(rename = "staticIPDiscovery")]
-    static_ip_discovery: Option<Opaque>,
-    #[serde(rename = "protectedPVCs")]
-    protected_pvcs: Vec<ProtectedPvc>,
-}
-
-#[derive(JsonSchema)]
-#[serde(rename_all = "camelCase")]
-struct ProtectedPvc {
-    /// Written only by RamenDR's operator.
-    annotations: Option<BTreeMap<String, String>>,
-    /// Written only by RamenDR's operator.
-    labels: Option<BTreeMap<String, String>>,
-    /// Written only by RamenDR's operator.
-    protected_by_vol_sync: Option<bool>,
 }

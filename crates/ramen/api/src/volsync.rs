@@ -25,7 +25,6 @@ pub const KEY_ENTRY: &str = "key";
 /// `spec.volSync` of a VRG. `spec.volSyncSpec` of a DRPC has the same form.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct VolSyncSpec {
     /// No further PVC is given to VolSync.
     pub disabled: bool,
@@ -49,48 +48,42 @@ impl VolSyncSpec {
 }
 
 /// Settings for the pods that copy one PVC.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct MoverConfig {
     /// Name of the PVC.
     pub pvc_name: String,
     /// Its namespace.
     pub pvc_namespace: String,
     /// The pods' securityContext.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mover_security_context: Option<Opaque>,
     /// Their ServiceAccount.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mover_service_account: Option<String>,
 }
 
 /// One end of a PVC's replication: an entry of `rdSpec`, `rsSpec` or `status.rdInfo`.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Endpoint {
     /// The PVC.
     #[serde(rename = "protectedPVC")]
     pub pvc: VolSyncPvc,
     /// Where its destination listens.
-    #[serde(rename = "rsyncTLS", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "rsyncTLS")]
     pub rsync_tls: Option<RsyncTls>,
     /// In `rdInfo`: when the destination published the newest snapshot that is ready.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_snapshot_time: Option<Time>,
     /// In `rdInfo`: when it published its newest snapshot, ready or not. The replica was complete then.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_transfer_time: Option<Time>,
     /// In `rdSpec`: the epoch in which the primary reported the PVC. Within one, its PV does not change.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
 }
 
 /// The address of a destination.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RsyncTls {
     /// A host name or an IP address.
     pub address: String,
@@ -99,7 +92,6 @@ pub struct RsyncTls {
 /// What it takes to create a PVC on the other cluster.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct VolSyncPvc {
     /// Namespace of the PVC.
     pub namespace: String,
@@ -148,7 +140,6 @@ impl VolSyncPvc {
 /// What a VRG reports of VolSync, beside `rdInfo`.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct VolSyncStatus {
     /// The namespace in which the operator expects the Secret ramen-volsync-key.
     pub key_namespace: String,
@@ -163,7 +154,6 @@ pub struct VolSyncStatus {
 /// A PVC that a cluster sends.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Source {
     /// The PVC.
     #[serde(rename = "protectedPVC")]
@@ -176,7 +166,6 @@ pub struct Source {
 /// One sync of a PVC.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct CompletedSync {
     /// It has sent all that was written before this time.
     pub start_time: Time,

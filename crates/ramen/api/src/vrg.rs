@@ -1,16 +1,24 @@
 //! VolumeReplicationGroup: the volumes of one application on one cluster.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use farshore_common::inventory::Entry;
 use farshore_common::meta::annotation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, ObjectMeta, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::inventory::{Comparison, InventoryStatus, Needs};
+use super::kube_objects::{CaptureProgress, KubeObjectProtectionStatus};
 use super::meta::annotations::DISCARD_VOLUMES;
 use super::policy::{PeerClass, PeerClasses};
+use super::volsync::{Endpoint, VolSyncStatus};
 use super::{Action, Opaque, upstream_fields};
 
 /// Keeps the PVCs of one application primary or secondary on this cluster. A DRPC creates one on each of its clusters.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "ramendr.openshift.io",
@@ -42,13 +50,12 @@ pub struct VolumeReplicationGroupSpec {
     /// The S3 profiles that store the PVs and PVCs. NoS3 means none.
     pub s3_profiles: Vec<String>,
     /// For storage that is replicated.
-    #[serde(rename = "async", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "async")]
     pub async_: Option<AsyncSpec>,
     /// For storage that both clusters share.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync: Option<PeerClasses>,
     /// For the PVCs that VolSync replicates. It needs the annotation ramendr.openshift.io/enable-volsync, which the hub sets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "upstream_fields::vol_sync")]
     pub vol_sync: Option<Opaque>,
     /// A relocation is about to remove the application.
@@ -58,26 +65,29 @@ pub struct VolumeReplicationGroupSpec {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub run_final_sync: bool,
     /// The action that led to this state. After Failover, a secondary discards its unreplicated writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<Action>,
     /// Not supported: the VRG does nothing while it is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
     /// Also captures the application's other resources with Velero, and restores them on the other cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "upstream_fields::kube_object_protection")]
     pub kube_object_protection: Option<Opaque>,
     /// The namespaces of the PVCs, for a VRG in the ops namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protected_namespaces: Vec<String>,
     /// Has no effect: addresses are not translated.
-    #[serde(
-        rename = "staticIPTranslationSpec",
-        default,
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, rename = "staticIPTranslationSpec")]
     #[schemars(schema_with = "upstream_fields::static_ip_translation")]
     pub static_ip_translation_spec: Option<Opaque>,
+}
+
+impl VolumeReplicationGroupStatus {
+    /// The status of this VRG. It is empty if there is no VRG, or no status yet.
+    pub fn or_empty(vrg: Option<&VolumeReplicationGroup>) -> &Self {
+        static EMPTY: LazyLock<VolumeReplicationGroupStatus> = LazyLock::new(Default::default);
+        vrg.and_then(|vrg| vrg.status.as_ref()).unwrap_or(&EMPTY)
+    }
 }
 
 impl VolumeReplicationGroup {
@@ -127,6 +137,7 @@ impl Role {
 }
 
 /// How volumes are replicated.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AsyncSpec {
@@ -134,10 +145,8 @@ pub struct AsyncSpec {
     #[serde(default)]
     pub replication_class_selector: LabelSelector,
     /// Narrows the VolumeSnapshotClasses that VolSync may use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_snapshot_class_selector: Option<LabelSelector>,
     /// Has no effect: VolSync replicates each PVC by itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_group_snapshot_class_selector: Option<LabelSelector>,
     /// Must equal the schedulingInterval parameter of a replication class.
     #[schemars(regex(pattern = r"^\d+[mhd]$"))]
@@ -148,15 +157,12 @@ pub struct AsyncSpec {
 }
 
 /// Status of the volumes.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeReplicationGroupStatus {
     /// Primary or Secondary. Unknown until DataReady is true.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "upstream_fields::known"
-    )]
+    #[serde(default, deserialize_with = "upstream_fields::known")]
     #[schemars(with = "Option<String>")]
     pub state: Option<State>,
     /// The PVCs that are protected or about to be.
@@ -169,13 +175,10 @@ pub struct VolumeReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The generation that this status describes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The highest epoch received. A spec with a lower epoch is ignored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_epoch: Option<i64>,
     /// When this status last changed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_update_time: Option<Time>,
     /// prepareForFinalSync has been processed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -184,17 +187,104 @@ pub struct VolumeReplicationGroupStatus {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub final_sync_complete: bool,
     /// The time up to which all PVCs are replicated. Absent unless every PVC has one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_time: Option<Time>,
     /// Duration of the slowest PVC's last sync.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_group_sync_duration: String,
     /// Bytes transferred by the last syncs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_group_sync_bytes: Option<i64>,
     /// On a primary: the PVCs that were deleted or are no longer selected. Of those that were released, only the last.
     #[serde(default, rename = "removedPVCs", skip_serializing_if = "Vec::is_empty")]
     pub removed_pvcs: Vec<RemovedPvc>,
+    /// The captures of the application's resources.
+    pub kube_object_protection: Option<KubeObjectProtectionStatus>,
+    /// Every S3 profile that the VRG has named, so that its deletion also empties those that were removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub s3_profiles: Vec<String>,
+    /// On a primary: what its last capture needs of a cluster. On a secondary: what it has checked its cluster for.
+    pub needs: Option<Needs>,
+    /// How far Velero has come with a long step of the running capture.
+    pub capture_progress: Option<CaptureProgress>,
+    /// The application's objects when this cluster last ran it.
+    pub inventory: Option<InventoryStatus>,
+    /// On a secondary: how its cluster differs from the primary's inventory.
+    pub comparison: Option<Comparison>,
+    /// On a primary: the objects of the capture that it has restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored_objects: Vec<Entry>,
+    /// On a primary: the PVCs, as `namespace/name`, whose replication has begun and has never reported a sync.
+    #[serde(
+        default,
+        rename = "unsyncedPVCs",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub unsynced_pvcs: Vec<String>,
+    /// On a primary: the PVCs that its failover went without, because they had no replica.
+    #[serde(default, rename = "leftOutPVCs", skip_serializing_if = "Vec::is_empty")]
+    pub left_out_pvcs: Vec<LeftOutPvc>,
+    /// The PVCs that VolSync receives on this cluster, each with its address and the time of its newest snapshot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Option<Vec<Opaque>>")]
+    pub rd_info: Vec<Endpoint>,
+    /// The PVCs that VolSync sends from this cluster, and its key. Absent if VolSync has no PVC of the application.
+    pub vol_sync: Option<VolSyncStatus>,
+    /// On a primary: the last two syncs of each PVC on Ceph RBD.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rbd_syncs: Vec<RbdSyncs>,
+    /// On a primary: up to 50 PVCs of its namespaces, as `namespace/name`, that nothing protects and that are not accepted.
+    #[serde(
+        default,
+        rename = "unselectedPVCs",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub unselected_pvcs: Vec<String>,
+    /// On a primary with the interval `0m`: whether the storage reports the state of its link, and a sync, for every PVC.
+    pub link_reported: Option<bool>,
+    /// Ceph RBD pools, as `<cluster ID>/<pool ID>`. On a primary: those in its volumes' handles. On a secondary: those that ceph-csi maps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ceph_pools: Vec<String>,
+    /// Written only by RamenDR's operator.
+    #[serde(rename = "staticIPDiscovery", skip)]
+    #[schemars(!skip)]
+    pub static_ip_discovery: Option<Opaque>,
+}
+
+/// The last two syncs of a PVC on Ceph RBD.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RbdSyncs {
+    /// The PVC, as `namespace/name`.
+    pub pvc: String,
+    /// The newest sync that the storage reports. A failover during a transfer discards it.
+    pub last: Time,
+    /// The sync before, which every failover keeps. It is the PVC's lastSyncTime. Absent after the first sync.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Time>,
+}
+
+impl RbdSyncs {
+    /// The syncs of a PVC.
+    pub fn new(pvc: String, last: Time, previous: Option<Time>) -> Self {
+        Self {
+            pvc,
+            last,
+            previous,
+        }
+    }
+}
+
+/// A PVC whose data is only on the former primary.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LeftOutPvc {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// Its PV, which is retained on both clusters.
+    pub volume_name: String,
+    /// The epoch of the failover.
+    pub epoch: i64,
 }
 
 /// A PVC that has left the application.
@@ -242,6 +332,7 @@ pub struct PvcGroup {
 }
 
 /// One PVC.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectedPvc {
@@ -258,20 +349,15 @@ pub struct ProtectedPvc {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub csi_provisioner: String,
     /// Storage system of the StorageClass.
-    #[serde(rename = "storageID", default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "storageID")]
     pub storage_id: Option<Identifier>,
     /// The replication class's ID.
-    #[serde(
-        rename = "replicationID",
-        default,
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "replicationID")]
     pub replication_id: Option<Identifier>,
     /// Copied from the PVC's spec.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access_modes: Vec<String>,
     /// Copied from the PVC's spec.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Opaque>,
     /// Copied from the PVC's spec.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -280,14 +366,24 @@ pub struct ProtectedPvc {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The time up to which the PVC is replicated.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_time: Option<Time>,
     /// Duration of the last sync.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_sync_duration: String,
     /// Bytes transferred by the last sync. For a group, the total of all its PVCs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_bytes: Option<i64>,
+    /// Written only by RamenDR's operator.
+    #[serde(skip)]
+    #[schemars(!skip)]
+    pub annotations: Option<BTreeMap<String, String>>,
+    /// Written only by RamenDR's operator.
+    #[serde(skip)]
+    #[schemars(!skip)]
+    pub labels: Option<BTreeMap<String, String>>,
+    /// Written only by RamenDR's operator.
+    #[serde(skip)]
+    #[schemars(!skip)]
+    pub protected_by_vol_sync: Option<bool>,
 }
 
 /// An ID from the label of a class.

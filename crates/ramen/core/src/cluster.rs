@@ -12,12 +12,13 @@ use farshore_ramen_api::cluster::{ClusterMaintenanceMode, DRClusterConfigSpec, D
 use farshore_ramen_api::conditions::{CIDRS_VALIDATED, FAILOVER_ACTIVATED, PROCESSED, VALIDATED};
 use farshore_ramen_api::drpc::{Phase, RequiredMode};
 use farshore_ramen_api::meta::annotations;
-use farshore_ramen_api::{Action, DRCluster, DRPlacementControl, DRPolicy, MaintenanceMode};
+use farshore_ramen_api::{
+    Action, DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, MaintenanceMode,
+};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::cidrs;
-use super::cluster_config::Config;
 use super::fence::{State, Verdict};
 use super::policy::{policy_of, unreadable};
 use super::report::Report;
@@ -77,7 +78,7 @@ pub struct Observed {
     /// Whether its bucket can be listed; an error is a reason and a sentence.
     pub store: Result<(), (&'static str, String)>,
     /// Its DRClusterConfig.
-    pub config: Seen<Config>,
+    pub config: Seen<DRClusterConfig>,
     /// Why the cluster does not accept that.
     pub refusal: Option<Cause>,
     /// The reason and the message of the condition Copied, unless that stays as it is.
@@ -309,7 +310,7 @@ fn validity(o: &Observed, known: &str) -> (Truth, &'static str, String) {
     }
 }
 
-fn unprocessed(name: &str, config: &Seen<Config>) -> Option<String> {
+fn unprocessed(name: &str, config: &Seen<DRClusterConfig>) -> Option<String> {
     let status = config.present().and_then(|config| config.status.as_ref());
     let (cause, command) =
         match status.and_then(|status| conditions::get(&status.conditions, PROCESSED)) {

@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::object::{annotation, items, label, name, text};
 use farshore_common::{Cause, Problem, words};
 use farshore_ramen_api::DRClusterConfig;
-use farshore_ramen_api::added::StorageAccessDetail;
-use farshore_ramen_api::cluster::DRClusterConfigStatus;
+use farshore_ramen_api::cluster::{DRClusterConfigStatus, StorageAccessDetail};
 use farshore_ramen_api::conditions::PROCESSED;
-use farshore_ramen_api::extension::{ClusterConfigStatusExtension, Extended};
 use farshore_ramen_api::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
 use jiff::Timestamp;
 use serde_json::Value;
@@ -16,9 +14,6 @@ use serde_json::Value;
 use crate::kinds::{self, Kind};
 use crate::peer_classes::Classes;
 use crate::report::Report;
-
-/// A DRClusterConfig with all of its status.
-pub type Config = Extended<DRClusterConfig>;
 
 /// What the decision needs.
 #[derive(Clone, Debug)]
@@ -34,10 +29,7 @@ pub struct Observed {
 }
 
 /// The status.
-pub fn decide(
-    o: &Observed,
-    now: Timestamp,
-) -> (DRClusterConfigStatus, ClusterConfigStatusExtension) {
+pub fn decide(o: &Observed, now: Timestamp) -> DRClusterConfigStatus {
     let old = o.config.status.as_ref();
     let old = old.map_or(&[][..], |status| &status.conditions);
     let mut report = Report::new(old, o.config.metadata.generation, now);
@@ -64,18 +56,18 @@ pub fn decide(
         marked.map(|class| name(class).to_owned()).collect()
     };
     let classes = &o.classes;
-    let status = DRClusterConfigStatus {
+    DRClusterConfigStatus {
         conditions: report.conditions,
         storage_classes: with(&classes.storage, STORAGE_ID),
         volume_snapshot_classes: with(&classes.snapshot, STORAGE_ID),
         volume_group_snapshot_classes: with(&classes.group_snapshot, STORAGE_ID),
         volume_replication_classes: with(&classes.replication, REPLICATION_ID),
         volume_group_replication_classes: with(&classes.group_replication, GROUP_REPLICATION_ID),
-    };
-    (status, fencing(o))
+        ..fencing(o)
+    }
 }
 
-fn fencing(o: &Observed) -> ClusterConfigStatusExtension {
+fn fencing(o: &Observed) -> DRClusterConfigStatus {
     let classes = o.classes.fence.iter();
     let classes = Vec::from_iter(classes.filter(|class| !annotation(class, STORAGE_ID).is_empty()));
     let mut clients = BTreeMap::<&str, BTreeSet<String>>::new();
@@ -96,18 +88,18 @@ fn fencing(o: &Observed) -> ClusterConfigStatusExtension {
         storage_provisioner: provisioner.into(),
         cidrs: cidrs.into_iter().collect(),
     };
-    let mut status = ClusterConfigStatusExtension::default();
-    status.network_fence_classes = classes.iter().map(|class| name(class).into()).collect();
-    status.storage_access_details = clients.into_iter().map(detail).collect();
-    status
+    DRClusterConfigStatus {
+        network_fence_classes: classes.iter().map(|class| name(class).into()).collect(),
+        storage_access_details: clients.into_iter().map(detail).collect(),
+        ..Default::default()
+    }
 }
 
 /// The names of the classes that a cluster reports, by kind.
-pub fn offered(config: Option<&Config>) -> [(Kind, Vec<String>); 6] {
+pub fn offered(config: Option<&DRClusterConfig>) -> [(Kind, Vec<String>); 6] {
     let status = config
         .and_then(|config| config.status.clone())
         .unwrap_or_default();
-    let fence = config.map(|config| config.extension.status.network_fence_classes.clone());
     [
         (kinds::STORAGE_CLASS, status.storage_classes),
         (kinds::VR_CLASS, status.volume_replication_classes),
@@ -117,13 +109,13 @@ pub fn offered(config: Option<&Config>) -> [(Kind, Vec<String>); 6] {
             kinds::GROUP_SNAPSHOT_CLASS,
             status.volume_group_snapshot_classes,
         ),
-        (kinds::FENCE_CLASS, fence.unwrap_or_default()),
+        (kinds::FENCE_CLASS, status.network_fence_classes),
     ]
 }
 
 /// The networks that it reports, as the value of the annotation `detected-cidrs`.
-pub fn detected(config: &Config) -> String {
-    let details = config.extension.status.storage_access_details.iter();
+pub fn detected(config: &DRClusterConfig) -> String {
+    let details = (config.status.iter()).flat_map(|status| &status.storage_access_details);
     let all = BTreeSet::from_iter(details.flat_map(|detail| &detail.cidrs).map(String::as_str));
     Vec::from_iter(all).join(",")
 }

@@ -7,8 +7,8 @@ use farshore_common::object::{WithJson, items, name, namespace, text};
 use farshore_common::projection::Claim;
 use farshore_common::storage::{Volume, mark};
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::annotations;
+use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
@@ -43,8 +43,6 @@ pub type Pv = WithJson<Volume>;
 pub struct Stored {
     /// The VRG; absent if an upload was cut short.
     pub vrg: Option<VolumeReplicationGroup>,
-    /// The added fields of its status.
-    pub added: VrgStatusExtension,
     /// PVs, PVCs and group replications.
     pub objects: Vec<Value>,
     /// Whether these were read.
@@ -60,6 +58,11 @@ impl Stored {
     /// The epoch in which it was written.
     pub fn epoch(&self) -> i64 {
         self.vrg.as_ref().map_or(0, |vrg| epoch(&vrg.metadata))
+    }
+
+    /// The status of its VRG.
+    pub fn status(&self) -> &VolumeReplicationGroupStatus {
+        VolumeReplicationGroupStatus::or_empty(self.vrg.as_ref())
     }
 
     pub(super) fn digest(&self) -> &str {

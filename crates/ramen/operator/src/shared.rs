@@ -87,6 +87,7 @@ pub(crate) fn frame(
         kubeconfig,
         remote_read_timeout: Duration::from_secs(10),
         strict: true,
+        migrations: &[],
     };
     Frame::new(process, engine)
 }

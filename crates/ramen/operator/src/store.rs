@@ -9,7 +9,6 @@ use farshore_common::Seen;
 use farshore_common::kind::Kind;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::config::RamenConfig;
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::meta::NO_S3;
 use farshore_ramen_core::stored::{self, Stored, Stores, VRG_KEY};
 use farshore_ramen_core::vrg::Reading;
@@ -168,14 +167,10 @@ impl Store<'_> {
         reading: Reading,
     ) -> Result<Seen<Stored>, String> {
         let bucket = self.bucket(profile).await?;
-        let head: Option<Extended<VolumeReplicationGroup>> =
+        let head: Option<VolumeReplicationGroup> =
             object(&bucket, &format!("{vrg}/{VRG_KEY}")).await?;
-        let (head, added) = head
-            .map(|head| (head.object, head.extension.status))
-            .unzip();
         let mut stored = Stored {
             vrg: head,
-            added: added.unwrap_or_default(),
             objects: Vec::new(),
             whole: reading != Reading::Heads,
             withheld: Vec::new(),
@@ -214,11 +209,7 @@ impl Store<'_> {
         }
         let head = format!("{vrg}/{VRG_KEY}");
         match &stored.vrg {
-            Some(object) => {
-                let mut whole = Extended::from(object.clone());
-                whole.extension.status = stored.added.clone();
-                bucket.put(&head, packed(&json!(whole))?).await
-            }
+            Some(object) => bucket.put(&head, packed(&json!(object))?).await,
             None => bucket.delete(&head).await,
         }
     }

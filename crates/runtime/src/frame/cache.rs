@@ -218,7 +218,7 @@ impl Cache {
         let kept = self.watch.kept;
         let object = match kept == Kept::default() {
             true => object.clone(),
-            false => Object::new(&object.json(), Format { kept, ..format }).ok()?,
+            false => object.reduced(Format { kept, ..format }).ok()?,
         };
         self.set(object.key.clone(), Some(object))
     }

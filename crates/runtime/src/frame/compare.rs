@@ -1,7 +1,7 @@
 //! Compares objects, so that no write is sent that would change nothing.
 
 use farshore_common::object::{items, text};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 /// What of `desired` is applied.
 pub(super) fn wanted(desired: &Value) -> Value {
@@ -160,24 +160,6 @@ fn covers(wanted: &Value, fields: &Value) -> bool {
     })
 }
 
-/// The merge patch that turns `old` into `new`.
-pub(super) fn difference(old: &Value, new: Value) -> Value {
-    let (old, new) = match (old, new) {
-        (Value::Object(old), Value::Object(new)) => (old, new),
-        (_, new) => return new,
-    };
-    let gone = old.keys().filter(|name| !new.contains_key(*name));
-    let mut patch = Map::from_iter(gone.map(|name| (name.clone(), Value::Null)));
-    for (name, value) in new {
-        match old.get(&name) {
-            Some(before) if *before == value => {}
-            Some(before) => drop(patch.insert(name, difference(before, value))),
-            None => drop(patch.insert(name, value)),
-        }
-    }
-    Value::Object(patch)
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -224,15 +206,5 @@ mod tests {
             &json!({"spec": {"a": 1, "list": [{"name": "y"}]}}),
             &fields
         ));
-    }
-
-    #[test]
-    fn a_patch_holds_only_what_differs_and_nulls_what_is_gone() {
-        let old = json!({"phase": "A", "message": "m", "same": {"x": 1}, "list": [1]});
-        let new = json!({"phase": "B", "same": {"x": 1}, "list": [1, 2]});
-        assert_eq!(
-            difference(&old, new),
-            json!({"phase": "B", "message": null, "list": [1, 2]})
-        );
     }
 }

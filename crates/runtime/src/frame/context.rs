@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use farshore_common::extension::{Extensible, merged};
 use farshore_common::kind::{Kind, SECRET};
 use farshore_common::{Cause, Note, ObjectRef, status_differs};
 use futures::future::BoxFuture;
@@ -61,6 +60,8 @@ pub struct Engine {
     pub remote_read_timeout: Duration,
     /// Whether an unknown field fails a creation. Otherwise the API server drops it.
     pub strict: bool,
+    /// Every object of `group` is opened with these steps, on whichever cluster it is read.
+    pub migrations: &'static [farshore_common::migrate::Step],
 }
 
 struct Shared {
@@ -102,6 +103,7 @@ impl Frame {
             kubeconfig,
             remote_read_timeout,
             strict,
+            migrations,
         } = engine;
         let shared = Shared {
             process: process.clone(),
@@ -129,6 +131,8 @@ impl Frame {
             manager,
             remote_read_timeout,
             strict,
+            group,
+            migrations,
         };
         let scope = Scope {
             shared: Arc::new(requests),
@@ -400,26 +404,6 @@ impl Frame {
         if status_differs(&object.status(), &Some(status)) {
             let mut whole = json!(object);
             whole["status"] = json!(status);
-            *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
-            *object.status_mut() = Some(status.clone());
-        }
-        Ok(())
-    }
-
-    /// As [`Self::write_status`], which would erase a status's later fields. `old` has those as they were read.
-    pub async fn write_extended_status<K>(
-        &self,
-        object: &mut K,
-        status: &K::Status,
-        old: &K::StatusExtension,
-        new: &K::StatusExtension,
-    ) -> Result<()>
-    where
-        K: Own + Extensible + HasStatus<Status: Clone + Serialize>,
-    {
-        if status_differs(&object.status(), &Some(status)) || status_differs(old, new) {
-            let mut whole = json!(object);
-            whole["status"] = merged(status, new);
             *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
             *object.status_mut() = Some(status.clone());
         }

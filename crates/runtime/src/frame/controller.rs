@@ -34,6 +34,8 @@ const LAST_RETRY: Duration = Duration::from_secs(60);
 const RETRY_UNKNOWN: Duration = Duration::from_secs(15);
 /// Timeout of one reconcile. A zone's takes some 50 requests in a row, which must also fit when each is seconds late.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(300);
+/// Pause after an object was migrated. Its change may be one that does not wake the controller.
+const AFTER_MIGRATION: Duration = Duration::from_millis(100);
 /// Time for running reconciles to finish at shutdown.
 const GRACE: Duration = Duration::from_secs(10);
 
@@ -185,21 +187,20 @@ impl Controller {
             lock(&self.failures).remove(reader);
             return Ok(Requeue::Change);
         };
+        if object.needs_migration {
+            let stored = objects.store_migrated(&reader.name).await;
+            if let Some(error) = stored.as_ref().err().filter(|error| !error.is_conflict()) {
+                self.warn(&frame, reader, &object, "NotMigrated", error)
+                    .await;
+            }
+            return stored.map(|()| Requeue::After(AFTER_MIGRATION));
+        }
         let reconcile = match (self.prepare)(frame.clone(), &object) {
             Ok(prepared) => prepared,
             // Only a change of the object can help.
             Err(error) => {
-                let note = Note::warning("Unreadable", format!("Not reconciled: {error}."));
-                let collection = (self.collection)("");
-                let about = ObjectReference {
-                    api_version: Some(collection.api_version.into()),
-                    kind: Some(collection.kind.into()),
-                    namespace: Some(reader.namespace.clone()).filter(|name| !name.is_empty()),
-                    name: Some(reader.name.clone()),
-                    uid: Some(Outline::new(&object.json()).text("/metadata/uid").into()),
-                    ..ObjectReference::default()
-                };
-                frame.publish_about(about, &note).await;
+                self.warn(&frame, reader, &object, "Unreadable", &error)
+                    .await;
                 return Ok(Requeue::Change);
             }
         };
@@ -207,6 +208,28 @@ impl Controller {
         let requeue = reconcile.await?;
         lock(&self.failures).remove(reader);
         Ok(requeue)
+    }
+
+    /// Publishes why an object is not reconciled.
+    async fn warn(
+        &self,
+        frame: &Frame,
+        reader: &Reader,
+        object: &Object,
+        reason: &'static str,
+        error: &ReconcileError,
+    ) {
+        let note = Note::warning(reason, format!("Not reconciled: {error}."));
+        let collection = (self.collection)("");
+        let about = ObjectReference {
+            api_version: Some(collection.api_version.into()),
+            kind: Some(collection.kind.into()),
+            namespace: Some(reader.namespace.clone()).filter(|name| !name.is_empty()),
+            name: Some(reader.name.clone()),
+            uid: Some(Outline::new(&object.json()).text("/metadata/uid").into()),
+            ..ObjectReference::default()
+        };
+        frame.publish_about(about, &note).await;
     }
 
     /// A bug that one object triggers must not end the process, which serves all others. What a reconciler keeps between

@@ -4,6 +4,7 @@ use std::any::{Any, TypeId};
 use std::sync::{Arc, Mutex};
 
 use farshore_common::Cause;
+use farshore_common::migrate::{self, Step};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -28,6 +29,8 @@ pub(super) struct Object {
     pub key: Arc<Key>,
     /// The resourceVersion as a number, which orders the versions of one kind on one server. 0 if it is none.
     pub version: u64,
+    /// Whether the API server has it in an earlier format. The text always has the current one.
+    pub needs_migration: bool,
     text: Mutex<Text>,
     /// Where the text goes on after the resourceVersion, which comes first.
     content: usize,
@@ -41,6 +44,7 @@ pub(super) struct Format<'a> {
     pub collection: &'a Collection,
     /// The field manager whose part of a status stays in `managedFields`. The rest of those is half of an object.
     pub manager: &'static str,
+    pub steps: &'static [Step],
     pub kept: Kept,
 }
 
@@ -84,10 +88,29 @@ impl Format<'_> {
 impl Object {
     pub fn new(json: &str, format: Format) -> Result<Arc<Self>, Cause> {
         let top = raw::fields(json)?;
-        let metadata = raw::fields(raw::field(&top, "metadata").unwrap_or("{}"))?;
+        // A bookmark has only metadata, and so has the answer to a read of metadata.
+        if raw::field(&top, "spec").is_some()
+            && let Some(opened) = migrate::open_text(format.steps, &format.collection.kind, json)
+        {
+            return Self::current(&raw::fields(&opened.to_string())?, format, true);
+        }
+        Self::current(&top, format, false)
+    }
+
+    /// The same object, with what another cache keeps of it.
+    pub fn reduced(&self, format: Format) -> Result<Arc<Self>, Cause> {
+        Self::current(&raw::fields(&self.json())?, format, self.needs_migration)
+    }
+
+    fn current(top: &Fields, format: Format, needs_migration: bool) -> Result<Arc<Self>, Cause> {
+        let metadata = raw::fields(raw::field(top, "metadata").unwrap_or("{}"))?;
         let of = |key| raw::field(&metadata, key);
         let text = |key| of(key).map(raw::text).unwrap_or_default();
-        let mut out = String::with_capacity(json.len() + 80);
+        let length: usize = top
+            .iter()
+            .map(|(key, value)| key.len() + value.len() + 4)
+            .sum();
+        let mut out = String::with_capacity(length + 80);
         out.push_str(START);
         out.push_str(of("resourceVersion").unwrap_or("null"));
         let content = out.len();
@@ -103,11 +126,12 @@ impl Object {
         } = format.collection;
         out.extend([r#"},"apiVersion":""#, api_version, r#"","kind":""#, kind]);
         out.push('"');
-        format.write(&mut out, "", &top, &["metadata", "apiVersion", "kind"]);
+        format.write(&mut out, "", top, &["metadata", "apiVersion", "kind"]);
         out.push('}');
         Ok(Arc::new(Self {
             key: Arc::new((text("namespace").into(), text("name").into())),
             version: text("resourceVersion").parse().unwrap_or(0),
+            needs_migration,
             text: Mutex::new(Text::Plain(out.into())),
             content,
             decoded: (!format.kept.text_only).then(Mutex::default),
@@ -197,6 +221,7 @@ mod tests {
         let format = Format {
             collection: &Collection::of::<ConfigMap>(""),
             manager: "me",
+            steps: &[],
             kept,
         };
         Object::new(&serde_json::to_string_pretty(object).unwrap(), format).unwrap()

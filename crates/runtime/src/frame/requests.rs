@@ -17,6 +17,7 @@ use crate::connection::{Connection, lock};
 use crate::failure;
 use crate::reconcile::ReconcileError;
 
+mod migrate;
 mod reads;
 mod writes;
 

@@ -5,6 +5,7 @@ use std::ops::BitOr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use farshore_common::migrate::Step;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +31,8 @@ pub(super) struct Shared {
     pub manager: &'static str,
     pub remote_read_timeout: Duration,
     pub strict: bool,
+    pub group: &'static str,
+    pub migrations: &'static [Step],
 }
 
 /// One run of a reconcile.

@@ -11,6 +11,7 @@ mod health;
 mod inventory;
 mod leader;
 mod listening;
+mod migrations;
 mod s3;
 mod support;
 mod webhook;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use farshore_apiserver::{ApiServer, Options};
 use farshore_common::kind::CONFIG_MAP;
+use farshore_common::migrate::Step;
 use farshore_runtime::frame::{self, Controller, Engine, Frame, Objects, Watch};
 use farshore_runtime::{CancellationToken, Clock, Connector, Process};
 use kube::Client;
@@ -39,6 +40,11 @@ pub fn process(server: &ApiServer, identity: &str) -> Process {
 
 /// A frame that caches everything but Secrets and Namespaces.
 pub fn frame(process: &Process) -> Frame {
+    migrating_frame(process, &[])
+}
+
+/// The same, with steps for the kinds of `example.com`.
+pub fn migrating_frame(process: &Process, migrations: &'static [Step]) -> Frame {
     let engine = Engine {
         manager: "me",
         group: "example.com",
@@ -49,6 +55,7 @@ pub fn frame(process: &Process) -> Frame {
         kubeconfig: None,
         remote_read_timeout: Duration::from_secs(5),
         strict: true,
+        migrations,
     };
     Frame::new(process, engine)
 }

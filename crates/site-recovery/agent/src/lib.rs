@@ -127,6 +127,7 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         kubeconfig: None,
         remote_read_timeout: READ_TIMEOUT,
         strict: false,
+        migrations: &[],
     };
     let agent = context::Agent {
         frame: Frame::new(&process, engine),

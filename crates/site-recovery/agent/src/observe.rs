@@ -6,7 +6,6 @@ use farshore_common::CauseKind;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::drbd_resource::Endpoint;
-use farshore_site_recovery_api::witness::WitnessOrder;
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
@@ -29,7 +28,6 @@ const SECRET_KEY: &str = "secret";
 pub(crate) async fn observe(
     agent: &Agent,
     resource: DRBDResource,
-    order: Option<WitnessOrder>,
 ) -> Result<Observed, ReconcileError> {
     let (Agent { kernel, memory, .. }, now) = (agent, agent.now());
     let (namespace, name) = key(&resource);
@@ -45,9 +43,7 @@ pub(crate) async fn observe(
     let readable = kernel_error.is_none().then_some(&states[..]);
     let interruption = memory.interruption(&resource, readable, agent.now());
     let applied = memory.applied(&kernel_names);
-    let witness = memory
-        .terms
-        .report(&resource, order.as_ref(), &states, &applied);
+    let witness = memory.terms.report(&resource, &states, &applied);
     let in_the_way = states
         .iter()
         .filter(|s| leftovers::is_in_the_way(s, &resource));
@@ -78,7 +74,6 @@ pub(crate) async fn observe(
         kernel_error: kernel_error.map(|e| e.to_string()),
         state_copied: memory.state_copied(&resource),
         applied,
-        order,
         witness,
         found: memory.found(&resource, now),
         others: memory.claimed_before(&resource),

@@ -5,7 +5,6 @@ use std::time::Duration;
 use farshore_runtime::frame::{Controller, Evidence};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::extension::{Extended, ResourceStatusExtension};
 use farshore_site_recovery_core::drbd::node::{self, Decision, Observed, Step};
 use serde_json::json;
 
@@ -30,10 +29,7 @@ pub(crate) fn controller(agent: &Agent) -> Controller {
     })
 }
 
-async fn reconcile(
-    agent: &Agent,
-    resource: Extended<DRBDResource>,
-) -> Result<Requeue, ReconcileError> {
+async fn reconcile(agent: &Agent, resource: DRBDResource) -> Result<Requeue, ReconcileError> {
     // One that was this node's may have moved to another, or been recreated there.
     let is_ours = |r: &DRBDResource| r.spec.node_name.as_ref() == Some(&agent.node);
     if !is_ours(&resource) && !agent.memory.has(&key(&resource)) {
@@ -57,7 +53,7 @@ async fn reconcile(
             next => next,
         };
         // What is remembered of one that was torn down would keep its ports from others.
-        let is_wanted = |r: &Extended<DRBDResource>| is_ours(r) && !node::is_torn_down(r);
+        let is_wanted = |r: &DRBDResource| is_ours(r) && !node::is_torn_down(r);
         let resource = match resource.filter(is_wanted) {
             None => live.get(&key.1).await?.filter(is_wanted),
             wanted => wanted,
@@ -68,8 +64,7 @@ async fn reconcile(
         };
         agent.memory.knows(&resource);
         agent.link.free_ports_of(&resource);
-        let (order, reported) = (resource.extension.spec.witness, resource.extension.status);
-        let mut seen = observe::observe(agent, resource.object, order).await?;
+        let mut seen = observe::observe(agent, resource).await?;
         let now = agent.now();
         let decision = node::decide(&seen, now);
         let changes_role = |step: &Step| matches!(step, Step::Primary { .. } | Step::Secondary(_));
@@ -82,14 +77,14 @@ async fn reconcile(
             continue;
         }
         if decision.steps.is_empty() {
-            let requeue = report(agent, &seen, &reported, &decision).await?;
+            let requeue = report(agent, &seen, &decision).await?;
             let again = restore::advance(agent, &seen).await?;
             return Ok(again.map_or(requeue, Requeue::After));
         }
         // Steps change the kernel, where no resourceVersion guards them.
         next = live.get(&key.1).await?;
         let version = |r: &DRBDResource| r.metadata.resource_version.clone();
-        if next.as_deref().map(version) != Some(version(&seen.resource)) {
+        if next.as_ref().map(version) != Some(version(&seen.resource)) {
             continue;
         }
         next = None;
@@ -103,12 +98,12 @@ async fn reconcile(
             }
             // A copy takes many looks, and each reports how far it is.
             Ok(()) if matches!(decision.steps[..], [Step::Copy { .. }, ..]) => {
-                return report(agent, &seen, &reported, &decision).await;
+                return report(agent, &seen, &decision).await;
             }
             Ok(()) => {}
             Err(Stopped::Refused(failure)) => {
                 seen.failure = Some(failure);
-                return report(agent, &seen, &reported, &node::decide(&seen, now)).await;
+                return report(agent, &seen, &node::decide(&seen, now)).await;
             }
             Err(Stopped::Api(error)) => return Err(error),
         }
@@ -131,18 +126,9 @@ async fn release(agent: &Agent, key: &Key) {
 async fn report(
     agent: &Agent,
     seen: &Observed,
-    reported: &ResourceStatusExtension,
     decision: &Decision,
 ) -> Result<Requeue, ReconcileError> {
-    let (mut live, mut status) = (json!(seen.resource), json!(decision.status));
-    for (status, report) in [
-        (&mut live["status"], &reported.witness),
-        (&mut status, &seen.witness),
-    ] {
-        if let Some(report) = report {
-            status["witness"] = json!(report);
-        }
-    }
+    let (live, status) = (json!(seen.resource), json!(decision.status));
     if agent
         .beside(&seen.resource)
         .ensure_status(&live, status)

@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use farshore_common::meta;
 use farshore_runtime::frame::lock;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::witness::{WitnessOrder, WitnessReport};
+use farshore_site_recovery_api::witness::WitnessReport;
 use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::Applied;
 use farshore_site_recovery_core::drbd::node::witness::TermWatch;
@@ -38,7 +38,6 @@ impl Terms {
     pub fn report(
         &self,
         resource: &DRBDResource,
-        order: Option<&WitnessOrder>,
         kernel: &[ResourceState],
         applied: &BTreeMap<String, Applied>,
     ) -> Option<WitnessReport> {
@@ -47,7 +46,7 @@ impl Terms {
         let known = all
             .remove(&key)
             .filter(|it| it.uid == resource.metadata.uid);
-        let order = order?;
+        let order = resource.spec.witness.as_ref()?;
         let mut entry = known.unwrap_or_else(|| Entry {
             uid: resource.metadata.uid.clone(),
             watch: TermWatch::default(),

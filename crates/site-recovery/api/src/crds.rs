@@ -1,46 +1,25 @@
 //! All CustomResourceDefinitions, as the product installs them.
 
-use farshore_common::crds::{extended, finished};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
-    CustomResourceDefinition, ValidationRule,
-};
+use farshore_common::crds::finished;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
 pub fn all() -> Vec<CustomResourceDefinition> {
     finished(vec![
-        extended::<crate::ProtectionZone>(),
-        extended::<crate::DRBDReplicationPolicy>(),
-        extended::<crate::ProtectionRequest>(),
-        with_members_or_rule(extended::<crate::ProtectionGroup>()),
-        extended::<crate::FailoverRequest>(),
-        extended::<crate::TestFailover>(),
+        crate::ProtectionZone::crd(),
+        crate::DRBDReplicationPolicy::crd(),
+        crate::ProtectionRequest::crd(),
+        crate::ProtectionGroup::crd(),
+        crate::FailoverRequest::crd(),
+        crate::TestFailover::crd(),
         crate::ReplicationGroupStatus::crd(),
         crate::RPOEvent::crd(),
-        extended::<crate::DRBDResource>(),
+        crate::DRBDResource::crd(),
         crate::DRBDVolume::crd(),
         crate::RestoreRequest::crd(),
     ])
-}
-
-/// The released type cannot have this rule, because it lacks one of the fields.
-fn with_members_or_rule(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let specs = crd.spec.versions.iter_mut().filter_map(|version| {
-        let root = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
-        root.properties.as_mut()?.get_mut("spec")
-    });
-    for spec in specs {
-        let rules = spec.x_kubernetes_validations.get_or_insert_default();
-        rules.push(ValidationRule {
-            rule: "has(self.rule) || (has(self.members) && size(self.members) > 0)".into(),
-            message: Some(
-                "spec.members should have at least 1 item, unless spec.rule is set".into(),
-            ),
-            ..ValidationRule::default()
-        });
-    }
-    crd
 }
 
 /// Schema of a Job template. Its content is opaque to rules, which compare the value of `spec` as a
@@ -51,9 +30,27 @@ pub(crate) fn job_template(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Leaves out the fields of a policy that a zone's `spec.defaultPolicy` does not take.
+pub(crate) fn initial_policy(schema: &mut Schema) {
+    let fields = schema
+        .get_mut("properties")
+        .and_then(|it| it.as_object_mut());
+    if let Some(fields) = fields {
+        for name in [
+            "strict",
+            "metadataStorageClasses",
+            "verifySchedule",
+            "syncBudgetKiBps",
+            "networkMappings",
+            "tls",
+        ] {
+            fields.remove(name);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use farshore_common::extension::Extended;
     use serde::de::DeserializeOwned;
     use serde_json::{Value, json};
 
@@ -115,14 +112,6 @@ mod tests {
             let lists = told.contains("\n\n");
             assert!(lists || !told.contains('\n'), "{kind}: {told}");
         }
-    }
-
-    #[test]
-    fn added_fields_are_in_the_schema() {
-        let crd = serde_json::to_value(super::all().remove(1)).unwrap();
-        let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-        assert_eq!(spec["properties"]["strict"]["type"], "boolean");
-        assert_eq!(spec["properties"]["isDefault"]["type"], "boolean");
     }
 
     #[test]
@@ -230,12 +219,12 @@ mod tests {
                 .map(|e| e.to_string())
         }
         let decoders = [
-            decode::<Extended<crate::ProtectionZone>>,
-            decode::<Extended<crate::DRBDReplicationPolicy>>,
-            decode::<Extended<crate::ProtectionRequest>>,
-            decode::<Extended<crate::ProtectionGroup>>,
-            decode::<Extended<crate::FailoverRequest>>,
-            decode::<Extended<crate::TestFailover>>,
+            decode::<crate::ProtectionZone>,
+            decode::<crate::DRBDReplicationPolicy>,
+            decode::<crate::ProtectionRequest>,
+            decode::<crate::ProtectionGroup>,
+            decode::<crate::FailoverRequest>,
+            decode::<crate::TestFailover>,
             decode::<crate::ReplicationGroupStatus>,
             decode::<crate::RPOEvent>,
             decode::<crate::DRBDResource>,

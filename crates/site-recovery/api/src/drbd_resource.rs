@@ -8,10 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::drbd::{ConnectionState, DiskState, Protocol, ReplicationState, Role, protocol_c};
 use crate::replication_policy::{NetOptions, ResyncRate};
+use crate::restore_request::Retirement;
+use crate::witness::{WitnessOrder, WitnessReport};
 use crate::{LocalRef, VmRef};
 
 /// Replication of one VM's disks on this cluster. The zone manager creates one on each workload cluster, the workload
 /// control plane binds it to a node, and that node's agent configures DRBD. Do not edit it.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -48,10 +51,8 @@ use crate::{LocalRef, VmRef};
 #[x_kube(validation = ("!has(oldSelf.nodeName) || (has(self.nodeName) && (self.nodeName == oldSelf.nodeName || (has(oldSelf.nodeHint) && self.nodeName == oldSelf.nodeHint)))", "spec.nodeName is immutable once set"))]
 pub struct DRBDResourceSpec {
     /// The node that holds the disks. Empty until the resource is bound. Only `replace-node` changes it afterwards.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_name: Option<String>,
     /// Preferred node for the first binding, or the node that the disks move to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_hint: Option<String>,
     /// The VirtualMachine, in the same namespace.
     #[x_kube(validation = ("self == oldSelf", "spec.vmRef is immutable"))]
@@ -68,7 +69,6 @@ pub struct DRBDResourceSpec {
     #[schemars(range(min = 1))]
     pub role_epoch: i64,
     /// The `status.roleAskedAt` for which the zone manager has confirmed the role.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_confirmed_for: Option<Time>,
     /// Whether this side is the source of the initial sync. It is set on the cluster that ran the VM, and unused once
     /// DRBD metadata exists.
@@ -82,13 +82,10 @@ pub struct DRBDResourceSpec {
     pub volumes: Vec<DRBDVolumeSpec>,
     /// A disk that was added to the protected VM, until its initial sync is complete. It does not fail over, and the
     /// conditions do not cover it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<DRBDVolumeSpec>,
     /// The other side, filled by the manager once that side is bound.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<Endpoint>,
     /// This side, filled by placement: the node's name and replication address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local: Option<Endpoint>,
     /// Network parameters, from the policy.
     #[serde(default)]
@@ -101,8 +98,11 @@ pub struct DRBDResourceSpec {
     pub paused: bool,
     /// Holds replication to this side, the standby, until this time, so that snapshots of its volumes are consistent.
     /// Replication resumes earlier if the field is removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_until: Option<Time>,
+    /// Set by the restore of a deleted VM: when this DRBDResource is deleted, its disks make way for those of the point.
+    pub retirement: Option<Retirement>,
+    /// The last order of its group's witness.
+    pub witness: Option<WitnessOrder>,
 }
 
 /// One side of the replication.
@@ -158,51 +158,40 @@ string_enum! {
 
 /// Observed state. Placement writes `anchorPod`, `backingUIDs` and the conditions NodeBound, BackingReady and
 /// MetadataReady. The node agent writes the rest.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDResourceStatus {
     /// Phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<DRBDResourcePhase>,
     /// The generation of the spec that the node agent last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Role seen on the node: Primary only when every volume is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     /// The role epoch that the agent last applied.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_epoch: Option<i64>,
     /// The agent's start time. Set while a restarted node cannot reach its peer and waits for the zone manager to
     /// confirm its Primary role.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_asked_at: Option<Time>,
     /// Worst connection state of the volumes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_state: Option<ConnectionState>,
     /// Worst disk state of the volumes on this side.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_state: Option<DiskState>,
     /// Sum of the bytes that differ.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// State of each volume.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<DRBDVolumeStatusEntry>,
     /// State of the added disk, or of a removed one until the node has released it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<DRBDVolumeStatusEntry>,
     /// The storage below each volume, and what the node would do with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backing_disks: Vec<BackingDisk>,
     /// The version of the node's DRBD module.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub module_version: Option<String>,
     /// The result of the last online verification that this side ran as the primary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
     /// Name of the pod that keeps the volumes attached to the node (placement).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anchor_pod: Option<String>,
     /// UIDs of the PVCs that hold the data, by name. A PVC with the same name and another UID does not hold it.
     #[serde(
@@ -212,17 +201,15 @@ pub struct DRBDResourceStatus {
     )]
     pub backing_uids: BTreeMap<String, String>,
     /// When the agent last saw a change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_change_time: Option<Time>,
     /// The `spec.heldUntil` that is in effect. While it is set, no volume is written.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_until: Option<Time>,
     /// Whether the kernel reported split brain.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_brain: Option<bool>,
     /// What the resource is waiting for, or why it failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The agent's answer to spec.witness.
+    pub witness: Option<WitnessReport>,
     /// Conditions: NodeBound, BackingReady, MetadataReady (placement); ConfigWritten, Up, Connected,
     /// UpToDate, FrontendReady, and while they are true CommandTimedOut and LegacyModule (agent).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -231,6 +218,7 @@ pub struct DRBDResourceStatus {
 }
 
 /// State of one volume.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDVolumeStatusEntry {
@@ -253,28 +241,15 @@ pub struct DRBDVolumeStatusEntry {
     /// Progress of a sync, 0 to 100.
     pub sync_percent: i32,
     /// Size of the DRBD device in bytes. It is less than in the spec until a resize is complete.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<i64>,
     /// The PVC that the VM uses.
-    #[serde(
-        default,
-        rename = "frontendPVC",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "frontendPVC")]
     pub frontend_pvc: Option<String>,
     /// The PVC of DRBD's metadata.
-    #[serde(
-        default,
-        rename = "metadataPVC",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "metadataPVC")]
     pub metadata_pvc: Option<String>,
     /// The PVC of the data.
-    #[serde(
-        default,
-        rename = "backingPVC",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "backingPVC")]
     pub backing_pvc: Option<String>,
 }
 
@@ -293,6 +268,7 @@ pub struct Verification {
 }
 
 /// The storage below one volume.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackingDisk {
@@ -300,7 +276,6 @@ pub struct BackingDisk {
     #[serde(default)]
     pub pvc_name: String,
     /// Logical sector size in bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sector_bytes: Option<i64>,
     /// What the guest has written to the disk. Only the source reports it, until replication is set up.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -312,16 +287,13 @@ pub struct BackingDisk {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lvm_scans: Vec<String>,
     /// Why the node's LVM, multipath or mdadm settings are unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings_error: Option<String>,
     /// Whether a device of the node holds the disk. The condition DiskHeld names it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,
     /// While an added disk is checked: the size of its content in bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content_bytes: Option<i64>,
     /// While an added disk is checked: why DRBD could not attach it yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_ready: Option<String>,
 }
 

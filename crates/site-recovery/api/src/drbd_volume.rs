@@ -57,24 +57,18 @@ string_enum! {
 }
 
 /// What was observed of the volume.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDVolumeStatus {
     /// Phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<DRBDVolumePhase>,
     /// Progress, 0 to 100.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_percent: Option<i32>,
     /// State of the connection as the source sees it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_state: Option<ConnectionState>,
     /// The PVC that the VM uses.
-    #[serde(
-        default,
-        rename = "frontendPVC",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "frontendPVC")]
     pub frontend_pvc: Option<String>,
     /// Conditions: `Synced`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

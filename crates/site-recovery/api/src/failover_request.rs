@@ -1,5 +1,6 @@
 //! FailoverRequest: one failover of a group to a named cluster.
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use crate::zone::SafetyCheckScope;
 
 /// Fails over a ProtectionGroup to the target cluster. Every failover starts with one, also an automatic one.
 /// The spec is immutable, except that `abort` can be set once.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -62,21 +64,17 @@ pub struct FailoverRequestSpec {
     #[serde(default)]
     pub force: bool,
     /// Seconds. Accepted for compatibility; it has no effect.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = ("self >= 0 && self <= 3600", "spec.drainTimeoutSeconds must be between 0 and 3600"))]
     pub drain_timeout_seconds: Option<i32>,
     /// Hooks that replace the group's for this failover.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<Hooks>,
     /// Wait instead of ending as Blocked when another group blocks this one.
     #[serde(default)]
     pub queue: bool,
     /// Timeout of this failover in seconds. The default is the zone's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 60, max = 86400))]
     pub timeout_seconds: Option<i32>,
     /// The reason for this failover, for the audit trail.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub reason: Option<String>,
     /// Aborts the failover and rolls it back. After the role change it is ignored, unless the target's disks cannot be
@@ -125,61 +123,49 @@ impl FailoverState {
 }
 
 /// Progress of a failover.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverRequestStatus {
     /// Current state.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<FailoverState>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The spec as it was first seen. The failover follows it and ignores later changes, which API servers before
     /// Kubernetes 1.25 do not prevent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<FailoverTerms>,
     /// The active cluster when the request was first seen. It is the target if the group was already there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
     /// Progress of the failover, or its problem with the cause and the next command.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Progress of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_statuses: Vec<FailoverVmStatus>,
     /// The Lease that locks the group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<LockStatus>,
     /// When the lock was acquired. The timeout runs from here.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the request ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// When the failover times out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<Time>,
     /// Seconds from start to end, without a wait for its turn.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<i64>,
     /// The states passed, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<FailoverStep>,
     /// Result of the safety check.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub safety_check: Option<SafetyCheckStatus>,
     /// After Failed: whether the VMs were restarted on the source.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<bool>,
     /// After Failed: whether a new request to the same target continues this one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumable: Option<bool>,
     /// The recovery point that is restored, from the annotation `siterecovery.trilio.io/point`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<String>,
     /// The recovery point that holds the state from before this restore. Restore it to undo this one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo_point: Option<String>,
+    /// The resync that the failover waits for before it stops anything.
+    pub progress: Option<Progress>,
     /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete.
     /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, PointRestored, and
     /// `Hook.pre-N` and `Hook.post-N` for each hook that has started.
@@ -189,6 +175,7 @@ pub struct FailoverRequestStatus {
 }
 
 /// The spec of a FailoverRequest, without `abort`.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverTerms {
@@ -202,17 +189,14 @@ pub struct FailoverTerms {
     #[serde(default)]
     pub force: bool,
     /// Hooks of this run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<Hooks>,
     /// Whether it waits when another group blocks it.
     #[serde(default)]
     pub queue: bool,
     /// Timeout in seconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 60, max = 86400))]
     pub timeout_seconds: Option<i32>,
     /// The reason for this failover.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub reason: Option<String>,
 }
@@ -226,6 +210,7 @@ string_enum! {
 }
 
 /// Progress of one VM.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverVmStatus {
@@ -236,13 +221,10 @@ pub struct FailoverVmStatus {
     /// Phase.
     pub phase: VmFailoverPhase,
     /// What the VM is waiting for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// When the VM was told to stop.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When it was seen running and Ready on the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: Option<Time>,
 }
 
@@ -266,6 +248,7 @@ string_enum! {
 }
 
 /// One state that was passed.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverStep {
@@ -276,10 +259,8 @@ pub struct FailoverStep {
     /// When it began.
     pub start_time: Time,
     /// When it ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: Option<Time>,
     /// What the step did, or is waiting for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
@@ -324,7 +305,6 @@ pub mod plan {
 
     /// What a line of a plan reports. Admission warnings carry only text, and this is where that is read.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    #[non_exhaustive]
     pub enum Line<'a> {
         /// See [`ENDS`].
         Ends,

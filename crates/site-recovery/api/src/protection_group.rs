@@ -6,10 +6,14 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::VmRef;
+use crate::recovery_points::{PointCosts, PointDetails, PointSettings, RequestedPoint};
 use crate::replication_group_status::RpoStatus;
+use crate::rule::RuleStatus;
+use crate::witness::{NodeFailover, Witness, WitnessStatus};
 
 /// The VMs that fail over together. Create the group on the hub, in the zone's namespace. Each workload cluster gets a
 /// mirror of the same name, whose `desiredState` starts and stops the VMs there.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -34,6 +38,7 @@ use crate::replication_group_status::RpoStatus;
     )
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("has(self.rule) || (has(self.members) && size(self.members) > 0)", "spec.members should have at least 1 item, unless spec.rule is set"))]
 pub struct ProtectionGroupSpec {
     /// Whether the VMs should run on the active cluster. A VM that its owner keeps powered off stays off in a running group.
     #[serde(default = "running")]
@@ -45,11 +50,20 @@ pub struct ProtectionGroupSpec {
     #[serde(default)]
     pub members: Vec<GroupMember>,
     /// Jobs around a failover, run on the target cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<Hooks>,
     /// Timeouts of this group's failovers.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<GroupFailover>,
+    /// Keeps earlier states of the VMs as snapshots on the standby's cluster. Both clusters need
+    /// `charts/zone-points-access.yaml`.
+    pub recovery_points: Option<PointSettings>,
+    /// Protects the VMs that match, now and later, and makes them members.
+    pub rule: Option<crate::rule::Rule>,
+    /// Lets the hub decide which site continues when the two have lost each other. It needs DRBD 9, protocol C and a hub
+    /// in a third place. If the hub and the standby are both lost, the guests are paused.
+    pub witness: Option<Witness>,
+    /// A VM restarts on another node of its site once its node has the taint node.kubernetes.io/out-of-service, if its
+    /// storage can be attached there. This turns that off, or makes a witness wait for it.
+    pub node_failover: Option<NodeFailover>,
 }
 
 string_enum! {
@@ -77,15 +91,14 @@ pub struct Sla {
 }
 
 /// One VM of a group: by its ProtectionRequest or by the VM itself.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.protectionRequestRef) != has(self.vmRef)", "exactly one of protectionRequestRef and vmRef must be set"))]
 pub struct GroupMember {
     /// Name of a ProtectionRequest in the same namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection_request_ref: Option<String>,
     /// The VM; resolved to its ProtectionRequest.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vm_ref: Option<VmRef>,
     /// Start order. VMs with a lower value start first and stop last.
     #[serde(default)]
@@ -156,14 +169,13 @@ fn two_minutes() -> i32 {
 
 /// Observed state of the group. A mirror has only currentState, observedGeneration, vms, readyVMs, totalVMs,
 /// recoveryPoints, pointsOnSite and conditions.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionGroupStatus {
     /// State of the VMs: on the active cluster for the hub's group, on its own cluster for a mirror.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_state: Option<CurrentState>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// State of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -172,33 +184,52 @@ pub struct ProtectionGroupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<GroupClusterStatus>,
     /// The cluster that runs the group (hub only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active_cluster: Option<String>,
     /// Number of running VMs.
-    #[serde(default, rename = "readyVMs", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "readyVMs")]
     pub ready_vms: Option<i32>,
     /// Number of VMs in the group.
-    #[serde(default, rename = "totalVMs", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "totalVMs")]
     pub total_vms: Option<i32>,
     /// Replication health (hub only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo_status: Option<RpoStatus>,
     /// Name of the ReplicationGroupStatus (hub only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_status_ref: Option<String>,
     /// Name of the last FailoverRequest that passed its preflight checks and ended (hub only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<String>,
     /// The points that can be tested and restored, oldest first. A mirror has those of its own cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery_points: Vec<Point>,
     /// How this cluster takes them (mirror only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub points_on_site: Option<PointsOnSite>,
+    /// The answer to the annotation siterecovery.trilio.io/request-point.
+    pub requested_point: Option<RequestedPoint>,
+    /// What one recovery point costs the standby's site.
+    pub point_costs: Option<PointCosts>,
+    /// What sets some of the recoveryPoints apart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub point_details: Vec<PointDetails>,
+    /// The clusters whose recovery points would be deleted with their VMs' namespaces, because they have an old
+    /// `charts/zone-points-access.yaml`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub points_not_retained_on: Vec<String>,
+    /// How far spec.rule has come (hub only).
+    pub rule: Option<RuleStatus>,
+    /// The record of spec.witness (hub only). The conditions WitnessArmed and FailoverDue explain it.
+    pub witness: Option<WitnessStatus>,
     /// Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress, RecoveryPointsCurrent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+impl ProtectionGroupStatus {
+    /// The details of a point, if it has any.
+    pub fn details(&self, point: &str) -> Option<&PointDetails> {
+        self.point_details
+            .iter()
+            .find(|it| it.points.iter().any(|name| name == point))
+    }
 }
 
 /// How a cluster takes the recovery points of a group.
@@ -222,6 +253,7 @@ pub struct PointFailure {
 }
 
 /// State of one VM of a group.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupVmStatus {
@@ -232,17 +264,15 @@ pub struct GroupVmStatus {
     /// Whether the VM is running.
     pub state: CurrentState,
     /// Replication state, such as `UpToDate` or `Connecting`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<String>,
     /// Node that it runs on or is pinned to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// What the VM is waiting for, or that its owner keeps it off.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
 /// State of a group on one cluster.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupClusterStatus {
@@ -251,13 +281,10 @@ pub struct GroupClusterStatus {
     /// State of the mirror there.
     pub current_state: CurrentState,
     /// Desired state written there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub desired_state: Option<DesiredState>,
     /// The generation of the mirror that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Since when the cluster has been unreachable. Absent while it is reachable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable_since: Option<Time>,
 }
 

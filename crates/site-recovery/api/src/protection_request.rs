@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use crate::drbd::{ConnectionState, DiskState, Protocol, protocol_c};
 use crate::{LocalRef, VmRef};
 
 /// Protects one KubeVirt VM by replicating its disks to the other cluster of the zone.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -80,7 +82,6 @@ pub struct ProtectionRequestSpec {
     pub rpo: i64,
     /// The DRBDReplicationPolicy to use. The default policy applies instead, unless the zone's feature gate
     /// CustomReplicationPolicy is on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_policy_ref: Option<LocalRef>,
     /// Offline stops the VM for the whole initial sync. Online stops it only to switch its disks.
     #[serde(default = "offline")]
@@ -96,8 +97,9 @@ pub struct ProtectionRequestSpec {
     #[serde(default = "yes")]
     pub copy_dependencies: bool,
     /// Preferred nodes for the disks. They are used only when the disks are first placed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementHint>,
+    /// Whether copyDependencies also copies network policies, Ingresses, Routes and LoadBalancers. By default it does.
+    pub copy_networking: Option<bool>,
 }
 
 string_enum! {
@@ -114,14 +116,13 @@ fn offline() -> SyncMode {
 }
 
 /// Preferred nodes for the disks. They are used only when the disks are first placed.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementHint {
     /// Node on the cluster that runs the VM.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_node: Option<String>,
     /// Node on the other cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_node: Option<String>,
 }
 
@@ -135,58 +136,55 @@ string_enum! {
 }
 
 /// What the protection reconciler observed.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionRequestStatus {
     /// Phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ProtectionPhase>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The standby cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// Name of the DRBDResource on both clusters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drbd_resource_name: Option<String>,
     /// The replicated disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<ProtectedVolume>,
     /// A disk that was added to the protected VM, until its initial sync is complete.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub joining: Option<ProtectedVolume>,
     /// A disk that is no longer replicated, until both clusters have released it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaving: Option<ProtectedVolume>,
     /// The index of each disk in the DRBDResources, by PVC. A disk that is not listed has its position as its index.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volume_indexes: BTreeMap<String, i32>,
     /// Sync progress of the slowest volume, 0 to 100. It is 100 only when all are in sync.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_percent: Option<i32>,
     /// While all volumes are in sync, when that began. Otherwise, when it ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_in_sync_time: Option<Time>,
     /// The node that holds the disks, by cluster.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub nodes: BTreeMap<String, String>,
     /// The node that holds the disks on the primary cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_node: Option<String>,
     /// The node that holds the disks on the standby cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_node: Option<String>,
     /// The cluster where the VM was seen running although the annotation `reuse-standby` marked it as an old replica.
     /// Its disks are not overwritten until you remove the annotation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_ran_on: Option<String>,
     /// Whether the VM bypassed DRBD or was recreated. A full resync is then required.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bypassed: bool,
     /// A counter that increases with each role change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_epoch: Option<i64>,
+    /// Whether the spec has the defaults of this release. Earlier releases stored their own in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub migrated: bool,
+    /// The copies of Services, policies and routes that were seen where the VM runs. If you delete one, its original is deleted too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub primary_copies: Vec<PrimaryCopy>,
+    /// The sync of the disks, while one runs.
+    pub progress: Option<Progress>,
     /// Conditions: Validated, DRBDCreated, Synced, Protected, Recoverable, Connected, SplitBrain, StandbyInStep. Present
     /// only while they apply: PolicyIgnored, ResizePending, RunsOnBothClusters, UnreplicatedVolume, DependenciesMissing,
     /// DependenciesDiffer, UnreplicatedState, NodeLost, StandbyNodeLost, MovingNode, Strict, VMStopped, RolledBack, Unprotected,
@@ -196,7 +194,22 @@ pub struct ProtectionRequestStatus {
     pub conditions: Vec<Condition>,
 }
 
+/// A copy in the VM's namespace.
+#[derive(schemars::JsonSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PrimaryCopy {
+    /// The cluster that has it.
+    pub cluster: String,
+    /// Its resource, such as `services`.
+    pub resource: String,
+    /// Its name.
+    pub name: String,
+    /// The UID of its original, and a hash of that object's settings.
+    pub origin: String,
+}
+
 /// One replicated disk.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectedVolume {
@@ -209,27 +222,22 @@ pub struct ProtectedVolume {
     /// DRBD port, 7000 to 8000; allocated once and kept.
     pub port: i32,
     /// Progress, 0 to 100.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_percent: Option<i32>,
     /// Bytes that differ between the sides.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// State of the connection as the source sees it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_state: Option<ConnectionState>,
     /// Disk state of each side.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_state: Option<DiskStates>,
 }
 
 /// Disk state of each side.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct DiskStates {
     /// On the source cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<DiskState>,
     /// On the target cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<DiskState>,
 }
 

@@ -1,13 +1,12 @@
-//! Recovery points of a ProtectionGroup. See [`crate::extension`] for why their field of its spec is apart.
+//! Recovery points of a ProtectionGroup.
 
 pub use farshore_common::retention::Thinning;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::core::ObjectMeta;
-use kube::{KubeSchema, Resource};
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{ProtectionGroup, VmRef};
+use crate::VmRef;
 
 /// Annotation of a group: the name of a point to take now. `status.requestedPoint` has the result.
 pub const REQUEST: &str = "siterecovery.trilio.io/request-point";
@@ -16,41 +15,9 @@ pub const REQUEST_RETENTION: &str = "siterecovery.trilio.io/request-point-retent
 /// Annotation of a StorageClass: the most snapshots that its storage keeps of one volume.
 pub const MAX_SNAPSHOTS: &str = "siterecovery.trilio.io/max-snapshots";
 
-/// A ProtectionGroup, read for the fields that its spec has gained.
-#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[resource(inherit = ProtectionGroup)]
-pub struct GroupAdditions {
-    pub metadata: ObjectMeta,
-    #[serde(default)]
-    pub spec: GroupAdditionsSpec,
-}
-
-/// The added fields.
-#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct GroupAdditionsSpec {
-    /// Keeps earlier states of the VMs as snapshots on the standby's cluster. Both clusters need
-    /// `charts/zone-points-access.yaml`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recovery_points: Option<PointSettings>,
-    /// Protects the VMs that match, now and later, and makes them members.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rule: Option<crate::rule::Rule>,
-    /// Lets the hub decide which site continues when the two have lost each other. It needs DRBD 9, protocol C and a hub
-    /// in a third place. If the hub and the standby are both lost, the guests are paused.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub witness: Option<crate::witness::Witness>,
-    /// A VM restarts on another node of its site once its node has the taint node.kubernetes.io/out-of-service, if its
-    /// storage can be attached there. This turns that off, or makes a witness wait for it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node_failover: Option<crate::witness::NodeFailover>,
-}
-
 /// When recovery points are taken, and how long they are kept.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PointSettings {
     /// A cron expression in UTC, such as `0 * * * *`, or `@every 4h`. The first point is taken at once.
     pub schedule: String,
@@ -73,44 +40,8 @@ impl PointSettings {
     }
 }
 
-/// The later fields of a ProtectionGroup's status.
-#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct GroupStatusExtension {
-    /// The answer to the annotation siterecovery.trilio.io/request-point.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub requested_point: Option<RequestedPoint>,
-    /// What one recovery point costs the standby's site.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub point_costs: Option<PointCosts>,
-    /// What sets some of the recoveryPoints apart.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub point_details: Vec<PointDetails>,
-    /// The clusters whose recovery points would be deleted with their VMs' namespaces, because they have an old
-    /// `charts/zone-points-access.yaml`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub points_not_retained_on: Vec<String>,
-    /// How far spec.rule has come (hub only).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rule: Option<crate::rule::RuleStatus>,
-    /// The record of spec.witness (hub only). The conditions WitnessArmed and FailoverDue explain it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub witness: Option<crate::witness::WitnessStatus>,
-}
-
-impl GroupStatusExtension {
-    /// The details of a point, if it has any.
-    pub fn details(&self, point: &str) -> Option<&PointDetails> {
-        self.point_details
-            .iter()
-            .find(|it| it.points.iter().any(|name| name == point))
-    }
-}
-
 /// A recovery point on demand.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RequestedPoint {
     /// Its name.
     pub name: String,
@@ -125,7 +56,6 @@ pub struct RequestedPoint {
 
 farshore_common::string_enum! {
     /// How far a point on demand is.
-    #[non_exhaustive]
     pub enum RequestPhase { Pending = "Pending", Taking = "Taking", Ready = "Ready", Failed = "Failed" }
 }
 
@@ -149,7 +79,6 @@ impl RequestedPoint {
 /// What one recovery point of a group costs its site.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PointCosts {
     /// The number of VMs.
     pub vms: i64,
@@ -172,7 +101,6 @@ pub struct PointCosts {
 /// What some recovery points have in common.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct PointDetails {
     /// The names of the points.
     pub points: Vec<String>,

@@ -85,44 +85,32 @@ string_enum! {
 }
 
 /// What the monitor observed.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicationGroupStatusStatus {
     /// Health against the objective.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo_status: Option<RpoStatus>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Health of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vms: Vec<VmReplication>,
     /// The highest current RPO of the VMs, in seconds.
-    #[serde(
-        default,
-        rename = "currentRPOSeconds",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "currentRPOSeconds")]
     pub current_rpo_seconds: Option<i64>,
     /// Sum of the bytes that are known to differ. Absent if none is known to, but a primary cannot be observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// Number of VMs whose volumes are all connected.
-    #[serde(
-        default,
-        rename = "connectedVMs",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "connectedVMs")]
     pub connected_vms: Option<i32>,
     /// Number of VMs in the group.
-    #[serde(default, rename = "totalVMs", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "totalVMs")]
     pub total_vms: Option<i32>,
     /// When a poll last saw a change. Polls that see no change write nothing, so an old time with `Reachable=True` is
     /// normal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_poll_time: Option<Time>,
     /// Number of consecutive polls in which both clusters were unreachable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_polls: Option<i32>,
     /// Conditions: Reachable, Healthy, `Reachable.CLUSTER` while that cluster cannot be read, and Stale while the values
     /// are the last known ones.
@@ -132,6 +120,7 @@ pub struct ReplicationGroupStatusStatus {
 }
 
 /// Replication health of one VM.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VmReplication {
@@ -140,25 +129,16 @@ pub struct VmReplication {
     /// Its namespace.
     pub vm_namespace: String,
     /// Bytes that differ between the sides. While the primary cannot be observed, the last known value.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// Worst connection state of its volumes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_state: Option<ConnectionState>,
     /// Worst replication state of its volumes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication_state: Option<ReplicationState>,
     /// Worst disk state of the standby side.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_state: Option<DiskState>,
     /// Seconds of data that would be lost now; 0 while in sync.
-    #[serde(
-        default,
-        rename = "currentRPOSeconds",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "currentRPOSeconds")]
     pub current_rpo_seconds: Option<i64>,
     /// When the disks were last seen in sync.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_in_sync_time: Option<Time>,
 }

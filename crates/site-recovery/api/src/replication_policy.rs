@@ -1,5 +1,7 @@
 //! DRBDReplicationPolicy: DRBD parameters and storage mapping of a zone.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
@@ -56,6 +58,29 @@ pub struct DRBDReplicationPolicySpec {
     /// Where DRBD keeps its metadata.
     #[serde(default)]
     pub metadata: MetadataOptions,
+    /// Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set
+    /// the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict: bool,
+    /// Storage class of the small claims for DRBD's metadata and for TPM and EFI state, by the cluster's name. By default
+    /// they have the class of the VM's disk. Claims that are bound keep their class.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub metadata_storage_classes: BTreeMap<String, String>,
+    /// When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, each VM is
+    /// verified every 30 days, four at a time. With `never`, only on request.
+    pub verify_schedule: Option<String>,
+    /// KiB per second that all syncs of the zone share, in both directions together. Each disk that syncs gets an equal
+    /// part, and at least 250. The guests' own writes do not count. By default there is no such limit.
+    #[serde(rename = "syncBudgetKiBps")]
+    #[schemars(range(min = 1024, max = 1_073_741_824))]
+    pub sync_budget_kibps: Option<i64>,
+    /// The Multus networks that have another name on each cluster, or a network for tests. A network that is not listed
+    /// has the same name on both clusters, and test VMs are not attached to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub network_mappings: Vec<NetworkMapping>,
+    /// Whether replication is encrypted with TLS, as it is by default. With `false`, anyone on the link can read the disks.
+    /// Nodes with DRBD 8.4 need that. A change disconnects each VM's replicas for some seconds, four VMs at a time.
+    pub tls: Option<bool>,
 }
 
 impl Default for DRBDReplicationPolicySpec {
@@ -69,9 +94,31 @@ impl Default for DRBDReplicationPolicySpec {
             options: ResourceOptions::default(),
             split_brain: SplitBrainOptions::default(),
             metadata: MetadataOptions::default(),
+            strict: false,
+            metadata_storage_classes: BTreeMap::new(),
+            verify_schedule: None,
+            sync_budget_kibps: None,
+            network_mappings: Vec::new(),
+            tls: None,
         }
     }
 }
+
+/// One network of the VMs, on both clusters.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NetworkMapping {
+    /// Its NetworkAttachmentDefinition on each of the two clusters, by the cluster's name: `namespace/name`, or `name` for
+    /// the one in each VM's own namespace.
+    pub networks: BTreeMap<String, String>,
+    /// The NetworkAttachmentDefinition that test VMs get in its place, by the cluster's name: `namespace/name`. It must not
+    /// reach production.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub test_networks: BTreeMap<String, String>,
+}
+
+/// The `spec.verifySchedule` that starts no verification.
+pub const NEVER: &str = "never";
 
 /// Maps a storage class to its counterpart on the other side.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -244,14 +291,13 @@ impl Default for MetadataOptions {
 }
 
 /// Use of the policy.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DRBDReplicationPolicyStatus {
     /// Number of ProtectionRequests that use it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_use_by: Option<i32>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Whether the spec has the defaults of this release. Earlier releases stored their own in it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

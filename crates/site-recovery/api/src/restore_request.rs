@@ -60,6 +60,7 @@ pub mod reasons {
 
 /// Recreates deleted VMs from a recovery point and protects them again, or creates a copy of a VM beside production. What is
 /// left of their replicas becomes an undo point. Deleting the request cancels it, and deletes no VM.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -78,7 +79,6 @@ pub mod reasons {
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RestoreRequestSpec {
     /// The group that the point was taken of. It may have been deleted.
     pub protection_group_ref: LocalRef,
@@ -92,7 +92,6 @@ pub struct RestoreRequestSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vms: Vec<VmRef>,
     /// Creates an unprotected copy of one VM instead, and leaves production as it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyTarget>,
     /// Goes on although the other cluster is unreachable. With it you confirm that the VMs do not run there.
     #[serde(default)]
@@ -104,7 +103,6 @@ pub struct RestoreRequestSpec {
     #[serde(default)]
     pub skip_undo_point: bool,
     /// The timeout of the whole restore. By default, it times out after 600 s without progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 604800))]
     pub timeout_seconds: Option<i32>,
 }
@@ -128,7 +126,6 @@ impl RestoreRequestSpec {
 
 /// Where a copy is created.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CopyTarget {
     /// The name of the new VM.
     #[schemars(length(min = 1, max = 63))]
@@ -152,7 +149,6 @@ impl CopyTarget {
 
 string_enum! {
     /// Phase of a restore. Nothing is created in a VM's namespace before Restoring.
-    #[non_exhaustive]
     pub enum RestorePhase {
         Pending = "Pending", Cloning = "Cloning", Restoring = "Restoring", Starting = "Starting",
         Completed = "Completed", Failed = "Failed",
@@ -167,39 +163,31 @@ impl RestorePhase {
 }
 
 /// Progress and result of a restore.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RestoreRequestStatus {
     /// Phase. Completed means that the VMs run, or are off as they were. Their first sync goes on afterwards.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<RestorePhase>,
     /// Why it has ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The current step, or the result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// What does not come back as it was, and what is left for you to do.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// The group that protects the restored VMs. It is a new one if their own group is on the other cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
     /// The VMs that are restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vms: Vec<RestoredVm>,
     /// The bytes of the disks that have passed the current phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
     /// When it began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the current phase began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase_start_time: Option<Time>,
     /// When it ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// Conditions: Complete or Failed, when it has ended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -208,9 +196,9 @@ pub struct RestoreRequestStatus {
 }
 
 /// One VM of a restore.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RestoredVm {
     /// The VM, as the point names it.
     pub vm: VmRef,
@@ -223,26 +211,22 @@ pub struct RestoredVm {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, String>,
     /// How its persistent TPM and EFI state is restored, if it has any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<StateRestore>,
     /// Whether its replica on the other cluster is overwritten, because the undo point has the same data or was skipped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reuses_standby: bool,
     /// The last phase that it has finished.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished: Option<RestorePhase>,
 }
 
 string_enum! {
     /// Claim: as a plain claim. Replica: below DRBD, so the VM starts only with its protection. New: not at all.
-    #[non_exhaustive]
     pub enum StateRestore { Claim = "Claim", Replica = "Replica", New = "New" }
 }
 
 /// What becomes of the replica that a deleted VM has left on the site of its recovery point.
 #[derive(schemars::JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Retirement {
     /// The group of the point that is restored.
     pub group: String,
@@ -277,7 +261,6 @@ impl Retirement {
 
 /// The points that a site keeps of a group that was deleted, or has no protected member.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct OrphanedPoints {
     /// The name of the group.
     pub group: String,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::replication_group_status::RpoStatus;
 
 /// Immutable record of one transition of a ReplicationGroupStatus.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -44,16 +45,11 @@ pub struct RPOEventSpec {
     /// When it was seen.
     pub timestamp: Time,
     /// RPO at that moment in seconds.
-    #[serde(
-        default,
-        rename = "currentRPOSeconds",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "currentRPOSeconds")]
     pub current_rpo_seconds: Option<i64>,
     /// Objective at that moment in seconds.
     pub rpo_objective_seconds: i64,
     /// Bytes that differed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_sync_bytes: Option<i64>,
     /// VMs not in sync, as namespace/name.
     #[serde(default, rename = "affectedVMs", skip_serializing_if = "Vec::is_empty")]

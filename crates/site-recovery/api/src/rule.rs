@@ -55,46 +55,38 @@ pub mod reasons {
 pub const DEFAULT_CONCURRENT_RESTARTS: i32 = 4;
 
 /// Which VMs a group protects by itself, and adds to `spec.members`. A VM that stops matching stays protected, and stays a member.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Rule {
     /// The namespaces of the VMs. The rule reaches no others.
     #[schemars(length(min = 1, max = 100))]
     pub namespaces: Vec<String>,
     /// Selects VMs by their labels, as `kubectl get vm -l` does. Without it, all VMs of the namespaces match.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 4096))]
     pub selector: Option<String>,
     /// The cluster that runs the VMs until the group has a member. The default is the zone's first cluster. From then on
     /// the rule follows the group's active cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
     /// When a running VM may be restarted, which its protection needs once. The default is AtNextStop.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
     /// When restarts may begin. Required with InWindow.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<Window>,
     /// The most VMs that are restarted at a time. The default is 4.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100))]
     pub max_concurrent_restarts: Option<i32>,
     /// The `spec.copyDependencies` of the ProtectionRequests that the rule creates.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy_dependencies: Option<bool>,
 }
 
 farshore_common::string_enum! {
     /// When a rule may restart a running VM: now, in the window, or never. With AtNextStop, the VM is protected when its
     /// owner has stopped it.
-    #[non_exhaustive]
     pub enum Restart { Now = "Now", InWindow = "InWindow", AtNextStop = "AtNextStop" }
 }
 
 /// A recurring maintenance window.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Window {
     /// When it opens: a cron expression in UTC, such as `0 22 * * 6`, or with `CRON_TZ=` in front.
     pub schedule: String,
@@ -137,7 +129,6 @@ impl Rule {
 /// How far a rule has come. Each VM that matches is counted as protected, joining, waiting or refused.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct RuleStatus {
     /// The generation of the group that these counts are for.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -177,7 +168,6 @@ pub struct RuleStatus {
 /// A VM that matches a rule, and that the rule does not protect.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct RefusedVm {
     /// Its namespace.
     pub namespace: String,

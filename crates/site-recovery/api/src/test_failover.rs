@@ -1,5 +1,6 @@
 //! TestFailover: isolated test VMs of a group on the standby cluster.
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,7 @@ use crate::protection_group::{OnFailure, sixty};
 
 /// Starts isolated test VMs from snapshots on the standby cluster, without affecting production. The test and
 /// everything that it created are removed when you set spec.cleanup, when its TTL expires, or when you delete it.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
@@ -44,7 +46,6 @@ pub struct TestFailoverSpec {
     /// The group, in the same namespace.
     pub protection_group_ref: LocalRef,
     /// The cluster to test on; the standby when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// Names of the VMs to test; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -64,7 +65,6 @@ pub struct TestFailoverSpec {
     #[serde(default = "yes", rename = "startVMs")]
     pub start_vms: bool,
     /// Jobs that verify the test VMs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hooks: Option<TestHooks>,
 }
 
@@ -92,6 +92,7 @@ pub struct TestHooks {
 }
 
 /// A Job that verifies the test VMs.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VerifyHook {
@@ -106,10 +107,8 @@ pub struct VerifyHook {
     #[schemars(range(min = 1, max = 3600))]
     pub timeout_seconds: i32,
     /// No effect; accepted so that a failover's hook can be copied here.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// No effect; accepted so that a failover's hook can be copied here.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<OnFailure>,
 }
 
@@ -127,23 +126,19 @@ string_enum! {
 }
 
 /// Progress of a test.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TestFailoverStatus {
     /// Phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<TestPhase>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// The cluster that the test runs on.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// The generated namespace of the test VMs. You cannot set it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub test_namespace: Option<String>,
     /// The recovery point that is tested, from the annotation `siterecovery.trilio.io/point`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<String>,
     /// Progress of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -155,14 +150,13 @@ pub struct TestFailoverStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leftovers: Vec<String>,
     /// Whether isolation is enforced.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<Isolation>,
     /// When the test began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the test is cleaned up automatically.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiry_time: Option<Time>,
+    /// The bytes of the disks that have passed the current step: their resync, their snapshots, or the start of their test VMs.
+    pub progress: Option<Progress>,
     /// Conditions: IsolationEnforced, Started, Verified; Complete and Failed when it has ended. Present only where they
     /// apply: GuestsReady, GuestsSeen, StateRestored, and `Hook.verify-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -45,7 +45,6 @@ pub mod reasons {
 /// The hub decides which site continues when the two have lost each other.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Witness {
     /// Automatic fails over when the VMs' site is lost. Manual only sets the condition FailoverDue.
     pub failover: WitnessFailover,
@@ -65,14 +64,12 @@ impl Default for Witness {
 
 string_enum! {
     /// Who starts a failover that is due.
-    #[non_exhaustive]
     pub enum WitnessFailover { Manual = "Manual", Automatic = "Automatic" }
 }
 
 /// Restarts a VM on another node of its site, once its node has the taint node.kubernetes.io/out-of-service.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct NodeFailover {
     /// With false, a VM stays down until its node returns or you fail it over.
     pub enabled: bool,
@@ -92,33 +89,29 @@ impl Default for NodeFailover {
 
 string_enum! {
     /// Where a term stands. Released and TakenOver end it.
-    #[non_exhaustive]
     pub enum WitnessState { Arming = "Arming", Armed = "Armed", TakenOver = "TakenOver", Released = "Released" }
 }
 
 /// The witness's record.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct WitnessStatus {
     /// The state of the term.
     pub state: WitnessState,
     /// Counts the armings.
     pub term: i64,
     /// The manager process that began the term, while every decision in it was its own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<String>,
     /// The cluster that ran the VMs when the term began.
     #[serde(default)]
     pub active_cluster: String,
     /// When the witness was first armed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_armed_time: Option<Time>,
     /// For how long it was not armed between then and its last arming.
     #[serde(default)]
     pub disarmed_seconds: i64,
     /// When a failover last became due.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_due_time: Option<Time>,
 }
 
@@ -139,14 +132,12 @@ impl WitnessStatus {
 
 string_enum! {
     /// Enforce acknowledges no write that the peer lacks. Release ends that.
-    #[non_exhaustive]
     pub enum OrderMode { Enforce = "Enforce", Release = "Release" }
 }
 
 /// The witness's order to one replica.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct WitnessOrder {
     /// The ProtectionGroup on the hub.
     pub group: String,
@@ -164,15 +155,13 @@ pub struct WitnessOrder {
 }
 
 /// What a node agent tells the witness.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct WitnessReport {
     /// The term for which the node has quorum configured.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub configured_term: Option<i64>,
     /// The term in which the agent saw both disks UpToDate under quorum, and no damage since.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub confirmed_term: Option<i64>,
     /// Whether the peer has been disconnected for the hold-down.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

@@ -7,6 +7,8 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::replication_policy::DRBDReplicationPolicySpec;
+use crate::restore_request::OrphanedPoints;
+use crate::zone_settings::{Anchor, BYTES, ModuleLoader};
 
 /// A disaster-recovery domain of exactly two workload clusters under this hub. Creating it installs the control planes
 /// on all three clusters.
@@ -58,7 +60,7 @@ pub struct ProtectionZoneSpec {
     #[serde(default)]
     pub ports: PortRange,
     /// Initial spec of the default DRBDReplicationPolicy. Ignored once that policy exists.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = crate::crds::initial_policy)]
     pub default_policy: Option<DRBDReplicationPolicySpec>,
     /// Timeouts and safety check of the failovers in this zone.
     #[serde(default)]
@@ -69,6 +71,19 @@ pub struct ProtectionZoneSpec {
     /// Pauses reconciliation of this zone, including its deletion.
     #[serde(default)]
     pub paused: bool,
+    /// The DRBD module loader of each cluster, by the cluster's name. It is off by default.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub module_loader: BTreeMap<String, ModuleLoader>,
+    /// The pods that keep the disks of protected VMs attached. A change applies to anchors that are created afterwards.
+    pub anchor: Option<Anchor>,
+    /// Smallest claim to create for DRBD's metadata, such as 1Gi, for storage that has a minimum volume size.
+    #[schemars(regex(pattern = BYTES))]
+    pub minimum_metadata_size: Option<String>,
+    /// Most VMs that are down at a time for planned failovers; 80 by default. Further groups keep running and wait for
+    /// their turn. A group with more VMs fails over alone. Unplanned failovers never wait.
+    #[serde(rename = "maxFailingOverVMs")]
+    #[schemars(range(min = 1))]
+    pub max_failing_over_vms: Option<i32>,
 }
 
 /// One workload cluster of a zone.
@@ -209,30 +224,23 @@ string_enum! {
 }
 
 /// What the zone controller observed.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionZoneStatus {
     /// Overall state of the zone.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<ZonePhase>,
     /// The generation of the spec that was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Names of the clusters, joined by a comma, for listings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_names: Option<String>,
     /// Result of the probes of each cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ZoneClusterStatus>,
     /// Number of protected VMs in this zone.
-    #[serde(
-        default,
-        rename = "protectedVMs",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "protectedVMs")]
     pub protected_vms: Option<i32>,
     /// Number of DRBD ports in use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ports_in_use: Option<i32>,
     /// Credentials in use.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -240,6 +248,9 @@ pub struct ProtectionZoneStatus {
     /// Webhook certificates in use: one for each control plane.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub webhook_certificates: Vec<WebhookCertificateStatus>,
+    /// The recovery points that no ProtectionGroup lists. A RestoreRequest restores them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub orphaned_points: Vec<OrphanedPoints>,
     /// Conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
@@ -247,6 +258,7 @@ pub struct ProtectionZoneStatus {
 }
 
 /// Result of the probes of one cluster.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneClusterStatus {
@@ -256,59 +268,55 @@ pub struct ZoneClusterStatus {
     #[serde(default)]
     pub reachable: bool,
     /// Version of its API server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<String>,
     /// Group and version of its KubeVirt API.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubevirt_version: Option<String>,
     /// UID of the cluster's kube-system namespace: its identity.
-    #[serde(
-        default,
-        rename = "clusterUID",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "clusterUID")]
     pub cluster_uid: Option<String>,
     /// Whether this zone has claimed the cluster.
     #[serde(default)]
     pub lease_held: bool,
     /// Number of Ready nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes_ready: Option<i32>,
     /// Number of nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes_total: Option<i32>,
     /// When the result of the probe last changed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_probe_time: Option<Time>,
     /// Why the probe failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
 /// The serving certificate of one control plane's webhooks.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WebhookCertificateStatus {
     /// Workload cluster of the control plane; absent for the one on the hub.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// When it expires. It is renewed 30 days before.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after: Option<Time>,
 }
 
 /// One kubeconfig Secret in use.
+#[serde_with::skip_serializing_none]
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CredentialStatus {
     /// The cluster that it gives access to.
     pub cluster: String,
     /// resourceVersion of the Secret whose content is in use.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_resource_version: Option<String>,
     /// When the credential expires, where known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_after: Option<Time>,
+}
+
+impl ProtectionZoneSpec {
+    /// `maxFailingOverVMs`, or its default.
+    pub fn failing_over_vms(&self) -> usize {
+        let limit = self.max_failing_over_vms;
+        limit.and_then(|vms| vms.try_into().ok()).unwrap_or(80)
+    }
 }
 
 impl ProtectionZone {

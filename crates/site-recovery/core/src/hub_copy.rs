@@ -10,8 +10,6 @@ use farshore_common::{conditions, meta};
 use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
 use farshore_site_recovery_api::recovery_points::PointSettings;
 use farshore_site_recovery_api::restore::POINT_RESTORED;
-use farshore_site_recovery_api::rule::Rule;
-use farshore_site_recovery_api::witness::{NodeFailover, Witness};
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -110,7 +108,7 @@ impl OpenRestore {
 }
 
 /// The copy of a request, for its DRBDResources. None if it has nothing but defaults.
-pub fn of_request(request: &ProtectionRequest, copy_networking: Option<bool>) -> Option<String> {
+pub fn of_request(request: &ProtectionRequest) -> Option<String> {
     let mut spec = fields(json!(request.spec));
     for shown in [
         "vmName",
@@ -123,23 +121,14 @@ pub fn of_request(request: &ProtectionRequest, copy_networking: Option<bool>) ->
     }
     let defaults = json!({"rpo": 0, "syncMode": "Offline", "copyDependencies": true});
     spec.retain(|field, value| defaults[field] != *value);
-    if let Some(chosen) = copy_networking {
-        spec.insert("copyNetworking".into(), chosen.into());
-    }
     text(copy(&request.metadata, spec))
 }
 
 /// The copy of a group, for its mirrors. The sites also take their recovery points by it.
-pub fn of_group(
-    group: &ProtectionGroup,
-    points: Option<&PointSettings>,
-    rule: Option<&Rule>,
-    witness: Option<&Witness>,
-    node_failover: Option<&NodeFailover>,
-) -> Option<String> {
+pub fn of_group(group: &ProtectionGroup, points: Option<&PointSettings>) -> Option<String> {
     let mut spec = fields(json!({
-        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points, "rule": rule,
-        "witness": witness, "nodeFailover": node_failover,
+        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points,
+        "rule": group.spec.rule, "witness": group.spec.witness, "nodeFailover": group.spec.node_failover,
     }));
     spec.retain(|_, value| !value.is_null() && *value != "running");
     // Its owner has not stopped such a group. A rebuilt hub finds it interrupted again.

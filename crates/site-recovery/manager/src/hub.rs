@@ -131,6 +131,7 @@ impl Hub {
             remote_read_timeout: READ_TIMEOUT,
             // The two clusters may run different versions of KubeVirt.
             strict: false,
+            migrations: &[],
         };
         Ok(Self {
             frame: Frame::new(process, engine),

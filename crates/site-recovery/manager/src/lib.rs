@@ -26,7 +26,6 @@ mod services;
 mod site_access;
 mod site_groups;
 mod site_locks;
-mod status;
 mod surroundings;
 mod test_failover;
 mod witness;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use farshore_common::extension::Extended;
 use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{ClusterClient, Frame, Index, Objects};
 use farshore_runtime::reconcile::ReconcileError;
@@ -112,16 +111,13 @@ pub async fn with_owners(hub: &Hub, plural: &str, name: &str) -> Result<Value, R
 
 /// Whether it is known that no group of this request has turned `nodeFailover` off.
 pub async fn allows_node_failover(hub: &Hub, request: &ProtectionRequest) -> bool {
-    let all = hub
-        .cached()
-        .own::<Extended<ProtectionGroup>>(&hub.namespace)
-        .shared();
+    let all = hub.cached().own::<ProtectionGroup>(&hub.namespace).shared();
     let names = [meta::name(&request.metadata), &request.spec.vm_name];
     let near = all
         .wake_on(&["/spec/nodeFailover"])
         .by(GROUP_BY_MEMBER, names);
-    let forbids = |it: Arc<Extended<ProtectionGroup>>| {
-        let settings = it.extension.spec.node_failover.as_ref();
+    let forbids = |it: Arc<ProtectionGroup>| {
+        let settings = it.spec.node_failover.as_ref();
         (settings.is_some_and(|own| !own.enabled) && contains(&it, request)).then_some(())
     };
     let found = near.filter_map("", forbids).await;
@@ -130,14 +126,11 @@ pub async fn allows_node_failover(hub: &Hub, request: &ProtectionRequest) -> boo
 
 /// Whether a group with a witness has this request as a member.
 pub async fn has_witness(hub: &Hub, request: &ProtectionRequest) -> Result<bool, ReconcileError> {
-    let all = hub
-        .cached()
-        .own::<Extended<ProtectionGroup>>(&hub.namespace)
-        .shared();
+    let all = hub.cached().own::<ProtectionGroup>(&hub.namespace).shared();
     let names = [meta::name(&request.metadata), &request.spec.vm_name];
     let near = all.wake_on(&["/spec/witness"]).by(GROUP_BY_MEMBER, names);
-    let has_it = |it: Arc<Extended<ProtectionGroup>>| {
-        (it.extension.spec.witness.is_some() && contains(&it, request)).then_some(())
+    let has_it = |it: Arc<ProtectionGroup>| {
+        (it.spec.witness.is_some() && contains(&it, request)).then_some(())
     };
     Ok(!near.filter_map("", has_it).await?.is_empty())
 }

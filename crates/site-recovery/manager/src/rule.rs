@@ -8,12 +8,14 @@ use farshore_common::{CauseKind, Seen, meta};
 use farshore_runtime::frame::{ClusterClient, Evidence, lock};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::rule::RESTART_UNTIL;
-use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, VmRef, names};
+use farshore_site_recovery_api::{
+    ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef, names,
+};
 use farshore_site_recovery_core::admission::protection_group::is_label;
 use farshore_site_recovery_core::group::hub::locked_by;
 use farshore_site_recovery_core::kinds::{GROUPS, VM};
 use farshore_site_recovery_core::rule::machine::{self, Machine};
-use farshore_site_recovery_core::rule::{Group, Observed, Rejection, Step, decide};
+use farshore_site_recovery_core::rule::{Observed, Rejection, Step, decide};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde::Deserialize;
@@ -88,12 +90,12 @@ async fn follow(
     })
     .await;
     let mut metadata = seen.group.metadata.clone();
-    let [old, new] =
-        [&seen.group.extension.status.rule, &decision.status].map(|rule| json!({ "rule": rule }));
-    hub.objects::<Group>()
+    let stored = seen.group.status.as_ref().and_then(|it| it.rule.as_ref());
+    let [old, new] = [stored, decision.status.as_ref()].map(|rule| json!({ "rule": rule }));
+    hub.objects::<ProtectionGroup>()
         .patch_status(&mut metadata, &old, &new)
         .await?;
-    hub.publish(&seen.group.object, &decision.notes).await;
+    hub.publish(&seen.group, &decision.notes).await;
     for step in &decision.steps {
         let acted = act(hub, &mut metadata, step).await;
         match (step, acted) {
@@ -118,7 +120,7 @@ async fn observe(
     name: &str,
 ) -> Result<Option<Observed>, ReconcileError> {
     let own = hub
-        .objects::<Group>()
+        .objects::<ProtectionGroup>()
         .wake_on(&["/spec"])
         .evidence(GROUP_AND_LOCK);
     let group = own.get(name).await?;
@@ -145,7 +147,7 @@ async fn observe(
         return Ok(Some(seen));
     }
     // A rule that was removed still has permits to end.
-    let rule = seen.group.extension.spec.rule.iter();
+    let rule = seen.group.spec.rule.iter();
     // A name becomes part of a URL, and an empty one would stand for all namespaces. The decision reports it.
     let namespaces = BTreeSet::from_iter(
         rule.flat_map(|it| &it.namespaces)
@@ -158,7 +160,10 @@ async fn observe(
     }
     let requests = hub.objects::<ProtectionRequest>().wake_on(OF_REQUEST);
     seen.requests = requests.shared().list("").await?;
-    let others = hub.objects::<Group>().wake_on(&["/spec/members"]).shared();
+    let others = hub
+        .objects::<ProtectionGroup>()
+        .wake_on(&["/spec/members"])
+        .shared();
     seen.others = others
         .filter_map("", |it| (it.name_any() != name).then_some(it))
         .await?;
@@ -185,7 +190,7 @@ async fn act(hub: &Hub, group: &mut ObjectMeta, step: &Step) -> Result<(), Recon
     match step {
         Step::SetMembers(members) => {
             let patch = json!({"spec": {"members": members}});
-            hub.objects::<Group>().patch(group, patch).await
+            hub.objects::<ProtectionGroup>().patch(group, patch).await
         }
         Step::Permit { request, until } => {
             let patch = json!({"metadata": {"annotations": {RESTART_UNTIL: until}}});

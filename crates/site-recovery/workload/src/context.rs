@@ -39,6 +39,7 @@ impl Context {
             kubeconfig: None,
             remote_read_timeout: READ_TIMEOUT,
             strict: false,
+            migrations: &[],
         };
         Self {
             frame: Frame::new(process, engine),

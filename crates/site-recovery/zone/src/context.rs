@@ -93,6 +93,7 @@ impl Zones {
             kubeconfig: None,
             remote_read_timeout: READ_TIMEOUT,
             strict: false,
+            migrations: &[],
         };
         let access =
             farshore_chart::zone_access().map_err(|error| ProcessError::new(error.to_string()))?;

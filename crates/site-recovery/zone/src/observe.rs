@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use farshore_common::object;
 use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::ProtectionZone;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_core::kinds::POLICY;
 use farshore_site_recovery_core::zone::{Claim, Cluster, Observed};
@@ -45,9 +44,6 @@ impl Zones {
         let noted = own.annotations().get(annotations::ZONE_IDENTITY);
         observed.noted_identity = noted.filter(|identity| !identity.is_empty()).cloned();
         observed.hub_uid = self.namespace_uid("kube-system").await?;
-        let zones = self.own::<Extended<ProtectionZone>>(&namespace).unwatched();
-        let later = zones.require(&name).await?.extension.spec;
-        (observed.settings, observed.limits) = (later.settings, later.limits);
         observed.controller = self.state.values.of_controller.clone();
         let spec =
             |mut policy: Value| Some((object::name(&policy).to_owned(), policy["spec"].take()));

@@ -1,5 +1,6 @@
 //! AppBackup: Velero Backups of one template on one cluster.
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -14,6 +15,7 @@ pub const PODS_MAY_BE_FROZEN: &str = "PodsMayBeFrozen";
 pub const FROZEN_PODS: &str = "testudo.softcdata.com/pods-may-be-frozen";
 
 /// Takes Velero Backups on a cluster, on request or on a schedule. They outlive the AppBackup until they expire.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -55,22 +57,16 @@ pub struct AppBackupSpec {
     /// ["*"] means all.
     pub template: velero::BackupSpec,
     /// A request. It runs once, if it differs from status.lastAction and is not older.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<BackupAction>,
     /// DisasterPolicy of type AutoBackup. Its schedule and ttl override those set here.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disaster_policy: Option<String>,
     /// Pauses the schedule. Actions still run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
     /// Passed to the Velero Schedule.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_immediately: Option<bool>,
     /// Passed to the Velero Schedule.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub use_owner_references_in_backup: Option<bool>,
     /// Timeout of a backup, excluding its time in Velero's queue. The default, 2h, counts from the last progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = farshore_common::time::rule("self == '' || IS_DURATION", super::NO_DURATION))]
     pub timeout: Option<String>,
@@ -106,14 +102,13 @@ string_enum! {
 }
 
 /// The backups that were taken.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AppBackupStatus {
     /// Whether Velero can accept backups. It does not reflect their outcome.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<AppBackupPhase>,
     /// Outcome of the newest backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_backup_status: Option<BackupState>,
     /// Backups that exist on the cluster.
     #[serde(default)]
@@ -122,33 +117,33 @@ pub struct AppBackupStatus {
     #[serde(default)]
     pub has_run_initial_backup: bool,
     /// The last action that was accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<BackupAction>,
     /// The 20 newest backups, newest first. A completed backup is removed from the list when it is deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<BackupRecord>,
     /// Status of the newest Velero Backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_status: Option<velero::Status>,
     /// Status of the Velero Schedule.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "super::velero::opaque")]
     pub schedule_status: Option<Value>,
     /// Time since which Velero has been unreachable or unusable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalled_since: Option<Time>,
     /// Clusters with Velero objects that are deleted together with this AppBackup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<String>,
     /// ReconcileError, InvalidSpec, TimeoutExceeded, BackupFailed or BackupPartiallyFailed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The current problem, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Progress of the oldest running backup.
+    pub progress: Option<Progress>,
+    /// While it is queued: the bytes that Velero's other running copies have left.
+    pub bytes_ahead: Option<i64>,
 }
 
 /// One Velero Backup.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupRecord {
@@ -162,28 +157,20 @@ pub struct BackupRecord {
     /// The outcome. PartiallyFailed counts as Failed.
     pub managed_status: BackupState,
     /// When the operator accepted the request.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_timestamp: Option<Time>,
     /// When Velero started, by that cluster's clock.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_timestamp: Option<Time>,
     /// When the backup ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_timestamp: Option<Time>,
     /// When Velero deletes the backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expiration: Option<Time>,
     /// Number of errors reported by Velero.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub errors: Option<i64>,
     /// Number of warnings reported by Velero.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warnings: Option<i64>,
     /// Velero's progress and hookStatus, once the backup has ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_status: Option<velero::Status>,
     /// Why the backup failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 

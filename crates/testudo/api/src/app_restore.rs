@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -70,6 +71,7 @@ pub const IMPORTED_VOLUMES: &str = "testudo.softcdata.com/imported-volumes";
 
 /// Restores one Velero Backup on a registered cluster. The restore succeeds only when every volume is verified. It never writes
 /// to volumes that are in use.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -95,10 +97,8 @@ pub struct AppRestoreSpec {
     #[schemars(length(min = 1, max = 253))]
     pub backup_source: String,
     /// The Cluster on which the backup was taken. Defaults to `cluster`. It may be unreachable.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
     /// The StorageRepository that holds the backup. Defaults to the one named by the Backup on `cluster`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_repository: Option<String>,
     /// The spec of the Velero Restore.
     pub template: velero::RestoreSpec,
@@ -110,15 +110,12 @@ pub struct AppRestoreSpec {
     pub image_rewrites: Vec<ImagePrefixes>,
     /// Set by syncs and drills. Data: files that are not in the backup are removed from the volumes, and the trafficless pods are
     /// deleted afterwards. Resources: the restore is refused while a workload of the backup runs on the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<Part>,
     /// Cancels the restore, or retries a failed one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<RestoreAction>,
     /// Timeout of the restore, excluding its time in Velero's queue. The default, `1h`, counts from the last progress.
     #[schemars(length(max = 64))]
     #[x_kube(validation = farshore_common::time::rule("self.matches('^([0-9]+([.][0-9]+)?(ms|s|m|h))+$') || IS_DURATION", super::NO_DURATION))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<String>,
 }
 
@@ -160,32 +157,26 @@ impl RestorePhase {
 }
 
 /// Progress of a restore.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppRestoreStatus {
     /// The phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<RestorePhase>,
     /// Why the restore did not succeed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Current progress, problem or result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// When the current phase or the cleanup started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
     /// When progress was last observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_progress_time: Option<Time>,
     /// The phase that is set once Velero has stopped and the trafficless pods are deleted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<RestorePhase>,
     /// Whether volumes on the target may have been written to.
     #[serde(default)]
     pub volumes_written: bool,
     /// Status of the Velero Restore.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_status: Option<velero::Status>,
     /// The namespaces that are restored into.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -202,8 +193,11 @@ pub struct AppRestoreStatus {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub differences: BTreeMap<String, String>,
     /// The last action that was processed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_action: Option<RestoreAction>,
+    /// Progress of all volumes.
+    pub progress: Option<Progress>,
+    /// While it is queued: the bytes that Velero's other running copies have left.
+    pub bytes_ahead: Option<i64>,
 }
 
 string_enum! {
@@ -228,6 +222,7 @@ impl VolumeState {
 }
 
 /// A PVC of the backup, and its restore.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Volume {
@@ -238,20 +233,16 @@ pub struct Volume {
     /// Result for the PVC.
     pub state: VolumeState,
     /// The pod through which the data is restored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
     /// Name of the volume in that pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<String>,
     /// Whether the backup has a hook that runs in that pod before its files are read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub backup_hook: bool,
     /// Velero's snapshot; absent when the volume was empty.
     #[serde(rename = "snapshotID")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_id: Option<String>,
     /// In a DataSync's status: request time of the backup that the standby's PVC holds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_time: Option<Time>,
     /// Bytes in the backup.
     #[serde(default)]
@@ -260,13 +251,10 @@ pub struct Volume {
     #[serde(default)]
     pub bytes_done: i64,
     /// Files counted on the target afterwards.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<i64>,
     /// Files removed from the target because they are not in the backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_files: Option<i64>,
     /// Why the volume failed. For a verified volume: why it may hold files that are not in the backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 

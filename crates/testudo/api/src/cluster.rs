@@ -1,6 +1,7 @@
 //! Cluster: a workload cluster that the operator may use.
 
 use farshore_common::LocalRef;
+use farshore_common::text::given;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 pub const VELERO_MANAGED: &str = "VeleroManaged";
 
 /// Registers a workload cluster.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -33,23 +35,31 @@ pub const VELERO_MANAGED: &str = "VeleroManaged";
 #[x_kube(validation = ("has(self.kubeConfigSecretRef) || has(self.kubeConfig) || (has(self.token) && has(self.endpoint))", "set kubeConfigSecretRef.name to a Secret in the operator's namespace that holds the cluster's kubeconfig"))]
 pub struct ClusterSpec {
     /// Secret in the operator's namespace with a self-contained kubeconfig.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_config_secret_ref: Option<KubeConfigSecretRef>,
     /// The kubeconfig in base64. Anyone who can read Clusters can read it. Prefer kubeConfigSecretRef.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_config: Option<String>,
     /// A bearer token, used with endpoint when there is no kubeconfig. Prefer kubeConfigSecretRef.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
     /// URL of the API server. The operator's system trust store must include its CA.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// Has no effect. To rewrite images, use the instance's restorePolicy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_sources: Vec<ImageSource>,
     /// Has the operator install and upgrade Velero, unless the cluster has one of its own. May be empty.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_install: Option<VeleroInstall>,
+    /// The namespace in which Velero runs, such as `openshift-adp` with OADP. Default `velero`.
+    #[schemars(
+        length(max = 63),
+        regex(pattern = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?)?$")
+    )]
+    pub velero_namespace: Option<String>,
+}
+
+impl ClusterSpec {
+    /// Velero's namespace, with its default.
+    pub fn velero_namespace(&self) -> &str {
+        given(&self.velero_namespace).unwrap_or(crate::velero::NAMESPACE)
+    }
 }
 
 /// Reference to a kubeconfig in a Secret.
@@ -75,22 +85,17 @@ pub struct ImageSource {
 }
 
 /// How a cluster reaches Velero's images and the object store.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroInstall {
     /// Replaces `docker.io/velero` in the images of Velero and its AWS plugin. Trafficless pods do not use it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_registry: Option<String>,
     /// Secret of the type kubernetes.io/dockerconfigjson in the operator's namespace, with which Velero's pods pull those images.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::reference::named"
-    )]
+    #[serde(default, deserialize_with = "crate::reference::named")]
     #[schemars(schema_with = "crate::reference::schema")]
     pub registry_credential_secret_ref: Option<LocalRef>,
     /// URL of the object store as seen from this cluster. Overrides the StorageRepository's endpoint.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bsl_endpoint: Option<String>,
 }
 
@@ -103,57 +108,40 @@ impl VeleroInstall {
 }
 
 /// Result of the last probe. Fields that it could not read keep their previous values.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterStatus {
     /// Whether backups and restores can run on the cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ClusterPhase>,
     /// Why the cluster is not Ready, in CamelCase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Why the cluster is not Ready, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// URL of the API server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// Version of Kubernetes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k8s_version: Option<String>,
     /// Version of Velero's server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_version: Option<String>,
     /// The Velero image that reported this version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_image: Option<String>,
     /// UID of the namespace kube-system, which identifies the cluster.
-    #[serde(
-        rename = "clusterUID",
-        default,
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "clusterUID")]
     pub cluster_uid: Option<String>,
     /// When the kubeconfig was last found to point to a different cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_time: Option<Time>,
     /// Number of nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_count: Option<i64>,
     /// Number of namespaces.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_count: Option<i64>,
     /// When the credential expires, if it is a JSON Web Token with an expiry or a client certificate.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_expiration: Option<Time>,
     /// When a probe last changed this status.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_check_time: Option<Time>,
     /// When the cluster last became Ready.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_timestamp: Option<Time>,
     /// The generation that was probed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

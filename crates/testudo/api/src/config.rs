@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Pairs two Clusters through a StorageRepository. Each DisasterInstance records which of them is its primary.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -50,25 +51,18 @@ pub struct DisasterConfigSpec {
     #[serde(default)]
     pub storage_repository: String,
     /// Default DisasterPolicy of type DataSync for the instances.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_policy: Option<String>,
     /// Default DisasterPolicy of type ResourceSync for the instances.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_policy: Option<String>,
     /// How data is copied: `fsb`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_type: Option<String>,
     /// Cannot be enabled. To rewrite images, use the instance's restorePolicy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_rewrite: Option<ImageRewrite>,
     /// Deprecated and has no effect. Use dataSyncPolicy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_interval: Option<i64>,
     /// Deprecated and has no effect. Use resourceSyncPolicy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources_sync_interval: Option<i64>,
     /// Deprecated and has no effect. Use resourceSyncPolicy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources_sync_policy: Option<i64>,
 }
 
@@ -93,17 +87,15 @@ pub struct ImageRewrite {
 }
 
 /// Whether syncs can run between the two clusters.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterConfigStatus {
     /// NotReady clears when the cluster or store recovers. Error requires a configuration change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ConfigPhase>,
     /// Why the config is not Ready, in CamelCase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Why the config is not Ready, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// For each cluster that was replaced by another of the same name, the time of the replacement.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -13,6 +14,7 @@ use super::restore_policy::RestorePolicy;
 
 /// Tests a failover: restores the latest backups of an instance or group into separate namespaces and starts the application
 /// there.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -45,17 +47,22 @@ use super::restore_policy::RestorePolicy;
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = ("has(self.instanceName) != has(self.groupName)", "set exactly one of spec.instanceName and spec.groupName"))]
+#[x_kube(validation = (
+    "!has(self.point) || has(self.instanceName)",
+    "spec.point needs spec.instanceName: a group has no recovery points"
+))]
+#[x_kube(validation = (
+    "has(self.point) ? has(oldSelf.point) && self.point == oldSelf.point : !has(oldSelf.point)",
+    "spec.point is immutable: create another object"
+))]
 pub struct DisasterDrillSpec {
     /// The instance, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_name: Option<String>,
     /// The group, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
     /// The cluster to run on. Defaults to the instance's secondary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// Maps each protected namespace to a namespace for the drill, which must not exist yet. On the instance's own clusters,
     /// every protected namespace needs an entry.
@@ -69,20 +76,20 @@ pub struct DisasterDrillSpec {
     pub cleanup: bool,
     /// With Isolated, the default, the copy's pods reach only each other and DNS, no other pod reaches them, and they may not be
     /// privileged. With None, the copy can reach production, with the application's Secrets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_isolation: Option<NetworkIsolation>,
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,
     /// Waits for ready pods even if the instance has `skipPodReadyCheck`. Defaults to true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_until_ready: Option<bool>,
     /// Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
     /// Overrides the instance's hooks. Only `dataRestore` may be set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_hooks: Option<VeleroHooks>,
+    /// The name of one of the instance's status.recoveryPoints. A drill starts a copy of it. The operation
+    /// `restore` makes it production, on the point's site.
+    #[schemars(length(min = 1, max = 63))]
+    pub point: Option<String>,
 }
 
 string_enum! {
@@ -99,6 +106,7 @@ string_enum! {
 }
 
 /// Results of the checks before the drill. For a group, each holds for all members.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ValidationResults {
@@ -112,71 +120,57 @@ pub struct ValidationResults {
     #[serde(default)]
     pub backup_available: bool,
     /// End of the last data sync that succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_data_sync_time: Option<Time>,
     /// End of the last resource sync that succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_resource_sync_time: Option<Time>,
 }
 
 /// Progress of a drill.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterDrillStatus {
     /// The state.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<DrillState>,
     /// What is restored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_mode: Option<RestoreMode>,
     /// The restore mode of each instance.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub instance_restore_modes: BTreeMap<String, RestoreMode>,
     /// Results of the checks before the drill.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub validation_results: Option<ValidationResults>,
     /// The cluster; `(Auto)` when each member of a group uses its secondary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// The DisasterOperation that runs or cleans up the drill.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_name: Option<String>,
     /// The AppRestore of the data, or else of the resources.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_name: Option<String>,
     /// The operation's current step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_step: Option<StepName>,
     /// The operation's steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
     /// Progress of each level, for a group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_progress: Option<GroupProgress>,
     /// The clusters on which the drill may have created namespaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<String>,
     /// The last processed value of the annotation `restart-timestamp`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_restart: Option<String>,
     /// When this run started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the drill became Ready.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_time: Option<Time>,
     /// When the restore started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub execution_time: Option<Time>,
     /// When the drill completed or failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// Why the drill failed, in CamelCase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Current progress, problem or result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Progress of its restores.
+    pub progress: Option<Progress>,
 }
 
 /// Reasons of its status.

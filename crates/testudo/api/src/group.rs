@@ -44,22 +44,19 @@ pub struct DisasterGroupSpec {
 }
 
 /// How operations run through the levels of a group.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupPolicy {
     /// Whether further members start after one has failed. Default `Stop`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail_policy: Option<FailPolicy>,
     /// Maximum number of members that run in parallel. No limit if absent or 0.
     #[schemars(range(min = 0))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallelism: Option<i32>,
     /// Timeout of each step of a member, in minutes, unless the operation sets one.
     #[schemars(range(min = 0, max = 1440))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_min: Option<i32>,
     /// Retry policy of each member, unless the operation sets one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_policy: Option<RetryPolicy>,
 }
 
@@ -69,6 +66,7 @@ string_enum! {
 }
 
 /// Status of a group.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterGroupStatus {
@@ -79,10 +77,8 @@ pub struct DisasterGroupStatus {
     #[serde(default)]
     pub ready_instances: i32,
     /// What is wrong, in CamelCase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What is wrong, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// `Ready`: all members are Protected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

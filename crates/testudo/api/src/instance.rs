@@ -1,6 +1,10 @@
 //! DisasterInstance: one protected application, and which cluster runs it.
 
+use std::collections::BTreeMap;
+
 use farshore_common::conditions;
+use farshore_common::progress::Progress;
+use farshore_common::retention::Thinning;
 use farshore_common::text::given;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector, Time};
@@ -10,10 +14,13 @@ use serde::{Deserialize, Serialize};
 
 use super::app_restore::Part;
 use super::config::DisasterConfig;
+use super::hold_kinds::HoldKind;
+use super::kept_point::{KeptPoint, PointClaims, PointSettings};
 use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
 /// Protects the namespaces of one application by keeping a standby on the other cluster of a DisasterConfig.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -63,44 +70,74 @@ pub struct DisasterInstanceSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namespaces: Vec<String>,
     /// Limits what is synced, stopped and started to the objects with these labels.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
     /// DisasterPolicy of the data sync. Overrides the config's. Without either, it runs every 15 minutes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_policy: Option<String>,
     /// DisasterPolicy of the resource sync. Overrides the config's. Without either, it runs every 15 minutes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_policy: Option<String>,
     /// Timeout of one operation step, backup or restore, in minutes. Default 60, or as set in the OperatorRuntimeConfig.
     /// 60 counts from the last progress of a copy; any other value counts all time.
     #[schemars(range(min = 1, max = 1440))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation_timeout_minutes: Option<i32>,
     /// How the standby is kept stopped. Only `replica` is supported.
     #[x_kube(validation = ("self == 'replica' || self == ''", "spec.podRestoreMethod must be replica: no other method is implemented"))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_restore_method: Option<String>,
     /// Whether a failover completes without waiting for ready pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_pod_ready_check: Option<bool>,
     /// How objects are changed when they are restored on the standby.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
     /// Velero hooks of the data sync.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_hooks: Option<VeleroHooks>,
+    /// Deletes an object on the standby when it is deleted on the primary. Only objects that a sync has created are
+    /// deleted and, after a failover, their originals. A PVC or a namespace never is. The default is true. With false, a
+    /// failover brings deleted objects back.
+    pub propagate_deletions: Option<bool>,
+    /// Custom resources that are treated as workloads: kept stopped on the standby, and stopped and started by a
+    /// failover. Some operators delete the PVCs of replicas that are scaled away. Check yours before you list its kind.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub hold_kinds: Vec<HoldKind>,
+    /// Whether each PVC is copied from a CSI snapshot, so that it is crash-consistent without hooks. By default a sync does
+    /// that if every PVC's driver has a VolumeSnapshotClass with deletionPolicy Delete, and no pod has a hook. With true, it
+    /// fails otherwise. With false, it always copies live files.
+    pub sync_from_snapshots: Option<bool>,
+    /// Keeps the backups of successful syncs as recovery points, which you can drill and restore. Velero does not expire
+    /// them. Removing this field discards the points.
+    pub recovery_points: Option<PointSettings>,
+    /// Changes how recovery points thin out with age. Beyond these ages, the first point of each week stays until the retention
+    /// ends. Without this field, `all` is `0s`. A change also applies to the points that exist.
+    pub recovery_point_thinning: Option<Thinning>,
+    /// Whether a sync mounts the PVCs that no pod mounts, to copy them. The default is true.
+    pub copy_unmounted_volumes: Option<bool>,
+    /// Whether the command in a pod's annotation `post.hook.restore.velero.io/command` runs once, when a failover or drill has
+    /// started the pod from a backup whose backup hooks ran. By default it does, if the credential has the permission for
+    /// `pods/exec`. With true, a planned failover that needs the hooks is refused without that permission.
+    pub run_restore_hooks: Option<bool>,
+}
+
+impl DisasterInstanceSpec {
+    /// Whether deletions on the primary reach the standby.
+    pub fn propagates_deletions(&self) -> bool {
+        self.propagate_deletions.unwrap_or(true)
+    }
+
+    /// Whether syncs copy the PVCs that no pod mounts.
+    pub fn copies_unmounted_volumes(&self) -> bool {
+        self.copy_unmounted_volumes.unwrap_or(true)
+    }
 }
 
 /// Hooks that are passed to Velero.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VeleroHooks {
     /// `spec.hooks` of the Velero Backups of volume data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "super::velero::opaque")]
     pub data_backup: Option<serde_json::Value>,
     /// `spec.hooks` of the Velero Restores of volume data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "super::velero::opaque")]
     pub data_restore: Option<serde_json::Value>,
 }
@@ -121,70 +158,76 @@ string_enum! {
 }
 
 /// Status of a DisasterInstance.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterInstanceStatus {
     /// The state.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fsm_state: Option<FsmState>,
     /// The operations that apply in the current state.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub available_operations: Vec<OperationType>,
     /// The cluster that runs the application: the source of syncs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_cluster: Option<String>,
     /// The cluster of the standby: the target of syncs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secondary_cluster: Option<String>,
     /// Set while no sync may write to the secondary cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_lock: Option<StandbyLock>,
     /// After a failover: whether every write on the former primary is also on the primary or in a point. If not, a reprotect
     /// takes an undo point.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub former_primary_is_saved: bool,
     /// When the last lock ended. Only syncs that started later describe the standby.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_unlock_time: Option<Time>,
     /// Hash of `spec.namespaces` and `spec.labelSelector`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope_hash: Option<String>,
     /// When the namespaces or selector last changed, or the secondary cluster was replaced. Only syncs that started later count.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope_change_time: Option<Time>,
     /// The only operation that may currently act on the instance.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_operation: Option<CurrentOperation>,
     /// Name of its DataSync.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_sync_name: Option<String>,
     /// Name of its ResourceSync.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_sync_name: Option<String>,
     /// End of the last data sync that succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_data_sync_time: Option<Time>,
     /// End of the last resource sync that succeeded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_resource_sync_time: Option<Time>,
     /// How much data would be lost with the primary cluster. Absent while the standby has no recovery point.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpo: Option<Rpo>,
     /// In `ConfigError`: the previous state.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_stable_fsm_state: Option<FsmState>,
     /// Why the instance is not protected, in CamelCase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The current state or problem, and what to do next.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The version of the operator that wrote this status.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator_version: Option<String>,
     /// `Protected`, `Recoverable`, `RoleDrift`, `Overlap` and further warnings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+    /// Progress of the syncs, until the standby has its first complete backup.
+    pub progress: Option<Progress>,
+    /// The recovery points, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery_points: Vec<KeptPoint>,
+    /// The points whose backups are missing from the bucket, oldest first. One whose files return is listed again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_recovery_points: Vec<KeptPoint>,
+    /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
+    pub recovery_points_since: Option<Time>,
+    /// The PVCs of the recovery points. Points with the same PVCs share an entry. Those of release 0.2.0 have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery_point_claims: Vec<PointClaims>,
+    /// The recovery points that were taken on demand, by name. Each stays until there is a point after this time.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub on_demand_points: BTreeMap<String, Time>,
+    /// The recovery point of a restore that is running or has stopped halfway.
+    pub restoring_point: Option<String>,
+    /// How long the backup of a lossless failover's last sync is expected to take. Recovery plans predict from it.
+    pub expected_backup_seconds: Option<i64>,
+    /// The same for its restore, without waiting for those of other instances.
+    pub expected_restore_seconds: Option<i64>,
 }
 
 /// The DisasterOperation that holds the instance.
@@ -200,19 +243,17 @@ pub struct CurrentOperation {
 }
 
 /// The current recovery point and the recent RPO.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rpo {
     /// The standby holds all data written before this time. Its age is the current RPO.
     pub recovery_point: Time,
     /// Age of the previous recovery point when it was replaced, in seconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_seconds: Option<i64>,
     /// Maximum of that age in the sync history, in seconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worst_seconds: Option<i64>,
     /// Compares the newer half of these ages with the older half. Absent with fewer than four values.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trend: Option<Trend>,
 }
 
@@ -250,6 +291,11 @@ impl DisasterInstance {
     /// Whether it has had no standby since its last failover, and needs a reprotect before the next.
     pub fn lacks_standby(&self) -> bool {
         self.standby_lock() == Some(StandbyLock::FormerPrimary)
+    }
+
+    /// Its recovery points, oldest first.
+    pub fn recovery_points(&self) -> &[KeptPoint] {
+        self.status.as_ref().map_or(&[], |it| &it.recovery_points)
     }
 
     /// Its conditions.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Deprecated and has no effect. Use a DisasterPolicy of type AutoBackup.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -28,14 +29,13 @@ pub struct BackupPolicySpec {
     /// Cron expression.
     pub schedule: String,
     /// Beginning of the schedule.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// How long backups were kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<String>,
 }
 
 /// Deprecated and has no effect. Use a DisasterInstance.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -58,21 +58,19 @@ pub struct DisasterBackupSpec {
     /// The DisasterConfig.
     pub disaster_config: String,
     /// Namespace on the source.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Selects objects in that namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     #[schemars(schema_with = "super::velero::opaque")]
     pub label_selector: Option<Value>,
     /// Namespace on the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_namespace: Option<String>,
     /// StorageClass on the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_storage_name: Option<String>,
 }
 
 /// Deprecated and has no effect. Use a DisasterOperation.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -95,10 +93,8 @@ pub struct DisasterJobSpec {
     /// The DisasterBackup.
     pub disaster_backup: String,
     /// When the job ran.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule_type: Option<String>,
     /// What the job copied.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_type: Option<String>,
 }
 

@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::instance::{StandbyLock, VeleroHooks};
-use super::kept_point::UndoPoint;
+use super::kept_point::{KeepPoint, UndoPoint};
 pub use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
 /// Runs one operation, once, on a DisasterInstance or on each member of a DisasterGroup. You can change its options while it
 /// runs.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -45,17 +47,30 @@ use super::restore_policy::RestorePolicy;
     "self.operationType == oldSelf.operationType && (has(self.instanceName) ? has(oldSelf.instanceName) && self.instanceName == oldSelf.instanceName : has(self.groupName) && has(oldSelf.groupName) && self.groupName == oldSelf.groupName)",
     "operationType, instanceName and groupName are immutable: create another DisasterOperation"
 ))]
+#[x_kube(validation = (
+    "!has(self.point) || has(self.instanceName)",
+    "spec.point needs spec.instanceName: a group has no recovery points"
+))]
+#[x_kube(validation = (
+    "has(self.point) ? has(oldSelf.point) && self.point == oldSelf.point : !has(oldSelf.point)",
+    "spec.point is immutable: create another object"
+))]
+#[x_kube(validation = (
+    "self.operationType == 'drill' || (self.operationType == 'restore') == has(self.point)",
+    "spec.point is required for operationType restore, and otherwise allowed only for drill"
+))]
+#[x_kube(validation = (
+    "!has(self.point) || !has(self.lossless) || !self.lossless",
+    "spec.lossless cannot be combined with spec.point"
+))]
 pub struct DisasterOperationSpec {
     /// The operation to run.
-    #[serde(deserialize_with = "crate::operation_type::read")]
     pub operation_type: OperationType,
     /// The instance, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_name: Option<String>,
     /// The group, in the same namespace.
     #[schemars(length(min = 1, max = 253))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
     /// Continues if the cluster that the application leaves cannot be synced or stopped. Both are still attempted.
     #[serde(default)]
@@ -63,7 +78,6 @@ pub struct DisasterOperationSpec {
     /// Whether a failover syncs once more after the source has stopped, so that no write is lost. The application is down for
     /// that sync: see the instance's condition `ExpectedDowntime`. The default is true, except with `force`, `skipFinalSync` or
     /// `skipScaleDownSource`. With both this and `force`, the failover continues if that sync cannot be made.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lossless: Option<bool>,
     /// Skips the step `FinalSync`, and the last sync unless `lossless` is set. A restore then takes no undo point.
     #[serde(default)]
@@ -77,27 +91,27 @@ pub struct DisasterOperationSpec {
     /// For a reprotect: the name of the cluster that it overwrites. It then takes no undo point, and the writes that only this
     /// cluster has are lost.
     #[schemars(length(min = 1, max = 253))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discard_writes_on: Option<String>,
     /// Skips waiting for ready pods. Overrides the instance's setting.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_pod_ready_check: Option<bool>,
     /// Legacy form of `skipPodReadyCheck: false`.
     #[serde(default)]
     pub wait_until_ready: bool,
     /// Timeout of each step, in minutes. Defaults to the instance's if absent or 0.
     #[schemars(range(min = 0, max = 1440))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_minutes: Option<i32>,
     /// Retries of failed steps.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_policy: Option<RetryPolicy>,
     /// Holds a drill until it is confirmed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directive: Option<Directive>,
     /// Where and how `drill` restores, and what `drill-cleanup` removes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill_config: Option<DrillConfig>,
+    /// The name of one of the instance's status.recoveryPoints. A drill starts a copy of it. The operation
+    /// `restore` makes it production, on the point's site.
+    #[schemars(length(min = 1, max = 63))]
+    pub point: Option<String>,
+    /// For `synconce`: its recovery point is not thinned out. The instance needs `spec.recoveryPoints`.
+    pub keep_point: Option<KeepPoint>,
 }
 
 impl DisasterOperationSpec {
@@ -119,10 +133,12 @@ impl DisasterOperationSpec {
             retry_policy: None,
             directive: None,
             drill_config: None,
+            point: None,
+            keep_point: None,
         }
     }
 
-    /// Whether an operation that begins with this spec, and without a recovery point, has a last sync.
+    /// Whether an operation that begins with this spec has a last sync.
     pub fn is_lossless(&self) -> bool {
         let is_planned = self.operation_type == OperationType::Failover
             && !(self.force || self.skip_final_sync || self.skip_scale_down_source);
@@ -131,16 +147,15 @@ impl DisasterOperationSpec {
 }
 
 /// How failed steps are retried.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RetryPolicy {
     /// Maximum number of retries across all steps. Default 0.
     #[schemars(range(min = 0, max = 100))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_retries: Option<i32>,
     /// Delay before a retry, in seconds. Default 5.
     #[schemars(range(min = 0, max = 86400))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_interval_seconds: Option<i32>,
 }
 
@@ -154,27 +169,24 @@ pub struct Directive {
 }
 
 /// Where and how a drill restores.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillConfig {
     /// The cluster to run on. Defaults to the instance's secondary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// Maps each protected namespace to a namespace for the drill.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_mapping: BTreeMap<String, String>,
     /// With Isolated, the default, the copy's pods reach only each other and DNS, no other pod reaches them, and they may not be
     /// privileged. With None, the copy can reach production, with the application's Secrets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_isolation: Option<NetworkIsolation>,
     /// Accepts an instance that is neither Protected nor Active.
     #[serde(default)]
     pub skip_validation: bool,
     /// Overrides the instance's policy, except for its rules with `drill` in `applyTo`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_policy: Option<RestorePolicy>,
     /// Overrides the instance's hooks. Only `dataRestore` may be set.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_hooks: Option<VeleroHooks>,
 }
 
@@ -218,6 +230,7 @@ string_enum! {
 }
 
 /// Status of one step.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StepStatus {
@@ -226,13 +239,10 @@ pub struct StepStatus {
     /// State of the step.
     pub state: StepState,
     /// When the last attempt started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the step ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// Result of the step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
@@ -263,6 +273,7 @@ pub struct GroupProgress {
 }
 
 /// One level of a group in an operation.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LevelStatus {
@@ -276,37 +287,30 @@ pub struct LevelStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_instances: Vec<String>,
     /// When the level started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the level ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
 }
 
 /// Progress of an operation.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterOperationStatus {
     /// The state.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<OperationState>,
     /// Why the operation failed, in CamelCase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Current progress, problem or result.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The current step, or the one that failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_step: Option<StepName>,
     /// All steps, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepStatus>,
     /// The source cluster: the primary when the operation started. For an undo, the former primary.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_cluster: Option<String>,
     /// The target cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_cluster: Option<String>,
     /// Whether the schedules were paused when the operation started. A rollback then leaves them paused.
     #[serde(default)]
@@ -315,74 +319,100 @@ pub struct DisasterOperationStatus {
     #[serde(default)]
     pub resumed: bool,
     /// The application starts with the data written before this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_point: Option<Time>,
     /// Whether a reprotect or a cancel found that the application may have run on the target.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub target_was_running: bool,
     /// The point that a reprotect has taken of that cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo_point: Option<UndoPoint>,
     /// For each cluster that the step cannot read, the time since which it has been unreachable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable_since: BTreeMap<String, Time>,
     /// Retries so far.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_count: Option<i32>,
     /// When the failed step is retried.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_retry_time: Option<Time>,
     /// The roles that the operation has set so far.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role_status: Option<RoleStatus>,
     /// Progress of each level, for an operation on a group.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_status: Option<GroupProgress>,
     /// A drill's AppRestore of volume data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_restore_name: Option<String>,
     /// A drill's AppRestore of resources.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_restore_name: Option<String>,
     /// Whether a failed failover is or was rolled back.
     #[serde(default)]
     pub auto_cancel_triggered: bool,
     /// When the rollback started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_triggered_at: Option<Time>,
     /// The step whose failure triggered the rollback.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_trigger_step: Option<StepName>,
     /// How the failover is rolled back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_mode: Option<AutoCancelMode>,
     /// The error of that step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_reason: Option<String>,
     /// State of the rollback.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_status: Option<OperationState>,
     /// The rollback's current step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_current_step: Option<StepName>,
     /// The rollback's steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub auto_cancel_steps: Vec<StepStatus>,
     /// When the rollback ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_cancel_completion_time: Option<Time>,
     /// The operation stopped halfway. You must choose where the application runs.
     #[serde(default)]
     pub manual_intervention_required: bool,
     /// When the operation started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// When the operation ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted` and `StandbyDiffers`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+    /// Progress of the latest backup or restore that it has waited for.
+    pub progress: Option<Progress>,
+    /// How long the last sync of a lossless failover takes, as predicted before the stop.
+    pub predicted_sync_seconds: Option<i64>,
+    /// The longest that the last sync was expected to take when the failover began. A later prediction does not extend the
+    /// deadline that follows from it.
+    pub longest_sync_seconds: Option<i64>,
+    /// While the application is stopped: when the current step times out, whatever its progress.
+    pub rollback_deadline: Option<Time>,
+    /// Whether it began with restore hooks as the default. One that did not runs them only with spec.runRestoreHooks: true.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restore_hooks_by_default: bool,
+    /// The restore hooks of the pods that it has started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restore_hooks: Vec<RestoreHook>,
+}
+
+/// The restore hook of one pod.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreHook {
+    /// The pod, as `namespace/name`.
+    pub pod: String,
+    /// The pod's workload.
+    pub workload: String,
+    /// Whether the command has run.
+    pub state: HookState,
+    /// Why it failed or was skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Whether its failure fails the operation, as the pod's annotation `on-error: Fail` asks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub required: bool,
+}
+
+/// The state of a restore hook. No hook is started twice.
+#[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HookState {
+    #[default]
+    Running,
+    Succeeded,
+    Failed,
+    Skipped,
 }
 
 impl DisasterOperationStatus {

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A schedule for DataSyncs, ResourceSyncs or AppBackups.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -40,20 +41,16 @@ pub struct DisasterPolicySpec {
     #[schemars(length(min = 1, max = 253))]
     pub schedule: String,
     /// IANA time zone of the schedule, such as Europe/Berlin; UTC when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// A Disabled policy schedules nothing.
     pub state: PolicyState,
     /// Nothing is scheduled before this time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
     /// How long backups are kept, such as `30d` or `720h`. For AutoBackup only.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = farshore_common::time::rule("self == '' || IS_DURATION", super::NO_DURATION))]
     pub ttl: Option<String>,
     /// Free-form description.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
 
@@ -81,29 +78,23 @@ string_enum! {
 }
 
 /// Validity of the schedule, and its last and next run.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DisasterPolicyStatus {
     /// Absent while the schedule is invalid.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<PolicyPhase>,
     /// The effective state. It is also Disabled before startTime.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_state: Option<PolicyState>,
     /// The last scheduled time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_execution_time: Option<Time>,
     /// The next scheduled time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_execution_time: Option<Time>,
     /// InvalidSchedule, StepOutOfRange, RetentionTooShort or DeletionBlocked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What is wrong, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The generation that was checked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 }
 

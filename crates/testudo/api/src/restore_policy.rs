@@ -8,20 +8,17 @@ use serde_json::Value;
 use std::borrow::Cow;
 
 /// What is restored, and how it is changed for the other cluster.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestorePolicy {
     /// Narrows the restore of resources. Volume data is always restored in full.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_selection: Option<ResourceSelection>,
     /// Settings of the Velero Restore.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub execution: Option<Execution>,
     /// Storage classes of PersistentVolumeClaims.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_mapping: Option<ClassMapping>,
     /// Classes of Ingresses.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress_class_mapping: Option<ClassMapping>,
     /// Patches of restored objects. They need `useUnifiedDirectionResolver`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -34,14 +31,13 @@ pub struct RestorePolicy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub modifier_rule_snapshot: Vec<ModifierRule>,
     /// Identifies the snapshot for the tool that created it. It is not checked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub modifier_rule_snapshot_hash: Option<String>,
     /// Enables modifier rules. Default false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub use_unified_direction_resolver: Option<bool>,
 }
 
 /// Filters of a Velero Restore.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ResourceSelection {
@@ -70,31 +66,28 @@ pub struct ResourceSelection {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_cluster_scoped_resources: Vec<String>,
     /// Only objects with these labels.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
     /// Whether the backup's cluster-scoped objects are restored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub include_cluster_resources: Option<bool>,
 }
 
 /// Settings of a Velero Restore.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Execution {
     /// What happens to objects that exist: `none` or `update`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^([Nn]one|[Uu]pdate)$"))]
     pub existing_resource_policy: Option<String>,
     /// Whether PersistentVolumes are restored from snapshots.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "restorePVs")]
     pub restore_pvs: Option<bool>,
     /// Time for asynchronous plug-in operations, such as `4h`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub item_operation_timeout: Option<String>,
 }
 
 /// Maps classes of the DisasterConfig's source cluster to those of its target cluster, and back after a failover.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClassMapping {
@@ -102,10 +95,8 @@ pub struct ClassMapping {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mappings: Vec<ClassPair>,
     /// What happens to a class without a pair. Default Keep.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmatched_policy: Option<UnmatchedPolicy>,
     /// Fail before the restore if a target class does not exist. Default false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strict_target_validation: Option<bool>,
 }
 
@@ -123,36 +114,30 @@ pub struct ClassPair {
 }
 
 /// A user's patch of restored objects.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ModifierRule {
     /// Names the rule in messages, and orders rules of equal priority.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// `veleroNative` uses `veleroRule`; `reversible` uses `pair`.
     pub mode: ModifierMode,
     /// Default true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// The restores to which the rule applies. All if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apply_to: Vec<ApplyTo>,
     /// The rule with the higher priority wins. Default 0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i32>,
     /// The objects to which the rule applies.
     pub conditions: ModifierConditions,
     /// JSON patches.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub velero_rule: Option<VeleroRule>,
     /// A field with one value for each cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pair: Option<ValuePair>,
     /// The directions in which the rule applies. Default Auto: both.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction_policy: Option<DirectionPolicy>,
     /// What happens if a rule of equal priority sets the same field to a different value. Default Fail.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_conflict: Option<OnConflict>,
 }
 
@@ -213,38 +198,33 @@ pub struct ValuePair {
 }
 
 /// An edit of every object that has a value, a key or an image.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BulkModifierAction {
     /// Name of the action.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// Type of the action.
     pub action: BulkAction,
     /// Default true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// The restores to which the action applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub apply_to: Vec<ApplyTo>,
     /// The directions in which the action applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub direction_policy: Option<DirectionPolicy>,
     /// The key of `removeKey`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// What `replaceExactValue` looks for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_value: Option<String>,
     /// What `replaceExactValue` sets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_value: Option<String>,
     /// The prefixes of `rewriteImage`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_rewrite: Option<ImagePrefixes>,
 }
 
 /// Image name prefixes on both clusters.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImagePrefixes {
@@ -253,10 +233,8 @@ pub struct ImagePrefixes {
     /// The prefix on the target cluster.
     pub target_prefix: String,
     /// What happens to other images.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmatched_policy: Option<UnmatchedPolicy>,
     /// Only `Preserve`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest_policy: Option<String>,
 }
 
@@ -272,6 +250,7 @@ pub struct ResourceModifierRule {
 }
 
 /// Selects objects as they are in the backup, before any rule or namespace mapping.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ModifierConditions {
@@ -281,10 +260,8 @@ pub struct ModifierConditions {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub namespaces: Vec<String>,
     /// Unanchored regular expression for the name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_name_regex: Option<String>,
     /// Labels of the object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<LabelSelector>,
     /// Fields that must have these values.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -302,6 +279,7 @@ pub struct FieldMatch {
 }
 
 /// An operation of RFC 6902.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct JsonPatch {
@@ -310,10 +288,8 @@ pub struct JsonPatch {
     /// JSON pointer.
     pub path: String,
     /// JSON pointer, for move and copy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
     /// JSON, or else a string. Labels, annotations, data, arguments, images and names are always strings.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
 }
 

@@ -58,11 +58,11 @@ string_enum! {
 }
 
 /// An object of the same namespace.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScopeRef {
     /// API version of the object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_version: Option<String>,
     /// Kind of the object.
     #[schemars(length(min = 1, max = 253))]
@@ -71,10 +71,8 @@ pub struct ScopeRef {
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
     /// Namespace of the object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// UID of the object.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uid: Option<String>,
 }
 

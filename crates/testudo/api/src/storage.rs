@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 pub const ADDRESS: &str = "testudo.softcdata.com/bucket-address";
 
 /// A bucket of an S3-compatible object store. Each cluster writes under a prefix with its name.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -42,27 +43,18 @@ pub struct StorageRepositorySpec {
     #[schemars(length(min = 1, max = 253))]
     pub bucket: String,
     /// Secret in the same namespace with the keys `accessKey` and `secretKey`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credential_secret_ref: Option<LocalRef>,
     /// Anyone who can read this object can read the key. Prefer credentialSecretRef.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access_key: Option<String>,
     /// Anyone who can read this object can read the key. Prefer credentialSecretRef.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_key: Option<String>,
     /// Whether the bucket is part of the URL's path or host name. Default PathStyle.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addressing_style: Option<AddressingStyle>,
     /// Secret in the same namespace with the store's CA, or its self-signed certificate, in the key `ca.crt`.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::reference::named"
-    )]
+    #[serde(default, deserialize_with = "crate::reference::named")]
     #[schemars(schema_with = "crate::reference::schema")]
     pub ca_secret_ref: Option<LocalRef>,
     /// Checksum that Velero sends with uploads. Set it to "" if the store rejects Velero's default, CRC32.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum_algorithm: Option<String>,
     /// Lets an instance begin its backups although an endpoint is http://. The network can then read the application's
     /// Secrets, and change what the standby restores.
@@ -77,7 +69,6 @@ pub struct StorageRepositorySpec {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_public_password: bool,
     /// Size above which the condition QuotaExceeded is set. The quota is not enforced.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<i64>,
 }
 
@@ -87,32 +78,25 @@ string_enum! {
 }
 
 /// Result of the last probe of the store.
+#[serde_with::skip_serializing_none]
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageRepositoryStatus {
     /// Whether the bucket can be read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<StoragePhase>,
     /// Available, ValidationFailed or RestorePointsMissing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What is wrong, and how to fix it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Size of the bucket, counted every ten minutes; absent above 100,000 objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_space_bytes: Option<i64>,
     /// Number of backups in the bucket, counted together with its size.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_backup_count: Option<i64>,
     /// When a probe last changed this status.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_check_time: Option<Time>,
     /// When the repository last became Available.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_timestamp: Option<Time>,
     /// The generation that was probed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Ready, and QuotaExceeded while the quota is exceeded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

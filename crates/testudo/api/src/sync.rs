@@ -1,5 +1,6 @@
 //! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects.
 
+use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -88,6 +89,7 @@ pub mod reason {
 }
 
 /// Syncs the volumes of a DisasterInstance from its primary to its secondary cluster, using Velero's file-system backup.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -123,15 +125,14 @@ pub struct DataSyncSpec {
     /// Number of latest runs whose backup and AppRestore are kept. Default 7. The last successful run is always kept, and one
     /// backup per hour is kept for a day.
     #[schemars(range(min = 1, max = 100))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_backups: Option<i32>,
     /// The pods through which the volumes are written on the standby.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trafficless_config: Option<TrafficlessConfig>,
 }
 
 /// Syncs the objects of a DisasterInstance, except pods and volumes, to its secondary cluster. Workloads are restored in a
 /// stopped state.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "testudo.softcdata.com",
@@ -167,31 +168,26 @@ pub struct ResourceSyncSpec {
     /// Number of latest runs whose backup and AppRestore are kept. Default 7. The last successful run is always kept, and one
     /// backup per hour is kept for a day.
     #[schemars(range(min = 1, max = 100))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_backups: Option<i32>,
     /// Additional resources to exclude, such as `ingresses.networking.k8s.io`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclude_resources: Vec<String>,
     /// Only its defaults are accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_modifier: Option<StandbyModifier>,
 }
 
 /// What starts a run.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Trigger {
     /// Five-field cron expression. The instance copies it from its policy.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
     /// IANA time zone of the schedule; UTC when absent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
     /// RFC 3339 timestamp. Each new value starts a run, after the one in progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manual: Option<String>,
     /// Each new value restores the backup in status.torn again. The source cluster is not needed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
 }
 
@@ -211,16 +207,15 @@ pub struct TrafficlessConfig {
 }
 
 /// How workloads are kept stopped on the standby.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StandbyModifier {
     /// Must be true.
     #[x_kube(validation = ("self", "a standby must be at zero replicas: each sync overwrites its volumes"))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_to_zero: Option<bool>,
     /// Cannot be changed: replicas are recorded in the ConfigMap `replicas-<name>`.
     #[x_kube(validation = ("self == 'testudo.softcdata.com/original-replica-count'", "replicas are recorded in the ConfigMap replicas-<name>: leave this field out"))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub original_replica_annotation: Option<String>,
 }
 
@@ -230,35 +225,27 @@ string_enum! {
 }
 
 /// The runs of a sync.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SyncStatus {
     /// The state; absent before the first run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<SyncState>,
     /// Why the last run failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Current progress, or why the run failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// When the last successful run ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync_time: Option<Time>,
     /// The latest Velero Backup, regardless of its outcome.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_backup_name: Option<String>,
     /// The latest AppRestore, regardless of its outcome.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_restore_name: Option<String>,
     /// The run in progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<Run>,
     /// The last verified run: the recovery point.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success: Option<Run>,
     /// The run that left the volumes on its target partly written. Cleared when a restore there succeeds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub torn: Option<Run>,
     /// The runs that have ended, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -270,20 +257,49 @@ pub struct SyncStatus {
     #[serde(default)]
     pub consecutive_failures: i32,
     /// When a failed run is retried, unless the sync is paused.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_retry_time: Option<Time>,
     /// Number of runs that lasted past the next scheduled time, which was then skipped.
     #[serde(default)]
     pub overruns: i64,
     /// The last value of trigger.manual for which a run was started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_manual: Option<String>,
     /// The last processed value of trigger.repair.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_repair: Option<String>,
     /// Failures and warnings. Each is present only while it applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+    /// Progress of the run's backup, and then of its restore.
+    pub progress: Option<Progress>,
+    /// What the downtime of a lossless failover is predicted from.
+    pub timing: Option<SyncTiming>,
+    /// The PVCs in the backup of a restore's undo point, until the next run. That backup is not restored, so a PVC with
+    /// data is `Pending`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undo_volumes: Vec<Volume>,
+    /// The PVCs that only Jobs use, or nothing, as `namespace/name`. The run in progress does not fail without them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub idle_claims: Vec<String>,
+    /// How often the run in progress has begun its backup again, because a pod started or ended on one of those PVCs.
+    pub backup_retries: Option<i32>,
+    /// Whether the run in progress copies from snapshots.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub from_snapshots: bool,
+    /// The PVCs that the last sync before a failover did not copy, as `namespace/name`. The former primary has their data,
+    /// so a sync copies each only once a pod of the application mounts it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims_left_behind: Vec<String>,
+}
+
+/// How long the parts of a sync take, without the time in Velero's queues.
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SyncTiming {
+    /// The first backup of the present primary, which reads and uploads every file.
+    pub first_backup_seconds: i64,
+    /// The latest successful backup after that, or 0.
+    pub backup_seconds: i64,
+    /// The latest successful restore.
+    pub restore_seconds: i64,
 }
 
 impl SyncStatus {
@@ -323,13 +339,13 @@ string_enum! {
 }
 
 /// One backup and its restore.
+#[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
     /// What started the run.
     pub trigger: Cause,
     /// The value of trigger.manual when the run started.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manual: Option<String>,
     /// The Cluster that is backed up.
     pub source_cluster: String,
@@ -342,37 +358,26 @@ pub struct Run {
     /// When the backup was requested. It contains all data written before this time.
     pub backup_time: Time,
     /// When the run ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
     /// Duration of the run, such as `95s`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration: Option<String>,
     /// The Velero Backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_name: Option<String>,
     /// The AppRestore.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_name: Option<String>,
     /// Objects in the backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_resource_count: Option<i64>,
     /// Objects restored.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_resource_count: Option<i64>,
     /// Hooks of the backup.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_hook_status: Option<HookStatus>,
     /// Hooks of the restore.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_hook_status: Option<HookStatus>,
     /// Bytes in the volumes that were verified.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,
     /// Result of the run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<RunResult>,
     /// Why the run failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 

@@ -120,5 +120,3 @@ pub(crate) fn clause(progress: Option<&Progress>) -> String {
     }
 }
 
-/// Advice for work that timed out with progress that was observed and never stored.
-pub(crate) const OLD_CRD: &str = "its progress cannot be stored. Apply the CRDs of this release";

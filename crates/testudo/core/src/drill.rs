@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::meta::{entry, name, namespace, time};
-use farshore_common::progress::Progress;
 use farshore_common::text::given;
 use farshore_common::{Note, Problem, Seen};
 use farshore_testudo_api::drill::{
@@ -35,23 +34,19 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct Observed {
     pub drill: DisasterDrill,
-    /// Its `spec.point`.
-    pub point: Option<String>,
     /// While it [`validates`]: its instances, or a sentence that says which is missing.
     pub members: Result<Vec<(DisasterInstance, Syncs)>, String>,
     /// Meanwhile too: all namespaces of each member's [`target`].
     pub namespaces: BTreeMap<String, Seen<Vec<ObjectMeta>>>,
     /// The operation that its status names.
     pub operation: Option<DisasterOperation>,
-    /// The progress of that operation, which the drill repeats.
-    pub progress: Option<Progress>,
 }
 
 /// A write beside the status.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Creates an operation, owned by the drill, with this `spec.point`.
-    Create(Box<DisasterOperation>, Option<String>),
+    /// Creates an operation, owned by the drill.
+    Create(Box<DisasterOperation>),
     /// Deletes an operation that still runs.
     Abort(String),
     /// Sets `spec.confirmed` and `spec.cleanup` to false, for another run.
@@ -83,12 +78,8 @@ pub fn validates(drill: &DisasterDrill) -> bool {
 }
 
 /// The cluster on which an instance is drilled. By default, a point is drilled where it would be restored.
-pub fn target<'a>(
-    drill: &'a DisasterDrill,
-    instance: &'a DisasterInstance,
-    of_point: bool,
-) -> Option<&'a str> {
-    let in_place = of_point && instance.lacks_standby();
+pub fn target<'a>(drill: &'a DisasterDrill, instance: &'a DisasterInstance) -> Option<&'a str> {
+    let in_place = drill.spec.point.is_some() && instance.lacks_standby();
     let roles = instance.roles();
     named_target(drill).or(roles.map(|(primary, other)| if in_place { primary } else { other }))
 }
@@ -137,6 +128,10 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         }
         _ => {}
     }
+    out.status.progress = seen
+        .operation
+        .as_ref()
+        .and_then(|it| it.status.as_ref()?.progress.clone());
     out
 }
 
@@ -147,7 +142,7 @@ fn config(seen: &Observed) -> DrillConfig {
         namespace_mapping: drill.spec.namespace_mapping.clone(),
         network_isolation: drill.spec.network_isolation,
         // Points are tried when the application is damaged, which may fail its syncs.
-        skip_validation: drill.spec.skip_validation || seen.point.is_some(),
+        skip_validation: drill.spec.skip_validation || drill.spec.point.is_some(),
         restore_policy: drill.spec.restore_policy.clone(),
         velero_hooks: drill.spec.velero_hooks.clone(),
     }
@@ -174,7 +169,7 @@ impl Decision {
         let since = self.status.start_time.get_or_insert(time(now)).0;
         self.status.state = Some(state(drill));
         self.status.observed_restart = annotation(drill, RESTART_TIMESTAMP).map(Into::into);
-        if annotation(drill, POINT).is_some_and(|it| Some(it) != seen.point.as_deref()) {
+        if annotation(drill, POINT).is_some_and(|it| Some(it) != drill.spec.point.as_deref()) {
             let why = format!(
                 "spec.point differs from the annotation {POINT}. If the API server has dropped the field, apply the CRDs of this release. Then create the drill again."
             );
@@ -189,7 +184,7 @@ impl Decision {
             Some(Problem::new("Cannot validate the drill", cause).to_string())
         });
         let validation_error = members.iter().find_map(|(instance, _)| {
-            let cluster = target(drill, instance, seen.point.is_some())?;
+            let cluster = target(drill, instance)?;
             let namespaces = seen
                 .namespaces
                 .get(cluster)
@@ -287,8 +282,10 @@ impl Decision {
         );
         operation.metadata.labels =
             Some(drill_steps::labelled(&names::label(name(&drill.metadata))));
-        let point = seen.point.clone().filter(|_| kind == OperationType::Drill);
-        self.action = Some(Action::Create(Box::new(operation), point));
+        if kind == OperationType::Drill {
+            operation.spec.point.clone_from(&drill.spec.point);
+        }
+        self.action = Some(Action::Create(Box::new(operation)));
     }
 
     fn execute(&mut self, seen: &Observed, now: Timestamp) {

@@ -57,7 +57,7 @@ fn trigger_of(operation: &DisasterOperation, is_last_sync: bool) -> Option<Strin
 
 fn is_failover_in(operation: &DisasterOperation, wanted: StepName) -> bool {
     let mut steps = operation.status.iter().flat_map(|status| &status.steps);
-    operation.spec.operation_type == Failover
+    operation.spec.operation_type.fails_over()
         && steps.any(|step| step.name == wanted && step.state == StepState::Running)
 }
 
@@ -106,7 +106,10 @@ pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
     Some(CurrentOperation {
         name: name(&oldest.metadata).into(),
         uid: oldest.metadata.uid.clone()?,
-        operation_type: oldest.spec.operation_type,
+        operation_type: match oldest.spec.operation_type {
+            Restore => Failover,
+            other => other,
+        },
     })
 }
 
@@ -141,16 +144,16 @@ pub fn overlap(new: &DisasterOperation, running: &DisasterOperation) -> Overlap 
 
     let running = running.spec.operation_type;
     match new.spec.operation_type {
-        Failover => match running {
+        Failover | Restore => match running {
             // Left to wait, it would move the application just after the first was cancelled or rolled back.
-            Failover => preempt_if(forces_more, Refuse),
+            Failover | Restore => preempt_if(forces_more, Refuse),
             SyncOnce | SyncData | SyncResource | Drill => preempt_if(true, Wait),
             Cancel | Reprotect | Reset => preempt_if(force, Wait),
             Undo | Pause | Resume => Wait,
             DrillCleanup => Allow,
         },
         Cancel => match running {
-            Failover | Undo => preempt_if(true, Wait),
+            Failover | Restore | Undo => preempt_if(true, Wait),
             Cancel => preempt_if(forces_more, Wait),
             Drill => preempt_if(may_be_down, Wait),
             Reprotect | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
@@ -160,17 +163,17 @@ pub fn overlap(new: &DisasterOperation, running: &DisasterOperation) -> Overlap 
             Undo => preempt_if(forces_more, Wait),
             Reprotect => preempt_if(force, Wait),
             Drill => preempt_if(force || may_be_down, Wait),
-            Failover | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
+            Failover | Restore | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
             DrillCleanup => Allow,
         },
         new @ (Reprotect | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill) => match running {
-            Failover | Reprotect | Undo | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill => Wait,
+            Failover | Restore | Reprotect | Undo | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill => Wait,
             DrillCleanup if new == Drill && same_drill => Wait,
             DrillCleanup => Allow,
         },
         DrillCleanup => match running {
             Drill if same_drill => preempt_if(true, Allow),
-            Failover | Reprotect | Undo | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill | DrillCleanup => Allow,
+            Failover | Restore | Reprotect | Undo | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill | DrillCleanup => Allow,
         },
     }
 }
@@ -217,7 +220,7 @@ pub fn allows(instance: &DisasterInstanceStatus, operation: OperationType) -> bo
     let failed = instance.fsm_state == Some(FsmState::Failed);
     instance.primary_cluster.is_some()
         && match operation {
-            Failover => matches!(lock, None | Some(StandbyLock::Failover)),
+            Failover | Restore => matches!(lock, None | Some(StandbyLock::Failover)),
             Reprotect => lock == Some(StandbyLock::FormerPrimary) || (lock.is_none() && failed),
             Undo => matches!(lock, Some(StandbyLock::FormerPrimary | StandbyLock::Undo)),
             Cancel => lock != Some(StandbyLock::FormerPrimary),

@@ -6,7 +6,7 @@ use farshore_common::progress::Timeout;
 use farshore_common::time::{self, InvalidDuration};
 use farshore_testudo_api::runtime_config::{OperatorRuntimeConfig, OperatorRuntimeConfigStatus};
 use jiff::{SignedDuration, Timestamp};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::readiness::Report;
 
@@ -164,16 +164,15 @@ impl Settings {
 }
 
 /// The settings in force, and the status that says so. An invalid spec leaves the last valid one in force.
-/// `spec` is the config's, with the sections under either name.
 pub fn decide(
     config: &OperatorRuntimeConfig,
-    spec: &Value,
     now: Timestamp,
 ) -> (Settings, OperatorRuntimeConfigStatus) {
     let mut status = config.status.clone().unwrap_or_default();
-    let invalid = Settings::read(spec).err();
+    let spec = json!(config.spec);
+    let invalid = Settings::read(&spec).err();
     if invalid.is_none() {
-        status.active = Some(spec.clone());
+        status.active = Some(spec);
     }
     let active = status
         .active
@@ -202,21 +201,19 @@ pub fn decide(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn an_invalid_spec_leaves_the_last_valid_one_in_force() {
         let mut config = OperatorRuntimeConfig::new("default", Default::default());
         config.spec.backup = Some(json!({"inProgressMaxWait": "5m", "pollInterval": "1s"}));
-        let (valid, status) = decide(&config, &json!(config.spec), Timestamp::UNIX_EPOCH);
+        let (valid, status) = decide(&config, Timestamp::UNIX_EPOCH);
         assert_eq!(valid.backup_max_wait, Duration::from_mins(5));
         assert!(status.conditions[2].message.contains("backup.pollInterval"));
 
         config.status = Some(status);
         config.spec.backup = Some(json!({"inProgressMaxWait": "25h"}));
-        let (kept, status) = decide(&config, &json!(config.spec), Timestamp::UNIX_EPOCH);
+        let (kept, status) = decide(&config, Timestamp::UNIX_EPOCH);
         assert_eq!(kept, valid);
         assert_eq!(status.conditions[1].status, "True");
     }

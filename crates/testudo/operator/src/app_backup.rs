@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::object::name as name_of;
 use farshore_common::projection::Pod;
 use farshore_common::{Problem, Seen, text, words};
@@ -28,12 +27,11 @@ const DELETION_LIMIT: SignedDuration = SignedDuration::from_mins(10);
 /// Time between looks meanwhile.
 const DELETION_POLL: Duration = Duration::from_secs(5);
 
-pub(crate) async fn reconcile(cx: &Context, mut app: Extended<AppBackup>) -> Result<Requeue> {
+pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeue> {
     if let Some(deleted) = app.metadata.deletion_timestamp.clone() {
-        return finalize(&cx.unwatched(), app.object, deleted.0 + DELETION_LIMIT).await;
+        return finalize(&cx.unwatched(), app, deleted.0 + DELETION_LIMIT).await;
     }
-    cx.add_finalizer(&mut app.object, finalizers::COMMON)
-        .await?;
+    cx.add_finalizer(&mut app, finalizers::COMMON).await?;
     if app.status.is_none() {
         cx.hub::<BackupRestoreStatistics>()
             .create(&manifests::statistics(&app))
@@ -62,13 +60,7 @@ pub(crate) async fn reconcile(cx: &Context, mut app: Extended<AppBackup>) -> Res
         let apps = cx.hub::<AppBackup>();
         apps.patch(&mut seen.app.metadata, patch).await?;
     }
-    cx.write_extended_status(
-        &mut seen.app,
-        &decision.status,
-        &seen.extension,
-        &decision.extension,
-    )
-    .await?;
+    cx.write_status(&mut seen.app, &decision.status).await?;
     cx.publish(&seen.app, &decision.notes).await;
     // An old backup that cannot be removed does not hold up a new one.
     let mut outcome = Ok(decision.requeue.into());
@@ -90,13 +82,8 @@ fn may_have_schedule(app: &AppBackup) -> bool {
             .is_some_and(|s| s.schedule_status.is_some())
 }
 
-async fn observe(
-    cx: &Context,
-    remote: &ClusterClient,
-    read: Extended<AppBackup>,
-) -> Result<Observed> {
-    let (mut app, extension) = (read.object, read.extension);
-    if extension.spec.template.default_volumes_to_restic == Some(true) {
+async fn observe(cx: &Context, remote: &ClusterClient, mut app: AppBackup) -> Result<Observed> {
+    if app.spec.template.default_volumes_to_restic.take() == Some(true) {
         app.spec.template.default_volumes_to_fs_backup = Some(true);
     }
     let backups = remote
@@ -129,7 +116,6 @@ async fn observe(
     };
     let mut seen = Observed {
         app,
-        extension: extension.status,
         backlog: None,
         policy,
         backups,

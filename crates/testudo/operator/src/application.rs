@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use farshore_common::extension::Extended;
 use farshore_common::inventory::Resource;
 use farshore_common::kind::Kind;
 use farshore_common::object::{is_deleted, matches};
@@ -65,9 +64,7 @@ async fn read(
         Depth::Replicas | Depth::Standby => &WorkloadKind::SCALED,
         Depth::Pods => &WorkloadKind::BASIC,
     };
-    let settings = cx.hub::<Extended<DisasterInstance>>().unwatched();
-    let settings = settings.get(&instance.name_any()).await?;
-    let mut further = further_kinds(&remote, settings.as_ref()).await?;
+    let mut further = further_kinds(&remote, Some(instance)).await?;
     let mut application = Application::default();
     for namespace in namespaces {
         // To an API server the empty name means all namespaces.
@@ -190,11 +187,7 @@ pub(crate) async fn add_further(
     target: &mut Target,
 ) -> Result<()> {
     let has = |key: &str, name: &str| restore.labels().get(key) == Some(&names::label(name));
-    let instances = cx
-        .hub::<Extended<DisasterInstance>>()
-        .unwatched()
-        .list("")
-        .await?;
+    let instances = cx.hub::<DisasterInstance>().unwatched().list("").await?;
     let instance = instances.iter().find(|instance| {
         let name = instance.name_any();
         has(labels::INSTANCE, &name) || has(labels::OWNER_NAME, &names::resource_sync(&name))
@@ -211,11 +204,11 @@ pub(crate) async fn add_further(
 /// The optional kinds, and the `holdKinds` of this instance as a cluster defines them.
 pub(crate) async fn further_kinds(
     cluster: &ClusterClient,
-    settings: Option<&Extended<DisasterInstance>>,
+    instance: Option<&DisasterInstance>,
 ) -> Result<FurtherKinds> {
     let mut found = FurtherKinds::optional();
-    for entry in settings.iter().flat_map(|it| &it.extension.spec.hold_kinds) {
-        let resource = &entry.kind.resource;
+    for entry in instance.iter().flat_map(|it| &it.spec.hold_kinds) {
+        let resource = &entry.resource;
         let is_known = |kind: &WorkloadKind| kinds::group_resource(kind.api()) == *resource;
         if found.usable.iter().any(is_known) {
             continue;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::object::items;
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
@@ -38,12 +37,7 @@ pub(crate) async fn reconcile(cx: &Context, mut cluster: Cluster) -> Result<Requ
         cx.disconnect(&cluster.name_any());
         return Ok(Requeue::Change);
     };
-    let stored = cx
-        .hub::<Extended<Cluster>>()
-        .require(&cluster.name_any())
-        .await?;
-    let settings = stored.extension.spec.settings;
-    let seen = observe(cx, &cluster, settings.velero_namespace()).await;
+    let seen = observe(cx, &cluster, cluster.spec.velero_namespace()).await;
     let installed = match &seen.probed {
         Ok(probe) => Some(velero_install::observe(cx, &cluster, probe).await),
         Err(_) => None,

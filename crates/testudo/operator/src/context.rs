@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use farshore_common::extension::Extended;
 use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind, Note, Seen};
 use farshore_runtime::Process;
@@ -80,6 +79,7 @@ impl Context {
             remote_read_timeout: Duration::from_secs(10),
             // Else a misspelled hook would be dropped, and the backup taken without it.
             strict: true,
+            migrations: &[],
         };
         Self {
             frame: Frame::new(process, engine),
@@ -104,15 +104,13 @@ impl Context {
         Box::pin(async move {
             let mut client = self.frame.cluster(name).await;
             // A stale name only delays: Velero's objects are not found there, or not processed.
-            let clusters = self.frame.unwatched().cached().own::<Extended<Cluster>>("");
-            let settings = clusters.require(name).await;
-            let spec = settings
-                .as_ref()
-                .map(|s| s.extension.spec.settings.clone())
-                .unwrap_or_default();
-            client.namespace = spec.velero_namespace().into();
-            if let Err(why) = settings {
-                return client.refusing(why.into());
+            let clusters = self.frame.unwatched().cached().own::<Cluster>("");
+            match clusters.require(name).await {
+                Ok(cluster) => client.namespace = cluster.spec.velero_namespace().into(),
+                Err(why) => {
+                    client.namespace = farshore_testudo_api::velero::NAMESPACE.into();
+                    return client.refusing(why.into());
+                }
             }
             match self.copies.refusal(self, &client).await {
                 Ok(None) => client,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::extension::Extended;
 use farshore_testudo_api::drill::DisasterDrill;
 use farshore_testudo_api::group::DisasterGroup;
 use farshore_testudo_api::instance::DisasterInstance;
@@ -14,34 +13,22 @@ use farshore_testudo_core::instance::Syncs;
 use kube::{Resource, ResourceExt};
 use serde_json::json;
 
-use crate::{Context, Requeue, Result, application, instance_syncs, points};
+use crate::{Context, Requeue, Result, application, instance_syncs};
 
-pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterDrill>) -> Result<Requeue> {
-    let Extended {
-        object: mut drill,
-        extension,
-        ..
-    } = read;
+pub(crate) async fn reconcile(cx: &Context, mut drill: DisasterDrill) -> Result<Requeue> {
     cx.add_finalizer(&mut drill, finalizers::COMMON).await?;
-    let seen = Box::pin(observe(cx, drill, extension.spec.point)).await?;
+    let seen = Box::pin(observe(cx, drill)).await?;
     let decision = decide(&seen, cx.now());
     let mut drill = seen.drill;
-    let mut later = extension.status.clone();
-    later.progress = seen.progress;
-    cx.write_extended_status(&mut drill, &decision.status, &extension.status, &later)
-        .await?;
+    cx.write_status(&mut drill, &decision.status).await?;
     cx.publish(&drill, &decision.notes).await;
     let operations = cx.hub::<DisasterOperation>();
     match decision.action {
-        Some(Action::Create(mut operation, point)) => {
+        Some(Action::Create(mut operation)) => {
             operation
                 .owner_references_mut()
                 .extend(drill.owner_ref(&()));
-            let mut operation = json!(operation);
-            if let Some(point) = point {
-                operation["spec"]["point"] = point.into();
-            }
-            operations.create(&operation).await?;
+            operations.create(&json!(operation)).await?;
         }
         Some(Action::Abort(name)) => operations.delete(&name).await?,
         Some(Action::Unconfirm) => {
@@ -56,15 +43,15 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterDrill>) -> Re
     Ok(Requeue::Change)
 }
 
-async fn observe(cx: &Context, drill: DisasterDrill, point: Option<String>) -> Result<Observed> {
+async fn observe(cx: &Context, drill: DisasterDrill) -> Result<Observed> {
     let members = if validates(&drill) {
-        members(cx, &drill, point.as_deref()).await?
+        members(cx, &drill).await?
     } else {
         Ok(Vec::new())
     };
     let mut namespaces = BTreeMap::new();
     for (instance, _) in members.as_deref().unwrap_or_default() {
-        if let Some(cluster) = target(&drill, instance, point.is_some())
+        if let Some(cluster) = target(&drill, instance)
             && !namespaces.contains_key(cluster)
         {
             namespaces.insert(
@@ -74,16 +61,12 @@ async fn observe(cx: &Context, drill: DisasterDrill, point: Option<String>) -> R
         }
     }
     let name = (drill.status.as_ref()).and_then(|status| status.operation_name.as_deref());
-    let operation = cx.named::<Extended<DisasterOperation>>(name).await?;
+    let operation = cx.named::<DisasterOperation>(name).await?;
     Ok(Observed {
         drill,
-        point,
         members,
         namespaces,
-        progress: operation
-            .as_ref()
-            .and_then(|it| it.extension.status.progress.clone()),
-        operation: operation.map(|it| it.object),
+        operation,
     })
 }
 
@@ -91,7 +74,6 @@ async fn observe(cx: &Context, drill: DisasterDrill, point: Option<String>) -> R
 async fn members(
     cx: &Context,
     drill: &DisasterDrill,
-    point: Option<&str>,
 ) -> Result<Result<Vec<(DisasterInstance, Syncs)>, String>> {
     let missing = |kind: &str, name: &str| {
         Ok(Err(format!(
@@ -110,11 +92,16 @@ async fn members(
     }
     let mut members = Vec::new();
     for name in names {
-        let (Some(instance), kept) = points::instance(cx, Some(&name)).await? else {
+        let Some(instance) = cx.hub::<DisasterInstance>().get(&name).await? else {
             return missing("DisasterInstance", &name);
         };
         let mut syncs = instance_syncs::read(cx, &instance).await?;
-        match point.map(|point| kept.testable(point)) {
+        match drill
+            .spec
+            .point
+            .as_ref()
+            .map(|point| instance.testable(point))
+        {
             Some(Ok(point)) => syncs.rewind(Some(point), ""),
             Some(Err(refusal)) => return Ok(Err(refusal.message)),
             None => {}

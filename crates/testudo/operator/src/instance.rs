@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Seen, conditions, meta};
 use farshore_runtime::metrics::{self, Application, Figures};
@@ -12,11 +11,10 @@ use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::instance::{DisasterInstance, FsmState, Rpo, Trend, condition};
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::DisasterOperation;
-use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::DataSync;
 use farshore_testudo_api::{Cluster, DisasterDrill, DisasterPolicy};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
-use farshore_testudo_core::instance::points::{discarded, with_points};
+use farshore_testudo_core::instance::points::{self as kept_points, discarded};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
 use farshore_testudo_core::instance::{Action, Observed, decide, lost_points};
 use farshore_testudo_core::sync::downtime::Contention;
@@ -31,9 +29,7 @@ use crate::context::{labelled, owned_by};
 use crate::recoverable::{self, Refresh};
 use crate::{Context, Requeue, Result, claim_marks, in_use, instance_syncs, orphans, points};
 
-pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) -> Result<Requeue> {
-    let before = InstancePoints::from(&read);
-    let (mut instance, stored) = (read.object.clone(), read.extension.status.clone());
+pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> Result<Requeue> {
     // Its roles and its syncs are not back yet.
     if instance.annotations().contains_key(RECOVERING)
         && instance.metadata.deletion_timestamp.is_none()
@@ -51,7 +47,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
             if meta::has_finalizer(&instance.metadata, finalizers::INSTANCE) {
                 cx.stores().listed.remove(&instance.name_any());
                 let syncs = instance_syncs::read(cx, &instance).await?;
-                Box::pin(orphans::leave(cx, &read, &syncs)).await?;
+                Box::pin(orphans::leave(cx, &instance, &syncs)).await?;
             }
             cx.remove_finalizer(&mut instance, finalizers::INSTANCE)
                 .await?;
@@ -62,51 +58,31 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterInstance>) ->
     if instance.roles().is_none() {
         orphans = orphans::read(cx, &instance.name_any()).await?;
     }
-    let mut seen = Box::pin(observe(
-        cx,
-        instance,
-        operations,
-        stored.restoring_point.clone(),
-    ))
-    .await?;
+    let mut seen = Box::pin(observe(cx, instance, operations)).await?;
     seen.former_roles = orphans.as_ref().map(|it| it.roles.clone());
-    let requests = Box::pin(points::requests(cx, &before)).await?;
+    let requests = Box::pin(points::requests(cx, &seen.instance)).await?;
     let (name, mut listing) = (seen.instance.name_any(), None);
     if queue::next(&seen.operations).is_none() {
         listing = tokio::select! {
             biased;
-            listing = Box::pin(points::list_backups(cx, &name, &stored)) => listing,
+            listing = Box::pin(points::list_backups(cx, &seen.instance)) => listing,
             urgent = Box::pin(until_urgent(cx, &seen.instance)) => urgent.map(|()| None)?,
         };
     }
     let mut decision = decide(&seen, cx.now());
-    decision.notes.extend(discarded(&before));
-    let mut later = stored.clone();
+    decision.notes.extend(discarded(&seen.instance));
+    let mut status = decision.status;
     if let Some(orphans) = &orphans {
-        orphans.hand_over(&mut later, cx.now());
+        orphans.hand_over(&mut status, cx.now());
     }
     if let Some(listing) = &listing {
         decision
             .notes
-            .extend(lost_points::sort_out(&mut later, listing));
+            .extend(lost_points::sort_out(&mut status, listing));
     }
-    let status = with_points(
-        &seen,
-        &before,
-        read.extension.spec.recovery_point_thinning.as_ref(),
-        &requests,
-        decision.status,
-        &mut later,
-        cx.now(),
-    );
+    kept_points::update(&seen, &requests, &mut status, cx.now());
     let mut instance = seen.instance;
-    (
-        later.expected_backup_seconds,
-        later.expected_restore_seconds,
-    ) = seen.syncs.last_sync_seconds().unzip();
-    later.progress = decision.progress;
-    cx.write_extended_status(&mut instance, &status, &stored, &later)
-        .await?;
+    cx.write_status(&mut instance, &status).await?;
     if orphans.is_some() && status.primary_cluster.is_some() {
         orphans::forget(cx, &name).await?;
     }
@@ -139,7 +115,6 @@ async fn observe(
     cx: &Context,
     instance: DisasterInstance,
     operations: Vec<DisasterOperation>,
-    restoring_point: Option<String>,
 ) -> Result<Observed> {
     // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
     let mut applications: Option<[_; 2]> = None;
@@ -215,7 +190,6 @@ async fn observe(
         applications,
         rivals,
         standby,
-        restoring_point,
         former_roles: None,
         velero_version,
     })
@@ -226,7 +200,7 @@ pub(crate) async fn contention(cx: &Context, instance: &DisasterInstance) -> Res
     let all = cx
         .unwatched()
         .cached()
-        .own::<Extended<DataSync>>(&cx.process().namespace);
+        .own::<DataSync>(&cx.process().namespace);
     let mut contention = Contention::default();
     for other in all.shared().list("").await? {
         contention.count(instance, &other, cx.now());

@@ -1,6 +1,5 @@
 //! Reads the DataSync and the ResourceSync of an instance.
 
-use farshore_common::extension::Extended;
 use farshore_testudo_api::sync::{DataSync, ResourceSync};
 use farshore_testudo_api::{DisasterInstance, names};
 use farshore_testudo_core::instance::Syncs;
@@ -12,12 +11,9 @@ use crate::{Context, Result};
 /// Those that an earlier instance of its name has left behind do not count.
 pub(crate) async fn read(cx: &Context, instance: &DisasterInstance) -> Result<Syncs> {
     let name = instance.name_any();
-    let data = cx
-        .hub::<Extended<DataSync>>()
-        .get(&names::data_sync(&name))
-        .await?;
+    let data = cx.hub::<DataSync>().get(&names::data_sync(&name)).await?;
     let resources = cx
-        .hub::<Extended<ResourceSync>>()
+        .hub::<ResourceSync>()
         .get(&names::resource_sync(&name))
         .await?;
     let ours = |sync: &ObjectMeta| {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use farshore_common::CauseKind;
-use farshore_common::extension::Extended;
 use farshore_common::object::text;
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::meta::annotations::DELETE_BACKUPS;
@@ -43,11 +42,7 @@ pub(crate) async fn forget(cx: &Context, instance: &str) -> Result<()> {
 }
 
 /// Records the points of an instance that is about to go, or passes on the request to delete them. It needs no site.
-pub(crate) async fn leave(
-    cx: &Context,
-    instance: &Extended<DisasterInstance>,
-    syncs: &Syncs,
-) -> Result<()> {
+pub(crate) async fn leave(cx: &Context, instance: &DisasterInstance, syncs: &Syncs) -> Result<()> {
     if deletion::has_consent(&instance.metadata) {
         let patch = json!({"metadata": {"annotations": {DELETE_BACKUPS: "true"}}});
         for sync in syncs.both() {
@@ -69,12 +64,11 @@ pub(crate) async fn leave(
         return Ok(());
     };
     match write(cx, &orphans).await {
-        Ok(()) => cx.publish(&instance.object, &[orphans.note()]).await,
+        Ok(()) => cx.publish(instance, &[orphans.note()]).await,
         // A namespace that is being deleted takes no new object, and waits for this instance.
         Err(error) if error.0.kind == CauseKind::Forbidden => {
             let message = format!("The backups stay, but no new instance will list them: {error}");
-            cx.warn(&instance.object, "PointsNotRecorded", message)
-                .await;
+            cx.warn(instance, "PointsNotRecorded", message).await;
         }
         Err(error) => return Err(error),
     }
@@ -83,11 +77,11 @@ pub(crate) async fn leave(
 
 /// Before a sync goes, since only its status knows the last backup. Its instance may be deleted too, and go later.
 pub(crate) async fn leave_before_sync(cx: &Context, instance: &str) -> Result<()> {
-    let instance = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
+    let instance = cx.hub::<DisasterInstance>().get(instance).await?;
     let Some(instance) = instance.filter(|it| it.metadata.deletion_timestamp.is_some()) else {
         return Ok(());
     };
-    let syncs = instance_syncs::read(cx, &instance.object).await?;
+    let syncs = instance_syncs::read(cx, &instance).await?;
     leave(cx, &instance, &syncs).await
 }
 

@@ -1,11 +1,8 @@
-//! Reads the fields of recovery points, and lists their backups.
+//! Reads the requests for recovery points, and lists their backups.
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
-use farshore_testudo_api::extension::InstanceStatusExtension;
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation, StorageRepository};
 use farshore_testudo_core::instance::lost_points::{Listing, Place, places};
 use farshore_testudo_core::instance::points::Requests;
@@ -21,64 +18,40 @@ const LIST_EVERY: Duration = Duration::from_mins(5);
 /// Time for one of them.
 const LIST_LIMIT: Duration = Duration::from_secs(20);
 
-/// An instance, if it exists, and its points.
-pub(crate) async fn instance(
-    cx: &Context,
-    name: Option<&str>,
-) -> Result<(Option<DisasterInstance>, InstancePoints)> {
-    let found = cx.named::<Extended<DisasterInstance>>(name).await?;
-    let points = found.as_ref().map(InstancePoints::from).unwrap_or_default();
-    Ok((found.map(|it| it.object), points))
-}
-
 /// The requests for an instance's points. Nothing is read while it keeps none.
-pub(crate) async fn requests(cx: &Context, of: &InstancePoints) -> Result<Requests> {
+pub(crate) async fn requests(cx: &Context, of: &DisasterInstance) -> Result<Requests> {
     let mut all = Requests::default();
-    if of.status.recovery_points.is_empty() && of.spec.recovery_points.is_none() {
+    if of.recovery_points().is_empty() && of.spec.recovery_points.is_none() {
         return Ok(all);
     }
     let own = labelled(labels::INSTANCE, &of.name_any());
-    let operations = cx.hub::<Extended<DisasterOperation>>().list(&own).await?;
-    for Extended {
-        object: operation,
-        extension,
-        ..
-    } in operations
-    {
-        if let Some(asked) = extension.spec.keep_point {
+    let operations = cx.hub::<DisasterOperation>().list(&own).await?;
+    for operation in operations {
+        if let Some(asked) = operation.spec.keep_point.clone() {
             all.on_demand.push((asked, operation.clone()));
         }
         if operation.has_ended() {
             continue;
         }
         if has_begun_to_restore(&operation) {
-            all.restoring.clone_from(&extension.spec.point);
+            all.restoring.clone_from(&operation.spec.point);
         }
-        all.operations.extend(extension.spec.point);
+        all.operations.extend(operation.spec.point);
     }
-    let drills = cx.hub::<Extended<DisasterDrill>>().list("").await?;
-    for Extended {
-        object: drill,
-        extension,
-        ..
-    } in drills
-    {
+    let drills = cx.hub::<DisasterDrill>().list("").await?;
+    for drill in drills {
         if drill.spec.instance_name == of.metadata.name {
             all.drills
-                .extend(extension.spec.point.map(|point| (point, drill)));
+                .extend(drill.spec.point.clone().map(|point| (point, drill)));
         }
     }
     Ok(all)
 }
 
 /// The keys of the points' backups, if a listing is due.
-pub(crate) async fn list_backups(
-    cx: &Context,
-    instance: &str,
-    status: &InstanceStatusExtension,
-) -> Option<Listing> {
-    let last = cx.stores().listed.get(instance).copied();
-    let places = places(status);
+pub(crate) async fn list_backups(cx: &Context, instance: &DisasterInstance) -> Option<Listing> {
+    let last = cx.stores().listed.get(&instance.name_any()).copied();
+    let places = places(instance.status.as_ref()?);
     if places.is_empty() || last.is_some_and(|at| at.elapsed() < LIST_EVERY) {
         return None;
     }

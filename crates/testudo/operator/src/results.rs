@@ -35,17 +35,25 @@ fn failover_end(operation: &DisasterOperation) -> Option<(Labels, i64)> {
     // A cancel or an undo also settles a failed failover, by returning to the source.
     let chooses_a_cluster = matches!(
         spec.operation_type,
-        OperationType::Failover | OperationType::Cancel | OperationType::Undo
+        OperationType::Failover
+            | OperationType::Restore
+            | OperationType::Cancel
+            | OperationType::Undo
     );
     // A user has replaced it, so it has not failed by itself.
     let is_superseded = status.reason.as_deref() == Some(reason::SUPERSEDED_BY_NEW_OPERATION);
     if !chooses_a_cluster || is_superseded || !operation.has_ended() {
         return None;
     }
+    // The alert on failed failovers covers restores too.
+    let kind = match spec.operation_type {
+        OperationType::Restore => OperationType::Failover,
+        other => other,
+    };
     let mut all = subject(spec.instance_name.as_deref(), spec.group_name.as_deref())?;
     all.extend(labels([
         ("operation", meta::name(&operation.metadata)),
-        ("type", spec.operation_type.as_str()),
+        ("type", kind.as_str()),
         ("result", operation.state().as_str()),
     ]));
     Some((all, status.completion_time.as_ref()?.0.as_second()))
@@ -109,6 +117,8 @@ mod tests {
                 r#"testudo_failover_end_timestamp_seconds{kind="DisasterInstance",name="shop",operation="one",type="failover",result="Failed"} 100"#
             ]
         );
+        let restore = failed("restore", reason::STEP_FAILED);
+        assert_eq!(samples(&[restore], &[]), samples(&operations, &[]));
     }
 
     #[test]

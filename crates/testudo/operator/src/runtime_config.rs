@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::runtime_config::OperatorRuntimeConfigStatus;
-use farshore_testudo_api::upstream_fields::RuntimeSections;
 use farshore_testudo_api::{OperatorRuntimeConfig, names};
 use farshore_testudo_core::settings::{Settings, decide};
 
@@ -18,7 +17,7 @@ pub(crate) async fn load(cx: &Context) {
     while !cx.process().shutdown.is_cancelled() {
         let read = async {
             if let Some(config) = cx.hub().get(names::RUNTIME_CONFIG).await? {
-                apply(cx, &config).await?;
+                apply(cx, &config);
             }
             Result::<()>::Ok(())
         };
@@ -39,20 +38,13 @@ pub(crate) async fn reconcile(cx: &Context, mut config: OperatorRuntimeConfig) -
         return Ok(Requeue::Change);
     }
     cx.add_finalizer(&mut config, finalizers::COMMON).await?;
-    let status = apply(cx, &config).await?;
+    let status = apply(cx, &config);
     cx.write_status(&mut config, &status).await?;
     Ok(Requeue::Change)
 }
 
-async fn apply(
-    cx: &Context,
-    config: &OperatorRuntimeConfig,
-) -> Result<OperatorRuntimeConfigStatus> {
-    let sections = cx
-        .hub::<RuntimeSections>()
-        .require(names::RUNTIME_CONFIG)
-        .await?;
-    let (settings, status) = decide(config, &sections.spec, cx.now());
+fn apply(cx: &Context, config: &OperatorRuntimeConfig) -> OperatorRuntimeConfigStatus {
+    let (settings, status) = decide(config, cx.now());
     cx.set_settings(settings);
-    Ok(status)
+    status
 }

@@ -1,12 +1,5 @@
 //! The failover or relocation of a DRPC. A global group acts only when all members ask for the same.
 
-use farshore_api::ramen::conditions::{
-    CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
-};
-use farshore_api::ramen::meta::UNSCHEDULED;
-use farshore_api::ramen::meta::annotations::RELOCATION_TIMEOUT;
-use farshore_api::ramen::policy::DrType;
-use farshore_api::ramen::{Action, DRPlacementControl, DRPolicy};
 use farshore_common::conditions::{get, is_true};
 use farshore_common::doubt::{DOUBTED, is_doubt};
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
@@ -14,6 +7,13 @@ use farshore_common::meta::path;
 use farshore_common::progress::rounded;
 use farshore_common::spelling;
 use farshore_common::words;
+use farshore_ramen_api::conditions::{
+    CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
+};
+use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
+use farshore_ramen_api::policy::DrType;
+use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::{downtime, is_removed_by_user, removal_notice};
 use farshore_ramen_core::fence;
 use jiff::Timestamp;
@@ -78,7 +78,7 @@ impl Request<'_> {
 
         let own = &drpc.metadata;
         let mut patch = json!({
-            "apiVersion": farshore_api::ramen::API_VERSION, "kind": "DRPlacementControl",
+            "apiVersion": farshore_ramen_api::API_VERSION, "kind": "DRPlacementControl",
             "metadata": { "namespace": own.namespace, "name": own.name, "uid": own.uid },
             "spec": action.spec(target),
         });

@@ -1,16 +1,17 @@
 //! The restore of a recovery point.
 
-use farshore_api::failover_request::plan::NO_RISK;
-use farshore_api::restore_request::{reasons, refusal};
-use farshore_api::testudo::points::Purpose;
 use farshore_common::points::PointReason;
 use farshore_common::words::moment;
+use farshore_site_recovery_api::failover_request::plan::NO_RISK;
+use farshore_site_recovery_api::restore_request::{reasons, refusal};
 use farshore_site_recovery_core::failover::plan::for_display;
+use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::points::Purpose;
 
 use super::Severity::{Refused, Stalls, Warning};
 use super::{Assessment, site_recovery, testudo};
 use crate::board::Unusable;
-use crate::points::{Group, Instance, Restore, Way, Workload};
+use crate::points::{Group, Restore, Way, Workload, gaps};
 
 /// The warning for a plan's restore that skips them.
 pub const NO_UNDO_POINTS: &str = "No undo points are kept. The present disks of VMs are deleted, and Testudo's instances have no standby until you reprotect them.";
@@ -84,9 +85,11 @@ fn of_group(asked: Restore, lines: &[String]) -> Assessment {
     out
 }
 
-fn of_instance(own: &Instance, asked: Restore) -> Assessment {
-    let instance = &own.points;
-    let (status, site) = (&instance.status.released, &asked.point.site);
+fn of_instance(instance: &DisasterInstance, asked: Restore) -> Assessment {
+    let (status, site) = (
+        &instance.status.clone().unwrap_or_default(),
+        &asked.point.site,
+    );
     let primary = status.primary_cluster.as_deref().unwrap_or("the primary");
     let unless = if asked.planned { "" } else { ", if reachable" };
     let mut out = Assessment {
@@ -101,7 +104,7 @@ fn of_instance(own: &Instance, asked: Restore) -> Assessment {
     } else {
         out.steps.push(format!("Take the undo point on {primary}{unless}. If that succeeds, make it the standby, which overwrites its volumes."));
     }
-    for gap in own.gaps(&asked.point.name) {
+    for gap in gaps(instance, &asked.point.name) {
         out.add(Warning, gap);
     }
     let purpose = Purpose::Restore {

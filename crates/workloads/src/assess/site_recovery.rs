@@ -1,7 +1,7 @@
 //! The failover of a ProtectionGroup. The zone manager assesses it, and answers a dry run with labelled lines, which
 //! released tools read too.
 
-use farshore_api::failover_request::plan::{Line, WHOLE};
+use farshore_site_recovery_api::failover_request::plan::{Line, WHOLE};
 
 use super::Assessment;
 use super::Severity::{Refused, Stalls, Unknown, Warning};
@@ -38,7 +38,7 @@ pub fn assess(lines: &[String]) -> Assessment {
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::failover_request::plan::{NO_RISK, RISKS};
+    use farshore_site_recovery_api::failover_request::plan::{NO_RISK, RISKS};
 
     use super::*;
 

@@ -1,15 +1,15 @@
 //! An operation on a DisasterInstance.
 
-use farshore_api::testudo::DisasterInstance;
-use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
-use farshore_api::testudo::instance::condition::RECOVERABLE;
-use farshore_api::testudo::instance::{DisasterInstanceStatus, FsmState, reason};
-use farshore_api::testudo::operation::OperationType::{
-    self, Cancel, Failover, Reprotect, Reset, Undo,
-};
-use farshore_api::testudo::operation::{DisasterOperationSpec, StepName};
 use farshore_common::conditions;
 use farshore_common::words::moment;
+use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
+use farshore_testudo_api::instance::condition::RECOVERABLE;
+use farshore_testudo_api::instance::{DisasterInstanceStatus, FsmState, reason};
+use farshore_testudo_api::operation::OperationType::{
+    self, Cancel, Failover, Reprotect, Reset, Undo,
+};
+use farshore_testudo_api::operation::{DisasterOperationSpec, StepName};
 use farshore_testudo_core::sync::downtime::EXPECTED_DOWNTIME;
 use farshore_testudo_core::{operation, queue};
 

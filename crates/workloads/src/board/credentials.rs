@@ -1,12 +1,12 @@
 //! The hub's credentials that a site rejects, or that expire soon. Such a site responds, and must not look lost.
 
-use farshore_api::ramen::DRCluster;
-use farshore_api::testudo::{Cluster, DisasterConfig};
-use farshore_api::{ProtectionGroup, ProtectionZone, ReplicationGroupStatus};
 use farshore_common::conditions::{self, CERTIFICATE_INVALID};
 use farshore_common::credential::{CONDITION, EXPIRING, INSUFFICIENT_PERMISSIONS, condition_for};
 use farshore_plan_api::RecoveryPlan;
+use farshore_ramen_api::DRCluster;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone, ReplicationGroupStatus};
 use farshore_site_recovery_core::zone::access;
+use farshore_testudo_api::{Cluster, DisasterConfig};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 

@@ -1,11 +1,11 @@
 //! The RPO over time. It rises by a second each second until a copy arrives, so the operators' records of changes give the
 //! whole curve, and the console keeps no samples.
 
-use farshore_api::ReplicationGroupStatus;
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_api::rpo_event::RPOEventSpec;
-use farshore_api::testudo::sync::Run;
+use farshore_site_recovery_api::ReplicationGroupStatus;
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::rpo_event::RPOEventSpec;
 use farshore_site_recovery_core::replication::KEPT;
+use farshore_testudo_api::sync::Run;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::response_types;

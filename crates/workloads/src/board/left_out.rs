@@ -1,10 +1,10 @@
 //! The clusters without which the hub was rebuilt. It cannot see their return until `recover` has read them.
 
-use farshore_api::ProtectionZone;
-use farshore_api::ramen::{self, DRCluster};
-use farshore_api::testudo::{self, Cluster};
 use farshore_common::meta::annotation;
+use farshore_ramen_api::{self as ramen, DRCluster};
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_core::zone::access::left_out_since;
+use farshore_testudo_api::{self as testudo, Cluster};
 
 use super::HubObjects;
 

@@ -23,7 +23,7 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::meta::CONTROLLER_LEASE;
+use farshore_site_recovery_api::meta::CONTROLLER_LEASE;
 use jiff::Timestamp;
 
 use credentials::CredentialProblem;
@@ -97,10 +97,7 @@ impl Board {
             components: components(objects, now),
             events: events(objects),
             gaps: objects.gaps.clone(),
-            plans: objects
-                .all()
-                .map(|plan| plans::row(objects, plan))
-                .collect(),
+            plans: objects.all().map(plans::row).collect(),
             runs: runs::all(objects),
             plan_gaps: objects.plan_gaps.clone(),
             ..Self::default()
@@ -121,8 +118,8 @@ impl Board {
 
     fn show_progress(&mut self, objects: &HubObjects) {
         let show = |id: &str, verdict: &mut Verdict| {
-            if let Some(work) = objects.work(id)
-                && verdict.health == Health::Busy
+            if verdict.health == Health::Busy
+                && let Some(work) = objects.work(id)
             {
                 work.add_to(&mut verdict.message);
             }

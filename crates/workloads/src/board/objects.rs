@@ -4,37 +4,24 @@ use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use farshore_api::ProtectionGroup;
-use farshore_api::extension::Extended;
-use farshore_plan_api::RecoveryPlan;
-use farshore_plan_api::dns::DnsSteps;
-use farshore_plan_api::spec::ExtendedSpec;
+use farshore_plan_api::RecoveryRun;
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionRequest, RestoreRequest, TestFailover,
+};
+use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use kube::{Resource, ResourceExt};
 
 use super::rows::{Engine, Gap};
-use super::witness::Witness;
 use super::work::Work;
 
 /// An object of any kind.
 pub type Object = Arc<dyn Any + Send + Sync>;
 
-/// An object with its progress, for which the released types have no field.
-pub(crate) struct WithWork {
-    pub id: String,
-    pub object: Object,
-    pub work: Work,
-}
-
 /// The last known state of the hub.
 #[derive(Clone, Default)]
 pub struct HubObjects {
     objects: BTreeMap<TypeId, Vec<Object>>,
-    /// By the objects' ids.
-    work: BTreeMap<String, Work>,
-    /// By the plans' ids.
-    dns: BTreeMap<String, DnsSteps>,
-    /// By the groups' ids.
-    witnesses: BTreeMap<String, Witness>,
     /// The engines that are installed.
     pub engines: Vec<Engine>,
     /// What is missing, or old.
@@ -46,38 +33,30 @@ pub struct HubObjects {
 impl HubObjects {
     /// Adds an object.
     pub fn add(&mut self, object: Object) {
-        if let Some(both) = object.downcast_ref::<WithWork>() {
-            self.work.insert(both.id.clone(), both.work.clone());
-            return self.add(both.object.clone());
-        }
-        if let Some(plan) = object.downcast_ref::<Extended<RecoveryPlan>>() {
-            self.dns.insert(id_of(plan), ExtendedSpec::from(plan).dns);
-            return self.add(Arc::new(plan.object.clone()));
-        }
-        if let Some(group) = object.downcast_ref::<Extended<ProtectionGroup>>() {
-            self.witnesses
-                .extend(Witness::of(group).map(|it| (id_of(group), it)));
-            return self.add(Arc::new(group.object.clone()));
-        }
         self.objects
             .entry((*object).type_id())
             .or_default()
             .push(object);
     }
 
-    /// The progress of the object with this id, if it reports any.
-    pub fn work(&self, id: &str) -> Option<&Work> {
-        self.work.get(id)
+    /// The progress of the object with this id. None if its kind reports none.
+    pub fn work(&self, id: &str) -> Option<Work> {
+        (self.by_id::<ProtectionRequest>(id).map(Work::of))
+            .or_else(|| self.by_id::<FailoverRequest>(id).map(Work::of))
+            .or_else(|| self.by_id::<TestFailover>(id).map(Work::of))
+            .or_else(|| self.by_id::<RestoreRequest>(id).map(Work::of))
+            .or_else(|| self.by_id::<DisasterInstance>(id).map(Work::of))
+            .or_else(|| self.by_id::<DisasterOperation>(id).map(Work::of))
+            .or_else(|| self.by_id::<DisasterDrill>(id).map(Work::of))
+            .or_else(|| self.by_id::<DRPlacementControl>(id).map(Work::of))
+            .or_else(|| self.by_id::<DRTest>(id).map(Work::of))
+            .or_else(|| self.by_id::<RecoveryRun>(id).map(Work::of))
     }
 
-    /// The DNS names of the plan with this id.
-    pub(super) fn dns(&self, id: &str) -> Option<&DnsSteps> {
-        self.dns.get(id)
-    }
-
-    /// The witness of a group, if it has one.
-    pub fn witness(&self, group: &ProtectionGroup) -> Option<&Witness> {
-        self.witnesses.get(&id_of(group))
+    fn by_id<K: Resource<DynamicType = ()> + 'static>(&self, id: &str) -> Option<&K> {
+        let path = id.strip_prefix(&*K::plural(&()))?.strip_prefix('/')?;
+        let (namespace, name) = path.split_once('/')?;
+        self.find(namespace, name)
     }
 
     pub fn all<K: 'static>(&self) -> impl Iterator<Item = &K> {

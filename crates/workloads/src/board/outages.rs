@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::testudo::DisasterGroup;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::Mode;
+use farshore_testudo_api::DisasterGroup;
 use kube::ResourceExt;
 
 use super::objects::id_of;

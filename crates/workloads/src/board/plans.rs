@@ -1,17 +1,16 @@
 //! The rows of recovery plans.
 
-use farshore_api::ProtectionGroup;
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::testudo::{DisasterGroup, DisasterInstance};
 use farshore_common::conditions;
 use farshore_plan_api::RecoveryPlan;
-use farshore_plan_api::dns::Dns;
 use farshore_plan_api::plan::{
     Change, Check, CheckResult, Mode, ObjectRef, Prediction, RecoveryPlanStatus, Step, condition,
     reason,
 };
 use farshore_plan_core::checks::blocks;
 use farshore_plan_core::graph::is_in;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_testudo_api::{DisasterGroup, DisasterInstance};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{Resource, ResourceExt};
 
@@ -91,9 +90,7 @@ response_types! {
     }
 }
 
-pub(super) fn row(objects: &HubObjects, plan: &RecoveryPlan) -> PlanRow {
-    let dns = objects.dns(&id_of(plan));
-    let describe = |own: &Step| step(own, dns.and_then(|all| all.get(&own.name)));
+pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
     let (namespace, status) = (namespace_of(plan), plan.status.clone().unwrap_or_default());
     let is_current = status.observed_generation == plan.metadata.generation;
     let verdict = |type_| {
@@ -112,7 +109,7 @@ pub(super) fn row(objects: &HubObjects, plan: &RecoveryPlan) -> PlanRow {
         recovery_cluster: plan.spec.recovery.name.clone(),
         verdict: verdict(condition::READY),
         verification: verdict(condition::VERIFIED),
-        steps: plan.spec.steps.iter().map(describe).collect(),
+        steps: plan.spec.steps.iter().map(step).collect(),
         checks: checks(&status),
         choices: choices(plan, &status),
         last_verified: status.last_verified.map(|last| PassedTest {
@@ -248,7 +245,7 @@ pub fn workloads(objects: &HubObjects, step: &Step) -> Vec<String> {
 }
 
 /// A Job's template is left out: it may hold a credential.
-pub fn step(step: &Step, dns: Option<&Dns>) -> PlanStep {
+pub fn step(step: &Step) -> PlanStep {
     let description = if let Some(probe) = &step.probe {
         let protocol = if probe.http.is_some() { "HTTP" } else { "TCP" };
         format!("{protocol} probe of {}", probe.address())
@@ -257,7 +254,7 @@ pub fn step(step: &Step, dns: Option<&Dns>) -> PlanStep {
             Some(namespace) => format!("Job on the target, in {namespace}"),
             None => "Job on the hub".into(),
         }
-    } else if let Some(dns) = dns {
+    } else if let Some(dns) = &step.dns {
         format!("DNS name {}", dns.name)
     } else if step.approval.is_some() {
         "Approval".into()

@@ -1,8 +1,9 @@
 //! Whether the operators on the hub are alive.
 
-use farshore_api::meta::{CONTROLLER_LEASE, MANAGER_LEASE};
-use farshore_api::{ramen, testudo};
 use farshore_common::{Problem, lease};
+use farshore_ramen_api as ramen;
+use farshore_site_recovery_api::meta::{CONTROLLER_LEASE, MANAGER_LEASE};
+use farshore_testudo_api as testudo;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{
-    AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, STALLED, VALIDATED,
-};
-use farshore_api::ramen::drpc::{Phase, Progression};
-use farshore_api::ramen::meta::UNSCHEDULED;
-use farshore_api::ramen::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_common::meta::path;
 use farshore_common::{conditions, words};
+use farshore_ramen_api::conditions::{
+    AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, STALLED, VALIDATED,
+};
+use farshore_ramen_api::drpc::{Phase, Progression};
+use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::rejection;
 use farshore_ramen_core::drpc::describe_action;
 use kube::ResourceExt;

@@ -1,7 +1,7 @@
 //! The rows of the board, as the API sends them. They hold times and no ages, so they change only when an object does.
 
-use farshore_api::ramen::Action;
-use farshore_api::testudo::operation::OperationType;
+use farshore_ramen_api::Action;
+use farshore_testudo_api::operation::OperationType;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::Serialize;

@@ -2,26 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::conditions::group::{
-    FAILOVER_IN_PROGRESS, POINT_PENDING, RECOVERY_POINTS_CURRENT,
-};
-use farshore_api::conditions::replication::STALE;
-use farshore_api::conditions::request::{
-    NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE,
-    SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
-};
-use farshore_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
-use farshore_api::drbd::{ConnectionState, DiskState, Protocol};
-use farshore_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
-use farshore_api::protection_request::{ProtectedVolume, ProtectionPhase};
-use farshore_api::replication_group_status::{RpoStatus, VmReplication};
-use farshore_api::zone::{ZoneClusterStatus, ZonePhase};
-use farshore_api::{
-    ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
-};
 use farshore_common::doubt::is_doubt;
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Problem, words};
+use farshore_site_recovery_api::conditions::group::{
+    FAILOVER_IN_PROGRESS, POINT_PENDING, RECOVERY_POINTS_CURRENT,
+};
+use farshore_site_recovery_api::conditions::replication::STALE;
+use farshore_site_recovery_api::conditions::request::{
+    NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE,
+    SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
+};
+use farshore_site_recovery_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
+use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol};
+use farshore_site_recovery_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
+use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
+use farshore_site_recovery_api::replication_group_status::{RpoStatus, VmReplication};
+use farshore_site_recovery_api::zone::{ZoneClusterStatus, ZonePhase};
+use farshore_site_recovery_api::{
+    ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus, VmRef, names,
+};
 use farshore_site_recovery_core::drbd::skew::Skew;
 use farshore_site_recovery_core::explain::{symptom, unreachable_since};
 use farshore_site_recovery_core::outside_group;
@@ -147,7 +147,7 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
             let cause = cause.unwrap_or("the hub cannot reach its API server");
             let check = format!("kubectl --context {name} get --raw /readyz");
             let mut groups = objects.within::<ProtectionGroup>(namespace);
-            let advice = match groups.any(|it| objects.witness(it).is_some()) {
+            let advice = match groups.any(|it| it.spec.witness.is_some()) {
                 true => {
                     "A group fails over by itself only if its witness is armed, and that or a plan is automatic"
                 }
@@ -433,7 +433,7 @@ impl<'a> ZoneView<'a> {
         });
         // The members can fail over, so nothing that waits for the group's health is held up.
         let partly = outside_group::of(group).map(|it| Health::Ok.is("Partly protected").by(it));
-        let witness = self.objects.witness(group);
+        let witness = Witness::of(group);
         let verdict = match harm.or(moving) {
             Some(verdict) => verdict,
             None => [
@@ -441,7 +441,7 @@ impl<'a> ZoneView<'a> {
                 partly,
                 worst,
                 own_problem(group, monitor),
-                witness.and_then(Witness::finding),
+                witness.as_ref().and_then(Witness::finding),
             ]
             .into_iter()
             .flatten()
@@ -472,7 +472,7 @@ impl<'a> ZoneView<'a> {
                 .map(|word| word.to_string()),
             out_of_sync_bytes: figures.and_then(|f| f.out_of_sync_bytes),
             hooks: hooks.collect(),
-            witness: witness.cloned(),
+            witness,
             can_fail_back: home.is_some() && home != active,
             subject: Subject {
                 verdict,

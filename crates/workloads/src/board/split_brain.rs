@@ -1,9 +1,9 @@
 //! The choices that a split brain leaves.
 
-use farshore_api::ProtectionRequest;
-use farshore_api::conditions::request::SPLIT_BRAIN;
-use farshore_api::drbd::ConnectionState;
-use farshore_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
+use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::conditions::request::SPLIT_BRAIN;
+use farshore_site_recovery_api::drbd::ConnectionState;
+use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
 use kube::ResourceExt;
 
 use super::met;

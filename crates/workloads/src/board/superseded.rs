@@ -1,11 +1,11 @@
 //! The pairs of clusters that another hub manages. This hub no longer reads them, which must not look like their loss.
 
-use farshore_api::ProtectionZone;
-use farshore_api::conditions::zone::CLUSTER_ALREADY_CLAIMED;
-use farshore_api::ramen::DRCluster;
-use farshore_api::testudo::DisasterConfig;
-use farshore_api::zone::{ProtectionZoneStatus, ZonePhase};
 use farshore_common::hub::SUPERSEDED;
+use farshore_ramen_api::DRCluster;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::conditions::zone::CLUSTER_ALREADY_CLAIMED;
+use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZonePhase};
+use farshore_testudo_api::DisasterConfig;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::objects::id_of;

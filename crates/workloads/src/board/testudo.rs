@@ -1,13 +1,13 @@
 //! Testudo's instances, and the clusters that they live on.
 
-use farshore_api::testudo::app_backup::PODS_MAY_BE_FROZEN;
-use farshore_api::testudo::cluster::ClusterPhase;
-use farshore_api::testudo::config::ConfigPhase;
-use farshore_api::testudo::instance::{FsmState, StandbyLock, condition, reason};
-use farshore_api::testudo::{Cluster, DisasterConfig, DisasterInstance};
 use farshore_common::doubt::{self, is_doubt};
 use farshore_common::text::shell;
 use farshore_common::{conditions, words};
+use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
+use farshore_testudo_api::cluster::ClusterPhase;
+use farshore_testudo_api::config::ConfigPhase;
+use farshore_testudo_api::instance::{FsmState, StandbyLock, condition, reason};
+use farshore_testudo_api::{Cluster, DisasterConfig, DisasterInstance};
 use kube::ResourceExt;
 
 use super::credentials::{of_testudo, rejection};

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::conditions::PEER_READY;
-use farshore_api::ramen::test::{TestPhase, TestStatus, reason};
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterDrill, DisasterInstance};
-use farshore_api::{ProtectionGroup, ProtectionRequest, TestFailover};
 use farshore_common::{doubt, meta, words};
 use farshore_plan_api::plan::{Fingerprint, Mode};
 use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::changes;
+use farshore_ramen_api::conditions::PEER_READY;
+use farshore_ramen_api::test::{TestPhase, TestStatus, reason};
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, TestFailover};
+use farshore_testudo_api::{DisasterDrill, DisasterInstance};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use serde::Serialize;
 use serde_json::json;

@@ -1,9 +1,8 @@
 //! The witness of a group.
 
-use farshore_api::ProtectionGroup;
-use farshore_api::extension::Extended;
-use farshore_api::witness::{ARMED, FAILOVER_DUE, WitnessFailover, reasons};
 use farshore_common::conditions;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::witness::{ARMED, FAILOVER_DUE, WitnessFailover, reasons};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -27,10 +26,10 @@ response_types! {
 
 impl Witness {
     /// None if the group has none.
-    pub fn of(group: &Extended<ProtectionGroup>) -> Option<Self> {
+    pub fn of(group: &ProtectionGroup) -> Option<Self> {
         let (settings, status) = (
-            group.extension.spec.witness.as_ref()?,
-            group.extension.status.witness.as_ref(),
+            group.spec.witness.as_ref()?,
+            group.status.as_ref().and_then(|it| it.witness.as_ref()),
         );
         let all = group.status.as_ref().map_or(&[][..], |it| &it.conditions);
         let armed = conditions::is_true(all, ARMED);

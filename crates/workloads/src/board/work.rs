@@ -1,11 +1,11 @@
 //! The progress of long work, which every engine reports in the same field.
 
-use farshore_api::ramen::conditions::SYNCING;
 use farshore_common::object::{items, text};
 use farshore_common::progress::Progress;
+use farshore_ramen_api::conditions::SYNCING;
 use jiff::Timestamp;
-use serde::Deserialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 /// How far the work of one object has come.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,8 +20,8 @@ pub struct Work {
 
 impl Work {
     /// Reads an object of any kind.
-    pub fn read(object: &Value) -> Self {
-        let status = &object["status"];
+    pub fn of(object: &impl Serialize) -> Self {
+        let status = &json!(object)["status"];
         let copy = Progress::deserialize(&status["progress"]).ok();
         // Slow guests copy nothing, but their steps end and they start one after the other.
         let parts = items(&status["steps"]).chain(items(&status["vmStatuses"]));
@@ -54,15 +54,13 @@ impl Work {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn a_running_copy_is_shown_once() {
         let shown = |done: i64| {
             let progress = json!({"bytesDone": done, "bytesTotal": 9, "secondsLeft": 600, "lastProgressTime": "2026-01-01T00:00:00Z"});
-            let work = Work::read(&json!({"status": {"progress": progress}}));
+            let work = Work::of(&json!({"status": {"progress": progress}}));
             let mut message = Some("Syncing.".to_owned());
             work.add_to(&mut message);
             work.add_to(&mut message);

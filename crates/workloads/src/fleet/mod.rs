@@ -5,9 +5,9 @@ pub mod sort;
 
 use std::collections::BTreeSet;
 
-use farshore_api::rule::{Restart, Rule, RuleStatus};
-use farshore_api::{VmRef, names};
 use farshore_common::words;
+use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus};
+use farshore_site_recovery_api::{VmRef, names};
 pub use farshore_site_recovery_core::outside_group::VMS_OUTSIDE_GROUP;
 use farshore_site_recovery_core::rule::machine::Machine;
 use farshore_site_recovery_core::rule::pace::MOST_FAILURES;
@@ -124,7 +124,7 @@ pub fn exceptions(status: &RuleStatus) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::rule::Window;
+    use farshore_site_recovery_api::rule::Window;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::protection_request::SyncMode;
-use farshore_api::rule::{DEFAULT_CONCURRENT_RESTARTS, Rule};
+use farshore_site_recovery_api::protection_request::SyncMode;
+use farshore_site_recovery_api::rule::{DEFAULT_CONCURRENT_RESTARTS, Rule};
 use farshore_site_recovery_core::drbd::sync::Link;
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use serde::Serialize;

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_api::protection_group::ProtectionGroupSpec;
-use farshore_api::rule::{Rule, RuleStatus, reasons};
-use farshore_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef};
 use farshore_common::{Seen, meta, object};
+use farshore_site_recovery_api::protection_group::ProtectionGroupSpec;
+use farshore_site_recovery_api::rule::{Rule, RuleStatus, reasons};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef};
 use farshore_site_recovery_core::explain::symptom;
-pub use farshore_site_recovery_core::rule::Group;
 use farshore_site_recovery_core::rule::machine::Machine;
 use farshore_site_recovery_core::rule::pace::Stage;
 use farshore_site_recovery_core::rule::{Observed, decide};
@@ -47,7 +46,7 @@ pub struct Sorted {
 pub struct Zone<'a> {
     pub zone: &'a ProtectionZone,
     pub requests: &'a [ProtectionRequest],
-    pub groups: &'a [Group],
+    pub groups: &'a [ProtectionGroup],
     pub source: &'a str,
     pub group: Option<&'a str>,
 }
@@ -176,14 +175,15 @@ impl Zone<'_> {
             let spec = ProtectionGroupSpec::deserialize(json!({}));
             let mut new = ProtectionGroup::new(name, spec.expect("each field has a default"));
             new.metadata.namespace = self.zone.metadata.namespace.clone();
-            new.into()
+            new
         });
-        group.extension.spec.rule = Some(rule.clone());
+        group.spec.rule = Some(rule.clone());
         // A paused rule keeps its last counts, which are those of another rule. Only its records still apply.
-        let old = group.extension.status.rule.take().unwrap_or_default();
+        let status = group.status.get_or_insert_default();
+        let old = status.rule.take().unwrap_or_default();
         let mut records = RuleStatus::default();
         (records.requested_vms, records.joined_vms) = (old.requested_vms, old.joined_vms);
-        group.extension.status.rule = Some(records);
+        status.rule = Some(records);
         Observed {
             group,
             zone: self.zone.clone(),

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::VmRef;
-use farshore_api::conditions::group::RECOVERY_POINTS_CURRENT;
-use farshore_api::recovery_points::RequestPhase;
-use farshore_api::testudo::points::retention;
 use farshore_common::points::{Point, newest_before};
 use farshore_common::retention::RECOVERY_POINTS_LIMITED;
 use farshore_common::{conditions, meta, spelling, words};
+use farshore_site_recovery_api::VmRef;
+use farshore_site_recovery_api::conditions::group::RECOVERY_POINTS_CURRENT;
+use farshore_site_recovery_api::recovery_points::RequestPhase;
 use farshore_site_recovery_core::points::settings::Settings;
+use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::points::retention;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use super::workload::{DELETED, Group, Instance, RAMEN, Workload};
+use super::workload::{DELETED, Group, RAMEN, Workload, gaps};
 use crate::response_types;
 
 response_types! {
@@ -80,10 +81,10 @@ impl Workload {
         match self {
             Self::ProtectionGroup(own) => notes_of_group(own, point),
             Self::DisasterInstance(own) => {
-                let refusal = own.points.restorable(point, false).err();
+                let refusal = own.restorable(point, false).err();
                 let refusal =
                     refusal.map(|it| format!("A restore would be refused. {}", it.message));
-                refusal.into_iter().chain(own.gaps(point)).collect()
+                refusal.into_iter().chain(gaps(own, point)).collect()
             }
             Self::Application => Vec::new(),
         }
@@ -191,7 +192,7 @@ fn of_group(own: &Group) -> RecoveryPoints {
         ));
         return found;
     };
-    found.schedule = group.extension.spec.recovery_points.as_ref().map(|given| {
+    found.schedule = group.spec.recovery_points.as_ref().map(|given| {
         let kept =
             Settings::parse(given).map_or("no new point".into(), |it| it.retention.to_string());
         format!("Schedule {}. Keeps {kept}.", given.schedule)
@@ -200,7 +201,7 @@ fn of_group(own: &Group) -> RecoveryPoints {
         status.map_or(&[], |it| &it.conditions),
         &format!("pg/{}/{}", own.namespace, own.name),
     );
-    if let Some(asked) = &group.extension.status.requested_point {
+    if let Some(asked) = status.and_then(|it| it.requested_point.as_ref()) {
         let is_latest = found
             .points
             .last()
@@ -216,26 +217,28 @@ fn of_group(own: &Group) -> RecoveryPoints {
             ));
         }
     }
-    found.warnings.extend(group.extension.status.points_not_retained_on.iter().map(|site| {
+    let unretained = status.into_iter().flat_map(|it| &it.points_not_retained_on);
+    found.warnings.extend(unretained.map(|site| {
         format!("The points on {site} would be deleted with their VMs' namespaces. Apply this release's charts/zone-points-access.yaml there.")
     }));
     found
 }
 
-fn of_instance(own: &Instance) -> RecoveryPoints {
-    let spec = &own.object.extension.spec;
+fn of_instance(own: &DisasterInstance) -> RecoveryPoints {
+    let spec = &own.spec;
     let kept = spec
         .recovery_points
         .as_ref()
         .and_then(|it| retention(it, spec.recovery_point_thinning.as_ref()).ok());
+    let on_demand = own.status.iter().flat_map(|it| it.on_demand_points.keys());
     let mut found = RecoveryPoints {
-        points: own.points.summaries().cloned().collect(),
-        on_demand: Vec::from_iter(own.object.extension.status.on_demand_points.keys().cloned()),
+        points: own.summaries().cloned().collect(),
+        on_demand: on_demand.cloned().collect(),
         schedule: kept.map(|kept| format!("Each data sync makes a point. Keeps {kept}.")),
         ..RecoveryPoints::default()
     };
-    let (namespace, name) = meta::namespace_and_name(&own.object.metadata);
-    found.report(own.object.conditions(), &format!("di/{namespace}/{name}"));
+    let (namespace, name) = meta::namespace_and_name(&own.metadata);
+    found.report(own.conditions(), &format!("di/{namespace}/{name}"));
     found
 }
 

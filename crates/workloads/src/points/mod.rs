@@ -10,4 +10,5 @@ mod workload;
 
 pub use list::{PointNote, RecoveryPoints, Selection};
 pub use restore::{Restore, Route, Way, parse_copy, parse_vm};
-pub use workload::{Group, Instance, Workload, path};
+pub(crate) use workload::gaps;
+pub use workload::{Group, Workload, path};

@@ -1,9 +1,9 @@
 //! Takes a point on demand, and recognises its result.
 
-use farshore_api::recovery_points::{REQUEST, REQUEST_RETENTION, RequestPhase};
-use farshore_api::testudo::DisasterOperation;
-use farshore_api::testudo::operation::OperationState;
 use farshore_common::{meta, time};
+use farshore_site_recovery_api::recovery_points::{REQUEST, REQUEST_RETENTION, RequestPhase};
+use farshore_testudo_api::DisasterOperation;
+use farshore_testudo_api::operation::OperationState;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -50,8 +50,8 @@ impl Workload {
                     .push("Take snapshots of the standby's disks.".into());
             }
             Self::DisasterInstance(own) => {
-                let (namespace, name) = meta::namespace_and_name(&own.object.metadata);
-                if own.object.extension.spec.recovery_points.is_none() {
+                let (namespace, name) = meta::namespace_and_name(&own.metadata);
+                if own.spec.recovery_points.is_none() {
                     return Err(format!(
                         "Testudo keeps a point only while points are on. Run: kubectl dr points di/{namespace}/{name} --keep 30d"
                     ));
@@ -71,7 +71,7 @@ impl Workload {
     /// Whether Testudo's operator has yet to see that points are on. A sync before that makes none.
     pub fn is_turning_points_on(&self) -> bool {
         matches!(self, Self::DisasterInstance(own)
-            if own.points.spec.recovery_points.is_some() && own.points.status.recovery_points_since.is_none())
+            if own.spec.recovery_points.is_some() && own.status.iter().all(|it| it.recovery_points_since.is_none()))
     }
 
     /// The state of a group's point of this name.
@@ -84,13 +84,8 @@ impl Workload {
             return Taking::Failed(DELETED.into());
         };
         let mut listed = group.status.iter().flat_map(|it| &it.recovery_points);
-        match group
-            .extension
-            .status
-            .requested_point
-            .as_ref()
-            .filter(|it| it.name == name)
-        {
+        let mut requested = group.status.iter().flat_map(|it| &it.requested_point);
+        match requested.find(|it| it.name == name) {
             Some(own) if own.phase == RequestPhase::Failed => Taking::Failed(own.message.clone()),
             _ if listed.any(|it| it.name == name && !it.partial) => Taking::Ready(name.into()),
             Some(own) => Taking::Waiting(Some(own.message.clone())),
@@ -99,9 +94,7 @@ impl Workload {
                 .get(REQUEST)
                 .is_some_and(|it| it == name) =>
             {
-                Taking::Waiting(Some(
-                    "The zone manager has not seen the request. Release 0.2.0 ignores it.".into(),
-                ))
+                Taking::Waiting(Some("The zone manager has not seen the request.".into()))
             }
             None => Taking::Failed(
                 "The request was replaced or removed. Its point may still be taken.".into(),

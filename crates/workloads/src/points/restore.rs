@@ -1,17 +1,21 @@
 //! The request that restores a point, and the choice between Site Recovery's two kinds.
 
-use farshore_api::failover_request::FailoverType;
-use farshore_api::failover_request::plan::WHOLE;
-use farshore_api::restore_request::{CopyTarget, RestoreRequestSpec, reasons, refusal};
-use farshore_api::testudo::DisasterOperation;
-use farshore_api::testudo::points::{POINT, restore_spec};
-use farshore_api::{FailoverRequest, ProtectionRequest, RestoreRequest, VmRef, restore};
 use farshore_common::points::Point;
 use farshore_common::text::is_name;
 use farshore_common::{meta, words};
+use farshore_site_recovery_api::failover_request::FailoverType;
+use farshore_site_recovery_api::failover_request::plan::WHOLE;
+use farshore_site_recovery_api::restore_request::{
+    CopyTarget, RestoreRequestSpec, reasons, refusal,
+};
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionRequest, RestoreRequest, VmRef, restore,
+};
+use farshore_testudo_api::points::restore_spec;
+use farshore_testudo_api::{DisasterInstance, DisasterOperation};
 use serde_json::{Value, json};
 
-use super::workload::{Group, Instance, RAMEN, Workload, manifest};
+use super::workload::{Group, RAMEN, Workload, manifest};
 use crate::board::operations::CHANGE_CAUSE;
 
 /// A restore, as the user has asked for it.
@@ -93,7 +97,7 @@ impl Workload {
             (Self::DisasterInstance(own), Way::Replace)
                 if asked.vms.is_empty() && asked.copy.is_none() =>
             {
-                own.operation(asked, metadata)
+                operation(own, asked, metadata)
             }
             (Self::DisasterInstance(_), _) => {
                 Err("Testudo restores a whole instance. For a copy, test the point.")
@@ -205,21 +209,22 @@ impl Group {
     }
 }
 
-impl Instance {
-    fn operation(&self, asked: Restore, mut metadata: Value) -> Result<Value, &'static str> {
-        if asked.reason.is_some() {
-            return Err("A restore of Testudo takes no reason.");
-        }
-        let (namespace, name) = meta::namespace_and_name(&self.object.metadata);
-        let mut spec = restore_spec(name, &asked.point.name);
-        spec["force"] = json!(!asked.planned);
-        if asked.force {
-            spec["allowIncompleteStandby"] = true.into();
-        }
-        if asked.skip_undo_point {
-            spec["skipFinalSync"] = true.into();
-        }
-        metadata["annotations"][POINT] = json!(asked.point.name);
-        Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
+fn operation(
+    instance: &DisasterInstance,
+    asked: Restore,
+    metadata: Value,
+) -> Result<Value, &'static str> {
+    if asked.reason.is_some() {
+        return Err("A restore of Testudo takes no reason.");
     }
+    let (namespace, name) = meta::namespace_and_name(&instance.metadata);
+    let mut spec = restore_spec(name, &asked.point.name);
+    spec["force"] = json!(!asked.planned);
+    if asked.force {
+        spec["allowIncompleteStandby"] = true.into();
+    }
+    if asked.skip_undo_point {
+        spec["skipFinalSync"] = true.into();
+    }
+    Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
 }

@@ -1,22 +1,21 @@
 //! Turns a workload's points on or off, with a preview of what they cost.
 
-use farshore_api::recovery_points::PointSettings;
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::instance::DEFAULT_SCHEDULE;
-use farshore_api::testudo::points::retention;
-use farshore_api::testudo::policy::{PolicyState, PolicyType};
-use farshore_api::testudo::{DisasterConfig, DisasterPolicy};
-use farshore_api::{ProtectionGroup, ProtectionRequest};
-use farshore_common::extension::Extended;
 use farshore_common::retention::{MOST_POINTS, Thinning, interval, short};
 use farshore_common::schedule::Schedule;
 use farshore_common::{meta, time, words};
+use farshore_site_recovery_api::recovery_points::PointSettings;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use farshore_site_recovery_core::points::preview::{Preview, estimate};
 use farshore_site_recovery_core::points::settings::Settings;
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
+use farshore_testudo_api::points::retention;
+use farshore_testudo_api::policy::{PolicyState, PolicyType};
+use farshore_testudo_api::{DisasterConfig, DisasterInstance, DisasterPolicy};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::workload::{DELETED, Instance, RAMEN, Workload, manifest, patch};
+use super::workload::{DELETED, RAMEN, Workload, manifest, patch};
 
 /// New settings for recovery points. Each is a duration such as `1h` or `30d`, and stays as it is if it is left out.
 #[derive(Default, PartialEq, Deserialize, schemars::JsonSchema)]
@@ -40,7 +39,7 @@ pub struct PointSchedule {
 /// The other objects on which a schedule depends. Each engine needs two of the fields.
 #[derive(Default)]
 pub struct Surroundings {
-    pub groups: Vec<Extended<ProtectionGroup>>,
+    pub groups: Vec<ProtectionGroup>,
     pub requests: Vec<ProtectionRequest>,
     pub config: Option<DisasterConfig>,
     pub policies: Vec<DisasterPolicy>,
@@ -82,11 +81,7 @@ impl PointSchedule {
         Some(new)
     }
 
-    fn of_group(
-        &self,
-        group: &Extended<ProtectionGroup>,
-        around: &Surroundings,
-    ) -> Result<Change, String> {
+    fn of_group(&self, group: &ProtectionGroup, around: &Surroundings) -> Result<Change, String> {
         if self.off {
             return Ok(Change {
                 patch: Some(patch(group, json!({ "recoveryPoints": null }))),
@@ -94,7 +89,7 @@ impl PointSchedule {
                 ..Change::default()
             });
         }
-        let present = group.extension.spec.recovery_points.as_ref();
+        let present = group.spec.recovery_points.as_ref();
         let schedule = self.every.as_ref().map(|every| format!("@every {every}"));
         let schedule = schedule.or(present.map(|it| it.schedule.clone()));
         let keep = self.keep.clone().or(present.map(|it| it.retention.clone()));
@@ -129,12 +124,12 @@ impl PointSchedule {
         })
     }
 
-    fn of_instance(&self, own: &Instance, around: &Surroundings) -> Result<Change, String> {
-        let (present, count) = (&own.object.extension.spec, own.points.summaries().count());
+    fn of_instance(&self, own: &DisasterInstance, around: &Surroundings) -> Result<Change, String> {
+        let (present, count) = (&own.spec, own.summaries().count());
         if self.off {
             let spec = json!({ "recoveryPoints": null, "recoveryPointThinning": null });
             return Ok(Change {
-                patch: Some(patch(&own.object, spec)),
+                patch: Some(patch(own, spec)),
                 steps: vec!["Keeps no points. The syncs continue.".into()],
                 loss: (count > 0).then(|| {
                     format!(
@@ -179,7 +174,7 @@ impl PointSchedule {
                 "Points that the new settings do not keep are deleted at once. So far it keeps {before}."
             ));
         }
-        change.patch = Some(patch(&own.object, spec));
+        change.patch = Some(patch(own, spec));
         Ok(change)
     }
 
@@ -187,7 +182,7 @@ impl PointSchedule {
     /// DisasterPolicy either, because instances share those.
     fn sync_schedule(
         &self,
-        own: &Instance,
+        own: &DisasterInstance,
         around: &Surroundings,
         spec: &mut Value,
         change: &mut Change,
@@ -195,8 +190,8 @@ impl PointSchedule {
         let name = around
             .config
             .as_ref()
-            .and_then(|it| own.object.policy(it, Part::Data));
-        let (present, origin) = match name.or(own.object.spec.data_sync_policy.as_deref()) {
+            .and_then(|it| own.policy(it, Part::Data));
+        let (present, origin) = match name.or(own.spec.data_sync_policy.as_deref()) {
             Some(name) => (
                 meta::named(&around.policies, name).and_then(data_schedule),
                 format!("DisasterPolicy {name}"),
@@ -229,7 +224,7 @@ impl PointSchedule {
         let every = short(wanted).replace(' ', "");
         let expression = format!("@every {every}");
         let schedule = Schedule::parse(&expression, None)?;
-        let (namespace, instance) = meta::namespace_and_name(&own.object.metadata);
+        let (namespace, instance) = meta::namespace_and_name(&own.metadata);
         let new = format!("{instance}-every-{every}");
         match meta::named(&around.policies, &new).map(data_schedule) {
             Some(Some(same)) if interval(&same) == wanted => {}

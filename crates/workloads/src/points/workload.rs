@@ -1,13 +1,12 @@
 //! A workload's objects on the hub, read for its points.
 
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::recovery_points::PointDetails;
-use farshore_api::restore_request::OrphanedPoints;
-use farshore_api::testudo::DisasterInstance;
-use farshore_api::testudo::points::{InstancePoints, Purpose};
-use farshore_api::{ProtectionGroup, ProtectionRequest};
-use farshore_common::extension::Extended;
 use farshore_common::{meta, object};
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::recovery_points::PointDetails;
+use farshore_site_recovery_api::restore_request::OrphanedPoints;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
+use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::points::Purpose;
 use kube::Resource;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -19,7 +18,7 @@ pub(super) const DELETED: &str = "The group was deleted, so it gets no new point
 #[serde(try_from = "Value")]
 pub enum Workload {
     ProtectionGroup(Box<Group>),
-    DisasterInstance(Box<Instance>),
+    DisasterInstance(Box<DisasterInstance>),
     Application,
 }
 
@@ -28,14 +27,9 @@ pub struct Group {
     pub namespace: String,
     pub name: String,
     /// None if it was deleted.
-    pub object: Option<Extended<ProtectionGroup>>,
+    pub object: Option<ProtectionGroup>,
     /// The zone lists the points of a group that was deleted, or has no protected member.
     pub orphaned: Vec<OrphanedPoints>,
-}
-
-pub struct Instance {
-    pub object: Extended<DisasterInstance>,
-    pub(crate) points: InstancePoints,
 }
 
 impl TryFrom<Value> for Workload {
@@ -49,10 +43,7 @@ impl TryFrom<Value> for Workload {
                 object: Some(serde_json::from_value(found)?),
                 orphaned: Vec::new(),
             })),
-            "DisasterInstance" => Self::DisasterInstance(Box::new(Instance {
-                points: Deserialize::deserialize(&found)?,
-                object: serde_json::from_value(found)?,
-            })),
+            "DisasterInstance" => Self::DisasterInstance(serde_json::from_value(found)?),
             "DRPlacementControl" => Self::Application,
             other => {
                 return Err(serde::de::Error::custom(format!(
@@ -65,13 +56,12 @@ impl TryFrom<Value> for Workload {
 
 impl Group {
     pub(super) fn all_details(&self) -> impl Iterator<Item = &PointDetails> {
-        self.object
-            .iter()
-            .flat_map(|it| &it.extension.status.point_details)
+        let status = self.object.iter().flat_map(|it| &it.status);
+        status.flat_map(|it| &it.point_details)
     }
 
     pub(super) fn details(&self, point: &str) -> Option<&PointDetails> {
-        self.object.as_ref()?.extension.status.details(point)
+        self.object.as_ref()?.status.as_ref()?.details(point)
     }
 
     pub(super) fn has_member(&self, request: &ProtectionRequest) -> bool {
@@ -83,11 +73,11 @@ impl Group {
     }
 }
 
-impl Instance {
-    pub(crate) fn gaps(&self, point: &str) -> Vec<String> {
-        let claims = &self.object.extension.status.recovery_point_claims;
-        let found = self.points.usable(point, Purpose::Drill);
-        found.map(|it| it.gaps(claims)).unwrap_or_default()
+/// What a point of an instance may lack.
+pub(crate) fn gaps(instance: &DisasterInstance, point: &str) -> Vec<String> {
+    match (instance.usable(point, Purpose::Drill), &instance.status) {
+        (Ok(found), Some(status)) => found.gaps(&status.recovery_point_claims),
+        _ => Vec::new(),
     }
 }
 

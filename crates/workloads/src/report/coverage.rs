@@ -1,14 +1,15 @@
 //! How far back the records reach. Farshore has no database, so a report knows only what the hub still has.
 
-use farshore_api::RPOEvent;
-use farshore_api::testudo::DataSync;
 use farshore_common::words;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone, RPOEvent};
 use farshore_site_recovery_core::replication::KEPT;
+use farshore_testudo_api::DataSync;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::labels::reference;
 use super::model::{ReportCoverage, ReportOperation, ReportWorkload};
 use super::records::Records;
+use crate::board::objects::namespace_of;
 use crate::board::rows::Engine;
 
 fn entry(records: &str, oldest: Option<&Time>, limit: impl Into<String>) -> ReportCoverage {
@@ -99,13 +100,17 @@ fn of_engine(
 
 fn points_of_deleted_groups(records: &Records) -> Vec<ReportCoverage> {
     let mut all = Vec::new();
-    for (namespace, orphaned) in &records.orphaned {
+    for zone in records.objects.all::<ProtectionZone>() {
+        let namespace = namespace_of(zone);
         if !records.has_all("protectiongroups", namespace) {
             continue;
         }
-        for of_group in orphaned {
+        for of_group in zone.status.iter().flat_map(|it| &it.orphaned_points) {
             let id = format!("protectiongroups/{namespace}/{}", of_group.group);
-            if !records.workloads.contains_key(&id) {
+            let group = records
+                .objects
+                .find::<ProtectionGroup>(namespace, &of_group.group);
+            if group.is_none() {
                 let count = words::count(of_group.points.len(), "point");
                 all.push(entry(
                     &format!("Recovery points of {}", reference(&id)),

@@ -8,7 +8,6 @@ use super::model::PeriodReport;
 use super::{csv, html, pages};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Format {
     #[default]
     Html,

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ramen::DRPolicy;
-use farshore_api::ramen::meta::UNSCHEDULED;
-use farshore_api::replication_group_status::RpoStatus;
-use farshore_api::rpo_event::RPOEventSpec;
-use farshore_api::testudo::app_restore::Part;
-use farshore_api::testudo::instance::DEFAULT_SCHEDULE;
-use farshore_api::testudo::{DataSync, DisasterConfig, DisasterInstance, DisasterPolicy};
-use farshore_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
+use farshore_ramen_api::DRPolicy;
+use farshore_ramen_api::meta::UNSCHEDULED;
+use farshore_site_recovery_api::replication_group_status::RpoStatus;
+use farshore_site_recovery_api::rpo_event::RPOEventSpec;
+use farshore_site_recovery_api::{ProtectionGroup, RPOEvent, ReplicationGroupStatus, names};
+use farshore_testudo_api::app_restore::Part;
+use farshore_testudo_api::instance::DEFAULT_SCHEDULE;
+use farshore_testudo_api::{DataSync, DisasterConfig, DisasterInstance, DisasterPolicy};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

@@ -10,7 +10,6 @@ use crate::response_types;
 
 response_types! {
     /// Every workload as it is now, and what was done in a period.
-    #[non_exhaustive]
     pub struct PeriodReport {
         /// The start of the period.
         pub since: Time,
@@ -37,7 +36,6 @@ response_types! {
     }
 
     /// The totals of a report. They count only what could be read.
-    #[non_exhaustive]
     pub struct ReportSummary {
         /// The sum of the next five, which are the overview's categories.
         pub workloads: usize,
@@ -62,7 +60,6 @@ response_types! {
     }
 
     /// A workload with its targets and results.
-    #[non_exhaustive]
     pub struct ReportWorkload {
         /// `<plural>/<namespace>/<name>`.
         pub id: String,
@@ -84,7 +81,6 @@ response_types! {
 
     /// What is configured for a workload. No engine has a field for an RTO target.
     #[derive(Default)]
-    #[non_exhaustive]
     pub struct ReportTargets {
         /// Only a group of VMs has one.
         pub rpo_seconds: Option<i64>,
@@ -93,7 +89,6 @@ response_types! {
     }
 
     /// What was measured of a workload. Null means that it was not measured.
-    #[non_exhaustive]
     pub struct ReportMeasurements {
         /// What would be lost now.
         pub exposure: Exposure,
@@ -118,7 +113,6 @@ response_types! {
     }
 
     /// The last test of a workload or plan. For Ramen, a completed failover or relocation counts too.
-    #[non_exhaustive]
     pub struct ReportTest {
         /// The id of its operation or run, which may have been deleted since.
         pub id: String,
@@ -137,7 +131,6 @@ response_types! {
     }
 
     /// A VM of Site Recovery. Its group has its targets, points and last test.
-    #[non_exhaustive]
     pub struct ReportVm {
         /// `namespace/name` on the workload clusters.
         pub vm: String,
@@ -154,7 +147,6 @@ response_types! {
     }
 
     /// A VM that no engine protects.
-    #[non_exhaustive]
     pub struct ReportUnprotectedVm {
         /// `namespace/name`.
         pub vm: String,
@@ -164,14 +156,12 @@ response_types! {
     }
 
     /// A namespace with PVCs that belong to no VM, and that no engine protects.
-    #[non_exhaustive]
     pub struct ReportUnprotectedNamespace {
         pub namespace: String,
         pub cluster: String,
     }
 
     /// A recovery plan in a report.
-    #[non_exhaustive]
     pub struct ReportPlan {
         /// `recoveryplans/<namespace>/<name>`.
         pub id: String,
@@ -192,7 +182,6 @@ response_types! {
     }
 
     /// An operation or a run: who has asked for what, and with which result.
-    #[non_exhaustive]
     pub struct ReportOperation {
         /// `<plural>/<namespace>/<name>`.
         pub id: String,
@@ -225,7 +214,6 @@ response_types! {
     }
 
     /// An approval that was given in a run.
-    #[non_exhaustive]
     pub struct ReportApproval {
         pub step: String,
         /// The user, as the hub has authenticated it.
@@ -233,7 +221,6 @@ response_types! {
     }
 
     /// How far back one kind of record reaches.
-    #[non_exhaustive]
     pub struct ReportCoverage {
         /// Such as `Runs of plans`.
         pub records: String,

@@ -1,13 +1,13 @@
 //! Who has run what: the operations of all engines and the runs of plans, in one shape.
 
-use farshore_api::failover_request::FailoverState;
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterDrill, DisasterOperation};
-use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
 use farshore_common::meta;
 use farshore_common::points::Point;
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::{ABORTED_BY, RUN, RecoveryRun};
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::{FailoverRequest, RestoreRequest, TestFailover};
+use farshore_testudo_api::{DisasterDrill, DisasterOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::model::{ReportApproval, ReportOperation};

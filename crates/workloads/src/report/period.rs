@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ProtectionGroup;
-use farshore_common::{conditions, object};
+use farshore_common::{conditions, meta, object};
 use farshore_plan_api::RecoveryPlan;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
+use farshore_testudo_api::DisasterInstance;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -19,15 +21,15 @@ use crate::board::objects::{id, id_of};
 use crate::board::operations::Sort;
 use crate::board::plans::{self, PlanRow};
 use crate::board::rows::{Category, Subject, Vm};
-use crate::board::{Board, Health};
-use crate::points::{RecoveryPoints, Workload};
+use crate::board::{Board, Health, HubObjects};
+use crate::points::{Group, RecoveryPoints, Workload};
 use crate::unprotected::Protected;
 
 impl PeriodReport {
     /// The period ends `now`.
-    pub fn of(mut records: Records, since: Timestamp, now: Timestamp) -> Self {
+    pub fn of(records: Records, since: Timestamp, now: Timestamp) -> Self {
         let board = Board::of(&records.objects, now);
-        let points = points(&mut records);
+        let points = points(&records.objects);
         let of_workload = |id: &str| points.get(id).map_or(&[][..], |it| &it.points[..]);
         let on_record = operations::all(&records.objects, of_workload);
         let in_period = on_record.iter().filter(|it| is_in_period(it, since));
@@ -73,17 +75,28 @@ impl PeriodReport {
 }
 
 /// By the workloads' ids. The zone has the points of a group without a protected member.
-fn points(records: &mut Records) -> BTreeMap<String, RecoveryPoints> {
+fn points(objects: &HubObjects) -> BTreeMap<String, RecoveryPoints> {
     let mut all = BTreeMap::new();
-    for (id, workload) in &mut records.workloads {
-        if let Workload::ProtectionGroup(group) = workload {
-            let of_zone = records.orphaned.get(&group.namespace).into_iter().flatten();
-            group.orphaned = of_zone
-                .filter(|it| it.group == group.name)
-                .cloned()
-                .collect();
-        }
-        all.insert(id.clone(), workload.points());
+    for group in objects.all::<ProtectionGroup>() {
+        let (namespace, name) = meta::namespace_and_name(&group.metadata);
+        let zones = objects.within::<ProtectionZone>(namespace);
+        let orphaned = zones
+            .flat_map(|it| &it.status)
+            .flat_map(|it| &it.orphaned_points);
+        let workload = Workload::ProtectionGroup(Box::new(Group {
+            namespace: namespace.into(),
+            name: name.into(),
+            object: Some(group.clone()),
+            orphaned: orphaned.filter(|it| it.group == name).cloned().collect(),
+        }));
+        all.insert(id_of(group), workload.points());
+    }
+    for instance in objects.all::<DisasterInstance>() {
+        let workload = Workload::DisasterInstance(Box::new(instance.clone()));
+        all.insert(id_of(instance), workload.points());
+    }
+    for application in objects.all::<DRPlacementControl>() {
+        all.insert(id_of(application), Workload::Application.points());
     }
     all
 }

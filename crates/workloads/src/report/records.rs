@@ -2,24 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::restore_request::OrphanedPoints;
-use farshore_api::testudo::{DataSync, DisasterPolicy};
-use farshore_api::{ProtectionZone, RPOEvent};
-use farshore_common::extension::Extended;
 use farshore_common::object;
-use serde::Deserialize;
+use farshore_site_recovery_api::RPOEvent;
+use farshore_testudo_api::{DataSync, DisasterPolicy};
 use serde_json::Value;
 
 use super::redaction::redacted;
 use crate::board::HubObjects;
 use crate::board::rows::Engine;
-use crate::points::Workload;
 use crate::sources::{Source, namespaced};
 use crate::unprotected::Contents;
 
 /// One reading of the hub and its sites.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct Records {
     pub objects: HubObjects,
     /// Whose permissions it was read with.
@@ -30,10 +25,6 @@ pub struct Records {
     pub(super) unread: BTreeMap<String, BTreeSet<String>>,
     /// The plural and the namespace of each list that was read in place of a forbidden one across namespaces.
     in_part: BTreeSet<(String, String)>,
-    /// By their ids. The released types in `objects` lack the later fields about points.
-    pub(super) workloads: BTreeMap<String, Workload>,
-    /// By the namespace of their zone.
-    pub(super) orphaned: BTreeMap<String, Vec<OrphanedPoints>>,
 }
 
 impl Records {
@@ -56,28 +47,10 @@ impl Records {
         let mut object = redacted(object);
         let path = object::path(&object);
         object["metadata"]["managedFields"].take();
-        let added = self.add_points(source, &object);
-        match added.and_then(|()| (source.parse)(object)) {
+        match (source.parse)(object) {
             Ok(parsed) => self.objects.add(parsed),
             Err(_) => self.miss(source, format!("this version cannot read {path}")),
         }
-    }
-
-    fn add_points(&mut self, source: &Source, object: &Value) -> serde_json::Result<()> {
-        match &*source.resource.kind {
-            "ProtectionZone" => {
-                let zone: Extended<ProtectionZone> = serde_json::from_value(object.clone())?;
-                let of_zone = self.orphaned.entry(object::namespace(object).into());
-                let found = zone.extension.status.orphaned_points;
-                of_zone.or_default().extend(found);
-            }
-            "ProtectionGroup" | "DisasterInstance" | "DRPlacementControl" => {
-                let id = format!("{}/{}", source.resource.plural, object::path(object));
-                self.workloads.insert(id, Workload::deserialize(object)?);
-            }
-            _ => {}
-        }
-        Ok(())
     }
 
     /// Notes that some or all objects of a source are missing.

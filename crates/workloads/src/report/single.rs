@@ -48,7 +48,6 @@ response_types! {
     }
 
     /// When a report was generated, and from what.
-    #[non_exhaustive]
     pub struct Proof {
         pub generated_at: Time,
         pub generated_for: String,
@@ -59,7 +58,6 @@ response_types! {
     }
 
     /// An object as it was when the report was generated.
-    #[non_exhaustive]
     pub struct Evidence {
         /// `Kind namespace/name`.
         pub object: String,
@@ -75,7 +73,6 @@ response_types! {
 }
 
 /// The objects behind the report of an operation.
-#[non_exhaustive]
 pub struct OperationRecords {
     pub details: Details,
     pub object: Value,

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
-use farshore_api::ramen::drpc::{DRPlacementControlStatus, Stage};
-use farshore_api::ramen::meta::NO_S3;
-use farshore_api::ramen::{Action, DRCluster, DRPlacementControl};
 use farshore_common::conditions::is_true;
 use farshore_common::doubt::is_doubted;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace_and_name, path};
 use farshore_common::text::shell;
+use farshore_ramen_api::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
+use farshore_ramen_api::drpc::{DRPlacementControlStatus, Stage};
+use farshore_ramen_api::meta::NO_S3;
+use farshore_ramen_api::{Action, DRCluster, DRPlacementControl};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -207,8 +207,8 @@ fn estimate(status: &DRPlacementControlStatus) -> Option<Estimate> {
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::ramen::DRPolicy;
-    use farshore_api::ramen::meta::labels;
+    use farshore_ramen_api::DRPolicy;
+    use farshore_ramen_api::meta::labels;
 
     use super::*;
     use crate::whatif::fixtures::{EARLIER, add, conditions, lost, now, object};

@@ -2,18 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::conditions::{group as of_group, request as of_request, zone as of_zone};
-use farshore_api::drbd::{DiskState, Protocol};
-use farshore_api::failover_request::{FailoverState, FailoverType};
-use farshore_api::meta::annotations::ALLOW_SINGLE_SITE;
-use farshore_api::protection_group::DesiredState;
-use farshore_api::protection_request::ProtectionPhase;
-use farshore_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_common::conditions::is_true;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace, path};
 use farshore_common::text::shell;
 use farshore_common::words::list_by;
+use farshore_site_recovery_api::conditions::{
+    group as of_group, request as of_request, zone as of_zone,
+};
+use farshore_site_recovery_api::drbd::{DiskState, Protocol};
+use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
+use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
+use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+};
 use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use farshore_site_recovery_core::group::is_mirror;
 use farshore_site_recovery_core::outside_group;
@@ -176,8 +180,8 @@ impl<'a> Workload<'a> {
         format!("pz/{}", path(&self.zone.metadata))
     }
 
-    fn witness(&self) -> Option<&'a Witness> {
-        self.objects.witness(self.group?)
+    fn witness(&self) -> Option<Witness> {
+        Witness::of(self.group?)
     }
 
     /// What the witness does when VMs stop.

@@ -1,14 +1,13 @@
 //! What a loss does to Testudo's instances.
 
-use farshore_api::testudo::instance::{FsmState, StandbyLock, condition};
-use farshore_api::testudo::operation::{OperationState, OperationType};
-use farshore_api::testudo::points::is_restore;
-use farshore_api::testudo::{
-    API_VERSION, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
-};
 use farshore_common::conditions::is_true;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace, path};
+use farshore_testudo_api::instance::{FsmState, StandbyLock, condition};
+use farshore_testudo_api::operation::{OperationState, OperationType};
+use farshore_testudo_api::{
+    API_VERSION, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
+};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -158,7 +157,6 @@ fn estimate(instance: &DisasterInstance, objects: &HubObjects) -> Option<Estimat
         let counts = operation.metadata.namespace == instance.metadata.namespace
             && operation.spec.instance_name == instance.metadata.name
             && operation.spec.operation_type == OperationType::Failover
-            && !is_restore(operation)
             && operation.state() == OperationState::Completed;
         let ended = status.completion_time.as_ref()?.0;
         counts.then_some(Measured {

@@ -1,6 +1,6 @@
 //! The table of cases, for a planned failover, an unplanned one and the what-if of a lost site.
 
-use farshore_api::ramen::Action;
+use farshore_ramen_api::Action;
 use farshore_workloads::assess::{Severity, ramen, testudo};
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::board::{HubObjects, Unusable};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use farshore_api::ramen::{DRCluster, DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterConfig, DisasterInstance};
-use farshore_api::{
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRTest};
+use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
 };
+use farshore_testudo_api::{DisasterConfig, DisasterInstance};
 use farshore_workloads::board::operations::OperationRecord;
 use farshore_workloads::board::rows::{Category, Exposure};
 use farshore_workloads::board::{Board, Health, HubObjects, history};
@@ -491,7 +491,7 @@ fn a_group_is_verified_only_while_its_last_test_has_passed_and_still_applies() {
                 "status": {"phase": phase, "targetCluster": target, "startTime": time, "vmStatuses": [started], "conditions": [condition("GuestsSeen", "True")]},
             });
             objects.add(Arc::new(
-                serde_json::from_value::<farshore_api::TestFailover>(test).unwrap(),
+                serde_json::from_value::<farshore_site_recovery_api::TestFailover>(test).unwrap(),
             ));
         }
         board(&objects).groups[0].subject.category
@@ -529,7 +529,7 @@ fn a_test_without_a_sign_of_the_guest_is_powered_on_and_has_no_rto() {
             "spec": {"protectionGroupRef": {"name": "shop"}},
             "status": {"phase": "Completed", "targetCluster": "west", "vmStatuses": [vm], "conditions": conditions},
         });
-        let test: farshore_api::TestFailover = serde_json::from_value(test).unwrap();
+        let test: farshore_site_recovery_api::TestFailover = serde_json::from_value(test).unwrap();
         let details = test.details().unwrap();
         assert_eq!(details.workloads[0].rto_seconds, is_seen.then_some(1));
         assert_eq!(details.operation.verdict.state != "Powered on", is_seen);
@@ -623,7 +623,7 @@ fn the_test_of_a_plan_counts_for_each_member_with_its_changes_until_a_later_one_
         add::<DisasterInstance>(&mut objects, path, instance.clone(), status);
     }
     let levels = json!({"levels": [["cart"], ["web"]]});
-    add::<farshore_api::testudo::DisasterGroup>(&mut objects, "t/store", levels, Value::Null);
+    add::<farshore_testudo_api::DisasterGroup>(&mut objects, "t/store", levels, Value::Null);
     let plan = |step: Value| json!({"primary": {"name": "east"}, "recovery": {"name": "west"}, "steps": [step]});
     let store = json!({"name": "store", "disasterGroup": {"namespace": "t", "name": "store"}});
     let status = json!({
@@ -800,7 +800,7 @@ fn a_plan_is_not_ready_only_for_what_neither_its_run_nor_its_failover_explains()
 #[test]
 fn a_site_that_a_zone_has_read_is_not_left_out_although_ramens_hub_was_rebuilt() {
     let metadata =
-        json!({"name": "east", "annotations": {farshore_api::ramen::hub_copy::EPOCH: "2"}});
+        json!({"name": "east", "annotations": {farshore_ramen_api::hub_copy::EPOCH: "2"}});
     let cluster = json!({"metadata": metadata, "spec": {"s3ProfileName": "s3"}});
     let cluster = Arc::new(serde_json::from_value::<DRCluster>(cluster).unwrap());
     for (mut objects, expected) in [(HubObjects::default(), true), (zone(|_| ()), false)] {

@@ -3,8 +3,9 @@
 
 #![allow(dead_code, reason = "no front end shows every column")]
 
-use farshore_api::ramen::meta::annotations::ACCEPT_DATA_LOSS;
-use farshore_api::{ramen, testudo};
+use farshore_ramen_api as ramen;
+use farshore_ramen_api::meta::annotations::ACCEPT_DATA_LOSS;
+use farshore_testudo_api as testudo;
 use farshore_workloads::assess::Severity::{self, Incomplete, Refused, Stalls, Unknown};
 use farshore_workloads::whatif::outcome::Verdict::{self, Blocked, Recoverable};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! What the deletion of a workload or a plan names.
 
-use farshore_api::VmRef;
 use farshore_common::Seen;
+use farshore_site_recovery_api::VmRef;
 use farshore_workloads::dependents::{Dependents, ZonePoints, of_plan, of_vms};
 use serde_json::{from_value, json};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::restore_request::RESTORED_BY;
-use farshore_api::rule::Rule;
-use farshore_api::{ProtectionRequest, VmRef};
 use farshore_common::words;
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
+use farshore_site_recovery_api::rule::Rule;
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use farshore_workloads::fleet::sort::{Sorted, Zone};
 use serde_json::{Value, from_value, json};
 

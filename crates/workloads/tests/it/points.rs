@@ -1,9 +1,9 @@
 //! The schedule of recovery points, the selection of one, and its restore.
 
-use farshore_api::failover_request::plan::{ENDS, WAITS, WHOLE};
-use farshore_api::testudo::DisasterOperation;
-use farshore_api::{ProtectionRequest, VmRef, restore};
 use farshore_common::points::Point;
+use farshore_site_recovery_api::failover_request::plan::{ENDS, WAITS, WHOLE};
+use farshore_site_recovery_api::{ProtectionRequest, VmRef, restore};
+use farshore_testudo_api::DisasterOperation;
 use farshore_workloads::assess::restore::assess;
 use farshore_workloads::board::Unusable;
 use farshore_workloads::board::operations::OperationRecord;

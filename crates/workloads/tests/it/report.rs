@@ -1,8 +1,8 @@
 //! The report of a period, from manifests in place of a hub.
 
-use farshore_api::meta::labels::TEST_FAILOVER;
-use farshore_api::restore::POINT_RESTORED;
-use farshore_api::restore_request::RESTORED_BY;
+use farshore_site_recovery_api::meta::labels::TEST_FAILOVER;
+use farshore_site_recovery_api::restore::POINT_RESTORED;
+use farshore_site_recovery_api::restore_request::RESTORED_BY;
 use farshore_workloads::board::operations::with_requester;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::report::single::Evidence;
@@ -299,7 +299,7 @@ fn a_restored_copy_and_a_namespace_with_data_are_unprotected_in_every_format() {
 fn operations_have_their_requester_approver_and_result() {
     let (mut step, mut restore) = (failover("step", "11"), failover("restore", "10"));
     step["metadata"]["labels"] = json!({farshore_plan_api::RUN: "run"});
-    restore["metadata"]["annotations"] = json!({farshore_api::restore::POINT: "early", "farshore/requested-by": "rita", "farshore/requester-checked": "true"});
+    restore["metadata"]["annotations"] = json!({farshore_site_recovery_api::restore::POINT: "early", "farshore/requested-by": "rita", "farshore/requester-checked": "true"});
     restore["status"]["conditions"] = json!([condition(POINT_RESTORED, "True")]);
     let report = json_of(&[zone(1), vec![failover("old", "08"), restore, step, run("")]].concat());
     let all = report["operations"].as_array().unwrap();

@@ -10,8 +10,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use farshore_common::migrate;
 use tokio::time::{Instant, sleep};
 
+use crate::fence::MigrationCrashes;
 use crate::lab::Lab;
 use crate::objects::{name_of, namespace_of, uid_of};
 use crate::recording::Recording;
@@ -116,6 +118,45 @@ pub async fn rolled_out(lab: &Lab, state: &Recording, clusters: &[&str]) -> Resu
             .await?;
         }
     }
+    Ok(())
+}
+
+/// From now on, each operator is killed after each write of a migration, and after its first write of a CRD. The result
+/// counts the deaths.
+pub fn kill_after_each_migration_write(lab: &Lab) -> MigrationCrashes {
+    let crashes = lab.processes.migration_crashes();
+    crashes.turn_on();
+    crashes.clone()
+}
+
+/// The writes of migrations, and those that have changed a CRD, on all clusters since the lab was resumed. Failed ones count too.
+pub fn migration_writes(lab: &Lab) -> Vec<String> {
+    let mut found = Vec::new();
+    for (name, cluster) in &lab.clusters {
+        for write in cluster.server.writes_since(0) {
+            let changes_crd = write.changed && write.resource == "customresourcedefinitions";
+            if write.manager == migrate::MANAGER || changes_crd {
+                found.push(format!("{name}: {write}"));
+            }
+        }
+    }
+    found
+}
+
+/// Restarts every process of an upgraded lab, and fails if one of them migrates anything again.
+pub async fn ensure_second_run_writes_nothing(lab: &Lab) -> Result<()> {
+    let before = migration_writes(lab);
+    for process in lab.processes.names() {
+        lab.processes.restart(&process);
+    }
+    sleep(OBSERVATION).await;
+    let mut again = migration_writes(lab);
+    again.retain(|write| !before.contains(write));
+    ensure!(
+        again.is_empty(),
+        "a second run has written:\n{}",
+        again.join("\n")
+    );
     Ok(())
 }
 

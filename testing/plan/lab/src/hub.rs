@@ -1,11 +1,12 @@
 //! Installs or upgrades the operators of a hub with all engines and plans, on any cluster.
 
 use anyhow::Result;
-use farshore_api::{ramen, testudo};
 use farshore_chart::PROTECTIONZONE_CONTROLLER;
 use farshore_lab::lab::Lab;
 use farshore_plan_api::{NAMESPACE, OPERATOR};
+use farshore_ramen_api as ramen;
 use farshore_site_recovery_lab::SYSTEM_NAMESPACE;
+use farshore_testudo_api as testudo;
 use serde_json::{Value, json};
 
 use crate::CombinedLab;

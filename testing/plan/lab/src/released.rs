@@ -1,13 +1,13 @@
 //! Resumes what a release has recorded of all engines and a plan, and upgrades it. See docs/development/releases.md.
 
 use anyhow::{Context, Result, bail};
-use farshore_api::ramen;
 use farshore_chart::record::Record;
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{label, name_of, namespace_of};
 use farshore_lab::recording::Recording;
 use farshore_lab::topology::{CLUSTERS, SITES};
 use farshore_lab::upgrade::{recorded, restart_operators_on, states};
+use farshore_ramen_api as ramen;
 use farshore_ramen_lab::Transport;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;

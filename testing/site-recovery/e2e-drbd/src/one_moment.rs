@@ -67,7 +67,6 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
     ))?;
     let request = json!({"protectionGroupRef": {"name": "shop"}, "targetCluster": "west", "failoverType": "unplanned", "force": force});
     let seen = Observed {
-        witness: None,
         request: from_value(object(request))?,
         zone: from_value(object(json!({"clusters": []})))?,
         source: Side::unknown("east", "timed out"),
@@ -77,7 +76,6 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         },
         members: vec![member.into()],
         full_at: None,
-        progress: None,
         queue_advanced_at: None,
         agents: Seen::Absent,
         neighbours: Seen::Absent,

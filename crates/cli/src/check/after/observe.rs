@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, labels};
 use farshore_common::object::{items, name, namespace, text};
 use farshore_common::{Cause, CauseKind, Seen};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels};
 use futures::future::join_all;
 use jiff::Timestamp;
 use kube::Client;

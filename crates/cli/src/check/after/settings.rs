@@ -1,7 +1,9 @@
 //! Judges zones, clusters, stores and policies by what their operators report.
 
-use farshore_api::conditions::zone::{DEVICE_DISCOVERY_SAFE, HIGH_LATENCY, LINK_HEALTHY, READY};
 use farshore_common::object::{items, name, text};
+use farshore_site_recovery_api::conditions::zone::{
+    DEVICE_DISCOVERY_SAFE, HIGH_LATENCY, LINK_HEALTHY, READY,
+};
 use jiff::Timestamp;
 use serde_json::Value;
 

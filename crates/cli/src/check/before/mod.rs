@@ -5,9 +5,9 @@ mod peers;
 mod vm_nodes;
 mod volsync;
 
-use farshore_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_common::object::{items, name};
 use farshore_common::{Seen, words};
+use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
 use futures::future::join_all;
 use serde_json::Value;
 
@@ -179,8 +179,8 @@ fn nodes(place: &Place, facts: &Facts) -> Finding {
 
 #[cfg(test)]
 mod tests {
-    use farshore_api::meta::annotations::NODE_REPORT;
     use farshore_common::{Cause, CauseKind};
+    use farshore_site_recovery_api::meta::annotations::NODE_REPORT;
     use serde_json::json;
 
     use super::super::finding::Outcome::{self, Failed, Unknown, Warning};
@@ -398,7 +398,7 @@ mod tests {
         let fix = |version: &str| {
             let mut clusters = ["hub", "east"].map(fit);
             let report = json!({"module": "V9", "moduleVersion": version}).to_string();
-            let annotation = farshore_api::meta::annotations::NODE_REPORT;
+            let annotation = farshore_site_recovery_api::meta::annotations::NODE_REPORT;
             let lease = json!({"metadata": {"annotations": {annotation: report}}});
             clusters[1].facts.as_mut().unwrap().agent_leases = Seen::Present(vec![lease]);
             let checks = decide(&clusters, &[Component::SiteRecovery], &Value::Null).checks;

@@ -1,8 +1,8 @@
 //! Reads what an installation depends on.
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
-use farshore_api::ramen::meta::labels::CREATED_BY_RAMEN;
 use farshore_common::{Cause, Seen};
+use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_core::zone::permissions::Permission;
 use futures::future::try_join_all;
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! Judges what the engines need from other products.
 
-use farshore_api::ramen::meta::labels::STORAGE_ID;
 use farshore_common::object::{items, label, name, namespace, path, text};
 use farshore_common::words;
+use farshore_ramen_api::meta::labels::STORAGE_ID;
 use farshore_testudo_core::location::version as parse_version;
 use serde_json::Value;
 

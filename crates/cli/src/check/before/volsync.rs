@@ -1,8 +1,8 @@
 //! Judges what Ramen needs of a site for the PVCs that VolSync replicates.
 
-use farshore_api::ramen::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
 use farshore_common::object::{label, name, path};
 use farshore_common::words::list_by;
+use farshore_ramen_api::meta::labels::{GROUP_REPLICATION_ID, REPLICATION_ID, STORAGE_ID};
 use serde_json::Value;
 
 use super::super::finding::{Finding, Place};

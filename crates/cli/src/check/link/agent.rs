@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use farshore_api::meta::WORKLOAD_NAMESPACE;
-use farshore_api::meta::annotations::{LINK_TEST, LINK_TEST_RESULT};
-use farshore_api::names;
 use farshore_common::Seen;
 use farshore_common::object::annotation;
+use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
+use farshore_site_recovery_api::meta::annotations::{LINK_TEST, LINK_TEST_RESULT};
+use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::drbd::link_test::{Request, Response, State, TASK_TIMEOUT, Task};
 use farshore_site_recovery_core::drbd::node_report::EXPIRY;
 use k8s_openapi::api::coordination::v1::Lease;

@@ -9,9 +9,9 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_api::ProtectionZone;
-use farshore_api::meta::annotations::LINK_THROUGHPUT;
 use farshore_common::words;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::meta::annotations::LINK_THROUGHPUT;
 use farshore_site_recovery_core::drbd::link_test::{self, State, Task, Throughput};
 use futures::future::join_all;
 use kube::ResourceExt;

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use farshore_api::meta::{WORKLOAD_NAMESPACE, components, labels};
-use farshore_api::{DRBDResource, FailoverRequest, ProtectionRequest, ProtectionZone, names};
 use farshore_common::object::{name, text};
 use farshore_common::{meta, projection, spelling};
+use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels};
+use farshore_site_recovery_api::{
+    DRBDResource, FailoverRequest, ProtectionRequest, ProtectionZone, names,
+};
 use farshore_site_recovery_core::drbd::node_report::NodeReport;
 use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::zone::hand_over::Record;

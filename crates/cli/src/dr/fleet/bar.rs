@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use console::Term;
-use farshore_api::ProtectionRequest;
+use farshore_site_recovery_api::ProtectionRequest;
 use farshore_workloads::board::Work;
 use farshore_workloads::fleet::Stage;
 use kube::ResourceExt;
@@ -38,19 +38,14 @@ impl Bar {
         &self,
         counts: &str,
         (protected, total): (usize, usize),
-        requests: &[(ProtectionRequest, Work)],
+        requests: &[ProtectionRequest],
         is_last: bool,
     ) -> Line {
         let mut shown = self.shown.borrow_mut();
         let is_due = |at: &Instant| self.is_terminal || is_last || at.elapsed() >= INTERVAL;
         shown.take_if(|(old, at)| old.as_str() != counts && is_due(at));
         let (counts, since) = shown.get_or_insert_with(|| (counts.into(), Instant::now()));
-        let at = |stage: Stage| {
-            requests
-                .iter()
-                .map(|(it, _)| it)
-                .filter(move |it| Stage::of(it) == stage)
-        };
+        let at = |stage: Stage| requests.iter().filter(move |it| Stage::of(it) == stage);
         let synced = at(Stage::Syncing)
             .filter_map(|it| usize::try_from(it.status.as_ref()?.sync_percent?).ok());
         let mut line = Line::from(match self.is_terminal {
@@ -68,10 +63,10 @@ impl Bar {
         let mut created = Work::default();
         created.last_progress = requests
             .iter()
-            .filter_map(|(it, _)| it.creation_timestamp())
+            .filter_map(ResourceExt::creation_timestamp)
             .map(|at| at.0)
             .max();
-        line.awaiting(requests.iter().map(|(_, work)| work).chain([&created]))
+        line.awaiting(requests.iter().map(Work::of).chain([created]))
     }
 }
 

@@ -9,11 +9,11 @@ mod rule;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_api::{ProtectionRequest, VmRef};
 use farshore_common::words;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_workloads::fleet::Stage;
 use farshore_workloads::fleet::preview::Preview;
-use farshore_workloads::fleet::sort::{Group, Sorted, Zone};
+use farshore_workloads::fleet::sort::{Sorted, Zone};
 use kube::ResourceExt;
 use serde_json::Value;
 
@@ -66,8 +66,7 @@ pub async fn protect(
     globals.namespace = None;
     let session = Hub::connect(globals).await?.session().await?;
     let requests: Vec<ProtectionRequest> = session.list().await?;
-    let with_rules: Vec<Group> = session.list().await?;
-    let groups = Vec::from_iter(with_rules.iter().map(|it| it.object.clone()));
+    let groups: Vec<ProtectionGroup> = session.list().await?;
     if rule.is_some() {
         options.source = rule::source(&groups, group, options.source.take())?;
     }
@@ -91,7 +90,7 @@ pub async fn protect(
     let zone = Zone {
         zone: &session.zone,
         requests: &requests,
-        groups: &with_rules,
+        groups: &groups,
         source: &source,
         group,
     };

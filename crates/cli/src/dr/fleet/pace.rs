@@ -3,8 +3,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use farshore_api::{ProtectionRequest, VmRef};
-use farshore_workloads::board::Work;
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use farshore_workloads::fleet::{self, Stage, free_slots};
 
 use super::bar::Bar;
@@ -29,9 +28,9 @@ pub async fn run(
     let (waiting, bar) = (protect.options.waiting, Bar::new());
     // One wait covers all writes: between two, Ctrl-C would go unnoticed.
     let poll = async || -> anyhow::Result<Progress<Vec<ProtectionRequest>>> {
-        let mut found = session.list_with_work::<ProtectionRequest>().await?;
-        let mut all = Vec::from_iter(found.iter().map(|(request, _)| request.clone()));
-        found.retain(|(request, _)| own.contains(&request.vm()));
+        let mut found = session.list::<ProtectionRequest>().await?;
+        let mut all = found.clone();
+        found.retain(|request| own.contains(&request.vm()));
         let booting = match protect.vms.get(next.get()) {
             Some(vm) if free_slots(&stages(&found)) != Some(0) => {
                 let source = protect.source(session);
@@ -42,9 +41,7 @@ pub async fn run(
             _ => BTreeSet::new(),
         };
         let now = host::clock().now();
-        let stage = |(it, _): &(ProtectionRequest, Work)| {
-            Stage::with_guest(it, booting.contains(&it.vm()), now)
-        };
+        let stage = |it: &ProtectionRequest| Stage::with_guest(it, booting.contains(&it.vm()), now);
         while let Some(vm) = protect.vms.get(next.get()) {
             match free_slots(&Vec::from_iter(found.iter().map(stage))) {
                 Some(0) => break,
@@ -59,7 +56,7 @@ pub async fn run(
                 let draft = protect.request(session, vm, &all)?;
                 let created = session.submit(&draft).await?;
                 all.push(created.clone());
-                found.push((created, Work::default()));
+                found.push(created);
             }
             next.set(next.get() + 1);
         }
@@ -67,23 +64,19 @@ pub async fn run(
         let waits = waiting.wait && stages(&found).iter().any(is_open);
         let has_ended = next.get() == protect.vms.len() && !waits;
         let lines = vec![progress(&bar, &found, own.len(), has_ended)];
-        let requests = Vec::from_iter(found.into_iter().map(|(request, _)| request));
         Ok(Progress {
             lines,
-            end: has_ended.then_some(requests),
+            end: has_ended.then_some(found),
         })
     };
     wait::until(&session.cluster, waiting.timeout, NEXT, poll).await
 }
 
-fn stages(found: &[(ProtectionRequest, Work)]) -> Vec<Stage> {
-    found
-        .iter()
-        .map(|(request, _)| Stage::of(request))
-        .collect()
+fn stages(found: &[ProtectionRequest]) -> Vec<Stage> {
+    found.iter().map(Stage::of).collect()
 }
 
-fn progress(bar: &Bar, found: &[(ProtectionRequest, Work)], total: usize, has_ended: bool) -> Line {
+fn progress(bar: &Bar, found: &[ProtectionRequest], total: usize, has_ended: bool) -> Line {
     let all = stages(found);
     let count = |stage: Stage| all.iter().filter(|it| **it == stage).count();
     let counts = format!(

@@ -1,8 +1,8 @@
 //! The preview for any number of VMs, on one screen: totals, times and exceptions.
 
-use farshore_api::rule::{Restart, Rule};
 use farshore_common::progress::rounded;
 use farshore_common::{text, words};
+use farshore_site_recovery_api::rule::{Restart, Rule};
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_workloads::fleet;
 use farshore_workloads::fleet::preview::{ByMessage, Preview};

@@ -3,13 +3,11 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use farshore_api::rule::{Restart, Rule, RuleStatus, Window, reasons};
-use farshore_api::{ProtectionGroup, ProtectionRequest};
 use farshore_common::{text, words};
 use farshore_runtime::dry_run;
-use farshore_workloads::board::Work;
+use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus, Window, reasons};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use farshore_workloads::fleet::preview::Preview;
-use farshore_workloads::fleet::sort::Group;
 use farshore_workloads::{fleet, git};
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -108,10 +106,8 @@ pub(super) async fn store(
     preview: &Preview,
     options: &ProtectOptions,
 ) -> anyhow::Result<()> {
-    let found: Option<Group> = session.get_opt(name).await?;
-    let old = found
-        .as_ref()
-        .and_then(|it| it.extension.spec.rule.as_ref());
+    let found: Option<ProtectionGroup> = session.get_opt(name).await?;
+    let old = found.as_ref().and_then(|it| it.spec.rule.as_ref());
     let tool = found.as_ref().and_then(|it| git::manager(&it.metadata));
     if let Some(tool) = tool.filter(|_| old != Some(rule)) {
         return Err(Exit::Refused.because(text::line(&format!(
@@ -152,7 +148,7 @@ pub(super) async fn store(
         }
     };
     anyhow::ensure!(
-        group.extension.spec.rule.is_some(),
+        group.spec.rule.is_some(),
         "the hub has dropped the rule, because its Site Recovery is older than this program. Upgrade it, or omit --follow"
     );
     let show = format!("group show {name}");
@@ -200,23 +196,17 @@ async fn ask_hub(
 /// Until no VM is joining or waiting and the group can fail over, or until the rule cannot go on by itself.
 async fn wait(
     session: &Session,
-    stored: &Group,
+    stored: &ProtectionGroup,
     limit: Limit,
     show: &str,
-) -> anyhow::Result<(Group, RuleStatus)> {
-    let namespaces = stored
-        .extension
-        .spec
-        .rule
-        .iter()
-        .flat_map(|it| &it.namespaces);
+) -> anyhow::Result<(ProtectionGroup, RuleStatus)> {
+    let namespaces = stored.spec.rule.iter().flat_map(|it| &it.namespaces);
     let namespaces = Vec::from_iter(namespaces);
     let bar = Bar::new();
-    let listed = RefCell::new((None::<Instant>, Vec::<(ProtectionRequest, Work)>::new()));
+    let listed = RefCell::new((None::<Instant>, Vec::<ProtectionRequest>::new()));
     let poll = async || {
-        let group: Option<Group> = session.get_opt(&stored.name_any()).await?;
-        let Some(group) =
-            group.filter(|it| it.uid() == stored.uid() && it.extension.spec.rule.is_some())
+        let group: Option<ProtectionGroup> = session.get_opt(&stored.name_any()).await?;
+        let Some(group) = group.filter(|it| it.uid() == stored.uid() && it.spec.rule.is_some())
         else {
             return Err(session.error(
                 Exit::Error,
@@ -229,11 +219,11 @@ async fn wait(
             .0
             .is_none_or(|at| at.elapsed() >= REQUESTS_VALID)
         {
-            let mut all = session.list_with_work::<ProtectionRequest>().await?;
-            all.retain(|(it, _)| namespaces.contains(&&it.spec.vm_namespace));
+            let mut all = session.list::<ProtectionRequest>().await?;
+            all.retain(|it| namespaces.contains(&&it.spec.vm_namespace));
             listed.replace((Some(Instant::now()), all));
         }
-        let status = group.extension.status.rule.clone();
+        let status = group.status.as_ref().and_then(|it| it.rule.clone());
         let Some(status) = status.filter(|it| it.observed_generation >= stored.metadata.generation)
         else {
             let lines = vec!["Waiting for the zone manager.".to_owned().into()];

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use farshore_client::points;
 use farshore_common::object::text;
-use farshore_workloads::board::Work;
 use farshore_workloads::points::now::{Taking, point_name};
 use farshore_workloads::points::schedule::{Change, PointSchedule};
 use serde_json::{Value, json};
@@ -108,17 +107,15 @@ impl Batch<'_> {
         let (mut lines, mut results) = (Vec::new(), Vec::new());
         for (object, request) in self.objects.iter().zip(written) {
             let (workload, reference) = (read(self.hub, object).await?, &object.reference);
-            let (work, taking) = if text(&request["kind"]) == "DisasterOperation" {
+            let (sync, taking) = if text(&request["kind"]) == "DisasterOperation" {
                 let sync = rest::get(&self.hub.cluster.client, &rest::path_of(request)).await?;
-                (
-                    Work::read(&sync),
-                    workload.synced_point(&rest::typed(sync)?),
-                )
+                let taking = workload.synced_point(&rest::typed(sync.clone())?);
+                (sync, taking)
             } else {
-                (Work::default(), workload.requested_point(name))
+                (Value::Null, workload.requested_point(name))
             };
             lines.push(match taking {
-                Taking::Waiting(why) => line(reference, "Taking", why).showing(&work),
+                Taking::Waiting(why) => line(reference, "Taking", why).showing(&sync),
                 Taking::Ready(point) => {
                     results.push(json!({ "reference": reference, "point": point }));
                     line(reference, "Ready", Some(format!("point {point}")))

@@ -1,8 +1,8 @@
 //! The flags that select a point.
 
-use farshore_api::VmRef;
 use farshore_common::points::Point;
 use farshore_common::words::moment;
+use farshore_site_recovery_api::VmRef;
 use farshore_workloads::points::{Selection, Workload};
 use jiff::Timestamp;
 

@@ -1,9 +1,9 @@
 //! What `status NAME` adds of a workload, as data: both sides, its disks, how old all that is, and what to do next.
 
-use farshore_api::conditions::replication::STALE;
-use farshore_api::ramen::DRPlacementControl;
-use farshore_api::{ProtectionRequest, ReplicationGroupStatus};
 use farshore_common::conditions;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::conditions::replication::STALE;
+use farshore_site_recovery_api::{ProtectionRequest, ReplicationGroupStatus};
 use farshore_workloads::board::witness::Witness;
 use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};

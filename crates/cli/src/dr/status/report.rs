@@ -4,11 +4,11 @@ mod next;
 
 use std::collections::BTreeSet;
 
-use farshore_api::testudo::DisasterInstance;
-use farshore_api::testudo::instance::FsmState;
 use farshore_common::words;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::Mode;
+use farshore_testudo_api::DisasterInstance;
+use farshore_testudo_api::instance::FsmState;
 use farshore_workloads::board::outages::Outage;
 use farshore_workloads::board::plans::uncopied;
 use farshore_workloads::board::rows::Engine;

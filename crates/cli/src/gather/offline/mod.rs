@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::{DRBDResource, ProtectionZone};
 use farshore_common::object::{items, name, namespace, text};
 use farshore_common::words;
 use farshore_runtime::frame::kubeconfig;
 use farshore_runtime::{Clock, ConnectError, Connector};
+use farshore_site_recovery_api::{DRBDResource, ProtectionZone};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Client, Resource};

@@ -4,7 +4,6 @@ pub mod report;
 
 use clap::{Subcommand, ValueEnum};
 use farshore_client::plans::check_admission;
-use farshore_common::extension::Extended;
 use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Phase, State};
@@ -211,7 +210,7 @@ impl Start {
                 .confirmation
                 .ask(&format!("Stop the workloads, and start them on {target}?"))?,
         }
-        changed(hub, hub.submit(&run).await?.object, self.waiting, "created").await
+        changed(hub, hub.submit(&run).await?, self.waiting, "created").await
     }
 }
 
@@ -223,7 +222,7 @@ pub async fn admitted(
     before: Option<Timestamp>,
     skip_undo_point: bool,
     reason: Option<&str>,
-) -> kube::Result<Extended<RecoveryRun>> {
+) -> kube::Result<RecoveryRun> {
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
     let prefix: String = name.chars().take(40).collect();
     let prefix = format!(

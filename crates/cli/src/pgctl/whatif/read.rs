@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use farshore_api::ProtectionZone;
-use farshore_api::meta::MANAGER_LEASE;
 use farshore_common::meta;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::meta::MANAGER_LEASE;
 use farshore_workloads::board::rows::Engine;
 use k8s_openapi::api::coordination::v1::Lease;
 

@@ -138,6 +138,18 @@ impl Rebuild {
         self.refusal.get_or_insert(why.into());
     }
 
+    /// Refuses this engine if a copy on this site has a newer format, and returns whether it has.
+    pub fn refuse_newer(&mut self, site: &Site, copy: &Stored) -> bool {
+        let Err(newer) = crate::migrate::check(copy.format) else {
+            return false;
+        };
+        self.refuse(format!(
+            "the hub's copy on {} {newer}. Rebuild the hub with the release that wrote it",
+            site.name
+        ));
+        true
+    }
+
     /// Notes the epoch that a site needs, given what [`super::Access::check`] has said of its claim and its copy.
     pub fn must_exceed(
         &mut self,

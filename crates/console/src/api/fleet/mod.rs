@@ -6,10 +6,10 @@ pub mod rule;
 mod selection;
 mod survey;
 
-use farshore_api::protection_request::SyncMode;
-use farshore_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_common::text::is_name;
 use farshore_common::{object, words};
+use farshore_site_recovery_api::protection_request::SyncMode;
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_workloads::fleet::{AT_A_TIME, Stage, check_group_name};
 use http::StatusCode;
 use schemars::JsonSchema;

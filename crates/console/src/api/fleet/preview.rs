@@ -1,6 +1,6 @@
 //! The preview for any number of VMs: totals, times and exceptions.
 
-use farshore_api::rule::Rule;
+use farshore_site_recovery_api::rule::Rule;
 use farshore_site_recovery_core::protection::SIDE_EFFECTS;
 use farshore_workloads::fleet;
 use farshore_workloads::fleet::preview::ByMessage;

@@ -1,9 +1,9 @@
 //! The rule of a group, by which the zone manager protects VMs and makes them members.
 
-use farshore_api::ProtectionGroup;
-use farshore_api::rule::{Restart, Rule, RuleStatus, Window};
 use farshore_common::object::name;
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus, Window};
 use farshore_workloads::{git, response_types};
 use schemars::JsonSchema;
 use serde::Deserialize;

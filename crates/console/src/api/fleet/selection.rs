@@ -1,10 +1,10 @@
 //! The VMs that a preview is for.
 
-use farshore_api::protection_request::SyncMode;
-use farshore_api::rule::{Restart, Window};
-use farshore_api::zone_settings::annotations::VALIDATE;
-use farshore_api::{ProtectionRequest, VmRef};
 use farshore_common::text::is_name;
+use farshore_site_recovery_api::protection_request::SyncMode;
+use farshore_site_recovery_api::rule::{Restart, Window};
+use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

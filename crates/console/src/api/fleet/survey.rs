@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use farshore_api::conditions::zone::{MODULE_MISSING, READY};
-use farshore_api::policy_settings::PolicyAdditions;
-use farshore_api::rule::Rule;
-use farshore_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, VmRef};
 use farshore_common::{conditions, words};
 use farshore_runtime::dry_run;
+use farshore_site_recovery_api::conditions::zone::{MODULE_MISSING, READY};
+use farshore_site_recovery_api::rule::Rule;
+use farshore_site_recovery_api::{
+    DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, ProtectionZone, VmRef,
+};
 use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::drbd::sync::{self, Link};
 use farshore_site_recovery_core::protection::policy;
 use farshore_site_recovery_core::zone::lvms;
-use farshore_workloads::fleet::sort::{self, Group, Sorted};
+use farshore_workloads::fleet::sort::{self, Sorted};
 use farshore_workloads::protect_plan::{Objects, Plan};
 use futures::{StreamExt, stream};
 use http::StatusCode;
@@ -35,9 +36,8 @@ const VALIDATION_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Zone {
     pub object: ProtectionZone,
     pub requests: Vec<ProtectionRequest>,
-    pub groups: Vec<Group>,
+    pub groups: Vec<ProtectionGroup>,
     pub policies: Vec<DRBDReplicationPolicy>,
-    pub policy_additions: Vec<PolicyAdditions>,
 }
 
 /// The VMs that match, with the request and the plan of each new one.
@@ -55,7 +55,6 @@ impl Zone {
             requests: hub.list(Some(&namespace), "").await?,
             groups: hub.list(Some(&namespace), "").await?,
             policies: hub.list(Some(&namespace), "").await?,
-            policy_additions: hub.list(Some(&namespace), "").await?,
         })
     }
 
@@ -137,7 +136,7 @@ impl Zone {
         Link {
             max_kibps: policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
             min_kibps: policy.map_or(0, |it| it.spec.resync_rate.min_kibps),
-            budget_kibps: policy.and_then(|it| policy::sync_budget(&self.policy_additions, it)),
+            budget_kibps: policy.and_then(|it| it.spec.sync_budget_kibps),
             measured: link_test::throughputs(&self.object).remove(source),
             others: others.flat_map(|it| sync::backlog(it, source)).collect(),
         }

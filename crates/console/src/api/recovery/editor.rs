@@ -4,8 +4,7 @@ use farshore_client::{dependents, rest};
 use farshore_common::object::name;
 use farshore_common::{Seen, words};
 use farshore_plan_api::RecoveryPlan;
-use farshore_plan_api::plan::{RecoveryPlanSpec, Step};
-use farshore_plan_api::spec::ExtendedSpec;
+use farshore_plan_api::plan::RecoveryPlanSpec;
 use farshore_plan_core::validate;
 use farshore_workloads::board::objects::path_in;
 use farshore_workloads::board::plans::{self, PlanStep};
@@ -185,16 +184,12 @@ pub async fn preview(call: Call, asked: PlanText) -> Result<PlanPreview> {
     if problem.is_none() {
         warnings = Copies::read(&call, spec).await?.warnings();
     }
-    let describe = |step: &Step| plans::step(step, spec.dns.get(&step.name));
     Ok(PlanPreview {
         yaml: Some(manifest.yaml()),
         problem,
         warnings,
-        steps: spec.steps.iter().map(describe).collect(),
-        missing: missing(spec)
-            .iter()
-            .map(|step| plans::step(step, None))
-            .collect(),
+        steps: spec.steps.iter().map(plans::step).collect(),
+        missing: missing(spec).iter().map(plans::step).collect(),
     })
 }
 
@@ -238,7 +233,7 @@ impl Copies {
     }
 }
 
-fn valid_spec(call: &Call, yaml: &str) -> Result<ExtendedSpec> {
+fn valid_spec(call: &Call, yaml: &str) -> Result<RecoveryPlanSpec> {
     let manifest = Manifest::parse(yaml, &call.namespace(), call.name("name"));
     let spec = manifest.map_err(ApiError::invalid)?.spec;
     validate::plan(&spec).map_err(|why| ApiError::invalid(format!("{why}.")))?;

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use farshore_api::failover_request::plan::Line;
 use farshore_client::plans::decide;
 use farshore_common::words;
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::{Mode, OnFailure, Step};
 use farshore_plan_core::graph::{is_in, resolve};
+use farshore_site_recovery_api::failover_request::plan::Line;
 use futures::{StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
 

@@ -3,7 +3,6 @@
 use farshore_common::{spelling, text};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::RecoveryPlanSpec;
-use farshore_plan_api::spec::ExtendedSpec;
 use kube::Resource;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -15,7 +14,7 @@ pub struct Manifest {
     api_version: String,
     kind: String,
     metadata: Metadata,
-    pub spec: ExtendedSpec,
+    pub spec: RecoveryPlanSpec,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -33,7 +32,7 @@ impl Manifest {
                 name: name.into(),
                 namespace: namespace.into(),
             },
-            spec: spec.into(),
+            spec,
         }
     }
 

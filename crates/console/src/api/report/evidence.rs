@@ -2,9 +2,9 @@
 
 use aws_lc_rs::signature::KeyPair;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterDrill, DisasterOperation};
-use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::{FailoverRequest, RestoreRequest, TestFailover};
+use farshore_testudo_api::{DisasterDrill, DisasterOperation};
 use farshore_workloads::board::operations::{Details, OperationRecord};
 use farshore_workloads::report::redacted;
 use farshore_workloads::report::single::{Evidence, Proof};

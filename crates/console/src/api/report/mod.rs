@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use axum::response::{IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use farshore_api::ProtectionZone;
 use farshore_common::{meta, time};
 use farshore_plan_api::RecoveryRun;
+use farshore_site_recovery_api::ProtectionZone;
 use farshore_workloads::board::{Board, Health};
 use farshore_workloads::report::single::{OperationReport, RunReport};
 use farshore_workloads::report::{

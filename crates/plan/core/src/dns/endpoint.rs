@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use farshore_common::kind::{DEFINITION, Kind};
 use farshore_common::{Cause, Problem, Seen, meta};
 use farshore_plan_api::DNS;
-use farshore_plan_api::dns::{Dns, DnsSteps};
-use farshore_plan_api::plan::CheckResult;
+use farshore_plan_api::dns::Dns;
+use farshore_plan_api::plan::{CheckResult, Step};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -132,18 +132,19 @@ pub(crate) fn remove(plan: &ObjectMeta, facts: &Facts) -> Option<Command> {
 /// Makes the DNSEndpoint fit the plan's steps. `is_idle` if no run can still need a name that the plan has lost.
 pub(crate) fn keep(
     plan: &ObjectMeta,
-    steps: &DnsSteps,
+    steps: &[Step],
     is_idle: bool,
     facts: &Facts,
 ) -> Option<Command> {
-    if steps.is_empty() {
+    let names = steps.iter().filter_map(|step| step.dns.as_ref());
+    let names = BTreeSet::from_iter(names.map(|dns| dns.name.as_str()));
+    if names.is_empty() {
         return if is_idle { remove(plan, facts) } else { None };
     }
     let key = key(meta::namespace(plan), meta::name(plan));
     let Some(endpoint) = read(&key, facts).ok()? else {
         return Some(create(&key, (PLAN, plan), &[]));
     };
-    let names = BTreeSet::from_iter(steps.values().map(|dns| dns.name.as_str()));
     let mut kept = endpoint.spec.endpoints.clone();
     kept.retain(|it| {
         it["dnsName"]

@@ -1,10 +1,8 @@
 //! The first decision: a run copies its plan, and lays out its actions.
 
 use farshore_common::{Note, Seen, meta};
-use farshore_plan_api::extension::Extended;
-use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site};
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::{Action, Phase};
-use farshore_plan_api::spec::ExtendedSpec;
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -42,12 +40,7 @@ pub(crate) fn target<'a>(
     }
 }
 
-pub(super) fn begin(
-    run: &Extended<RecoveryRun>,
-    facts: &Facts,
-    out: &mut Decision,
-    now: Timestamp,
-) {
+pub(super) fn begin(run: &RecoveryRun, facts: &Facts, out: &mut Decision, now: Timestamp) {
     out.status.start_time.get_or_insert(MicroTime(now));
     let (phase, message) = if run.spec.abort || run.metadata.deletion_timestamp.is_some() {
         (Phase::Aborted, "Aborted before it began.".into())
@@ -59,10 +52,10 @@ pub(super) fn begin(
     end::end(out, run, phase, message, now);
 }
 
-fn lay_out(run: &Extended<RecoveryRun>, facts: &Facts, out: &mut Decision) -> Result<(), String> {
+fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), String> {
     let (spec, namespace) = (&run.spec, meta::namespace(&run.metadata));
     let key = Key::new(PLAN, namespace, &spec.plan_ref.name);
-    let plan: Extended<RecoveryPlan> = match facts.get(&key) {
+    let plan: RecoveryPlan = match facts.get(&key) {
         Seen::Present(plan) => plan,
         Seen::Absent => return Err(format!("{} does not exist", key.object())),
         Seen::Unknown(cause) => {
@@ -80,9 +73,8 @@ fn lay_out(run: &Extended<RecoveryRun>, facts: &Facts, out: &mut Decision) -> Re
         );
     }
     let measured = predict::measured(&plan, spec.mode, facts);
-    let whole = ExtendedSpec::from(&plan);
-    let mut plan = graph::resolve_extended(&whole, facts).map_err(|why| why.to_string())?;
-    if run.extension.spec.automatic {
+    let mut plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
+    if run.spec.automatic {
         automatic::add_approvals(&mut plan);
     }
     // The members of a DisasterGroup, the points, and what a test has tested, are fixed here for good.
@@ -109,13 +101,12 @@ fn lay_out(run: &Extended<RecoveryRun>, facts: &Facts, out: &mut Decision) -> Re
             task.owners.push(user.clone());
         }
     }
-    let by = match run.extension.spec.automatic {
+    let by = match run.spec.automatic {
         true => "started automatically as",
         false => "requested by",
     };
     let message = format!("{} run to {}, {by} {user}.", spec.mode, target.name);
     out.notes.push(Note::normal("Started", &message));
-    out.extension.dns = whole.dns;
     let status = &mut out.status;
     status.phase = Some(Phase::Running);
     status.message = Some(message);
@@ -125,6 +116,9 @@ fn lay_out(run: &Extended<RecoveryRun>, facts: &Facts, out: &mut Decision) -> Re
     status.fingerprints = (spec.mode == Mode::Test).then(|| changes::of_plan(&plan, facts));
     status.points = points;
     status.steps = Some(tasks);
+    let take_dns = |step: &mut Step| Some((step.name.clone(), step.dns.take()?));
+    status.dns = plan.steps.iter_mut().filter_map(take_dns).collect();
+    plan.automatic = false;
     status.plan = Some(plan);
     Ok(())
 }

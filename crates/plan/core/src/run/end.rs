@@ -45,7 +45,7 @@ pub(super) fn end(
     });
     (status.phase, status.message) = (Some(phase), Some(message));
     status.completion_time = Some(MicroTime(now));
-    out.extension.progress = None;
+    out.status.progress = None;
     out.again = None;
 }
 
@@ -57,7 +57,7 @@ impl Round<'_> {
                 .any(|task| task.name == *name && task.state == State::Running)
         };
         self.out
-            .extension
+            .status
             .last_progress_times
             .retain(|name, _| is_running(name));
         if self.tasks.iter().all(|task| task.state.has_ended()) {
@@ -91,8 +91,8 @@ impl Round<'_> {
             self.tasks.len(),
             words::list_by(&running, |task| task.name.clone())
         );
-        self.out.extension.progress = Progress::sum(&self.copying);
-        if let Some(progress) = &self.out.extension.progress {
+        self.out.status.progress = Progress::sum(&self.copying);
+        if let Some(progress) = &self.out.status.progress {
             message += &format!(" Copied {progress}.");
         }
         let status = &mut self.out.status;

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use farshore_common::progress::Progress;
 use farshore_common::{Cause, Note, meta, words};
-use farshore_plan_api::extension::{Extended, RunStatusExtension};
 use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
 use farshore_plan_api::{ABORTED_BY, RecoveryPlan, RecoveryRun};
@@ -45,7 +44,6 @@ const CANCEL_TIMEOUT: SignedDuration = SignedDuration::from_secs(90);
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
     pub status: RecoveryRunStatus,
-    pub extension: RunStatusExtension,
     pub commands: Vec<Command>,
     pub notes: Vec<Note>,
     /// When to decide again. None once the run has ended.
@@ -54,7 +52,7 @@ pub struct Decision {
 
 /// One decision about a run that has begun.
 struct Round<'a> {
-    run: &'a Extended<RecoveryRun>,
+    run: &'a RecoveryRun,
     scope: Scope<'a>,
     /// Why the last decision's commands failed.
     last_error: Option<&'a Cause>,
@@ -66,7 +64,7 @@ struct Round<'a> {
 
 /// Decides what a run does next. `last_error` is why the last decision's commands failed.
 pub fn decide(
-    run: &Extended<RecoveryRun>,
+    run: &RecoveryRun,
     facts: &Facts,
     settings: &Settings,
     last_error: Option<&Cause>,
@@ -74,7 +72,6 @@ pub fn decide(
 ) -> Decision {
     let mut out = Decision {
         status: run.status.clone().unwrap_or_default(),
-        extension: run.extension.status.clone(),
         commands: Vec::new(),
         notes: Vec::new(),
         again: None,
@@ -89,12 +86,16 @@ pub fn decide(
         begin::begin(run, facts, &mut out, now);
         return out;
     };
+    let mut plan = plan.clone();
+    for step in &mut plan.steps {
+        step.dns = out.status.dns.get(&step.name).cloned();
+    }
+    let plan = &plan;
     let none = Chosen::new();
     let points = stored.and_then(|s| s.points.as_ref()).unwrap_or(&none);
     let is_for_a_time = run.spec.before.is_some() || run.spec.mode == Mode::Restore;
     let scope = Scope {
         plan,
-        dns: &run.extension.status.dns,
         namespace: meta::namespace(&run.metadata),
         name: &run.spec.plan_ref.name,
         mode: run.spec.mode,
@@ -221,7 +222,7 @@ impl<'a> Round<'a> {
         }
         let (deadline, limit) = self.deadline(&task, step);
         let job = step.filter(|step| step.job.is_some() || step.probe.is_some());
-        let is_dns = step.is_some_and(Step::is_dns);
+        let is_dns = step.is_some_and(|step| step.dns.is_some());
         let outcome = match step {
             _ if task.cancel_time.is_some() => {
                 Err(Halt::Skip(task.message.clone().unwrap_or_default()))
@@ -300,7 +301,7 @@ impl<'a> Round<'a> {
     /// Returns when an action last made progress. That is stored, because an engine drops it when a copy has ended.
     fn note_progress(&mut self, task: &Task, work: Work, began: Timestamp) -> Option<Timestamp> {
         self.copying.extend(work.copies);
-        let times = &mut self.out.extension.last_progress_times;
+        let times = &mut self.out.status.last_progress_times;
         let stored = times.get(&task.name).map(|time| time.0);
         if let Some(last) = work.last_progress
             && last.duration_since(stored.unwrap_or(began)) >= PROGRESS_STEP

@@ -2,13 +2,12 @@
 //! which a witness makes needless.
 
 use farshore_common::conditions;
-use farshore_common::extension::Extended;
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::{Approval, Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, State, Task};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::witness::{
-    ARMED, FAILOVER_DUE, WitnessFailover, WitnessState, reasons,
+    ARMED, FAILOVER_DUE, WitnessFailover, WitnessState, WitnessStatus, reasons,
 };
 use jiff::Timestamp;
 
@@ -21,22 +20,24 @@ const ACCEPT_LOSS: &str = "accept-loss.";
 /// The longest timeout of a step. Its approver may be asleep.
 const APPROVAL_SECONDS: i32 = 86_400;
 
-pub(crate) type Group = Extended<ProtectionGroup>;
-
 /// None if the step has no group, or that cannot be read.
-pub(crate) fn group_of(step: &Step, facts: &Facts) -> Option<Group> {
+pub(crate) fn group_of(step: &Step, facts: &Facts) -> Option<ProtectionGroup> {
     let key = Key::of(GROUP, step.protection_group.as_ref()?);
     facts.get(&key).known().ok()?
 }
 
+pub(crate) fn witness_of(group: &ProtectionGroup) -> Option<&WitnessStatus> {
+    group.status.as_ref()?.witness.as_ref()
+}
+
 /// With `failover: Automatic`, the group creates its own request, whatever the plan's order.
-pub(crate) fn leaves_failover_to_plans(group: &Group) -> bool {
-    let witness = group.extension.spec.witness.as_ref();
+pub(crate) fn leaves_failover_to_plans(group: &ProtectionGroup) -> bool {
+    let witness = group.spec.witness.as_ref();
     witness.is_some_and(|it| it.failover == WitnessFailover::Manual)
 }
 
 /// Since when the group waits for a failover that loses nothing.
-pub(crate) fn due_since(group: &Group) -> Option<Timestamp> {
+pub(crate) fn due_since(group: &ProtectionGroup) -> Option<Timestamp> {
     let due = conditions::get(&group.status.as_ref()?.conditions, FAILOVER_DUE)?;
     (due.status == "True" && leaves_failover_to_plans(group)).then_some(due.last_transition_time.0)
 }
@@ -82,17 +83,17 @@ pub(crate) fn needless(scope: &Scope, approval: &Step) -> Option<String> {
 }
 
 /// The witness's term, if the step's request may run only as its takeover. Site Recovery checks that again.
-pub(crate) fn term(run: &Extended<RecoveryRun>, scope: &Scope, step: &Step) -> Option<i64> {
+pub(crate) fn term(run: &RecoveryRun, scope: &Scope, step: &Step) -> Option<i64> {
     let approval = format!("{ACCEPT_LOSS}{}", step.name);
     let is_accepted = run.spec.approvals.iter().any(|it| it.step == approval);
-    let witness = group_of(step, scope.facts).and_then(|it| it.extension.status.witness);
+    let witness = group_of(step, scope.facts).and_then(|it| it.status?.witness);
     // No term is 0, so such a request is refused.
-    (run.extension.spec.automatic && !is_accepted).then(|| witness.map_or(0, |it| it.term))
+    (run.spec.automatic && !is_accepted).then(|| witness.map_or(0, |it| it.term))
 }
 
 /// Why the run is aborted.
-pub(crate) fn called_off(run: &Extended<RecoveryRun>, scope: &Scope) -> Option<String> {
-    if !run.extension.spec.automatic {
+pub(crate) fn called_off(run: &RecoveryRun, scope: &Scope) -> Option<String> {
+    if !run.spec.automatic {
         return None;
     }
     let steps = scope
@@ -103,8 +104,8 @@ pub(crate) fn called_off(run: &Extended<RecoveryRun>, scope: &Scope) -> Option<S
     let groups = Vec::from_iter(steps.map(|step| group_of(step, scope.facts)));
     let target = &scope.target.name;
     // The run that this starts must not wait behind an approval.
-    let has_lost_target = |group: &Group| {
-        let witness = group.extension.status.witness.as_ref();
+    let has_lost_target = |group: &ProtectionGroup| {
+        let witness = witness_of(group);
         due_since(group).is_some() && witness.is_some_and(|it| it.active_cluster == *target)
     };
     if groups.iter().flatten().any(has_lost_target) {
@@ -126,11 +127,11 @@ pub(crate) fn called_off(run: &Extended<RecoveryRun>, scope: &Scope) -> Option<S
 }
 
 /// That no failover is due is not enough: the hub may have failed to read the standby once.
-fn needs_no_takeover(group: &Group) -> bool {
+fn needs_no_takeover(group: &ProtectionGroup) -> bool {
     let all = group.status.as_ref().map_or(&[][..], |it| &it.conditions);
     let is_connected = conditions::is_true(all, ARMED)
         && conditions::get(all, FAILOVER_DUE).is_some_and(|it| it.reason == reasons::NOT_DUE);
-    match group.extension.status.witness.as_ref().map(|it| it.state) {
+    match witness_of(group).map(|it| it.state) {
         Some(WitnessState::Armed) => is_connected,
         Some(WitnessState::TakenOver) => false,
         _ => true,

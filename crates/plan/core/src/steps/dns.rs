@@ -2,7 +2,7 @@
 
 use farshore_common::{Problem, Seen, meta, words};
 use farshore_plan_api::dns::Dns;
-use farshore_plan_api::plan::{CheckResult, Step};
+use farshore_plan_api::plan::CheckResult;
 use farshore_plan_api::run::Task;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
@@ -14,9 +14,6 @@ use crate::dns::records::Records;
 use crate::dns::servers::{self, Served, Survey};
 use crate::facts::{Command, Key, PLAN, RUN};
 
-const DROPPED: &str =
-    "The run has lost the field dns of this step. Upgrade the CRDs of the chart plan-operator.";
-
 fn key(scope: &Scope) -> Key {
     endpoint::key(scope.namespace, scope.name)
 }
@@ -26,10 +23,7 @@ fn finding(name: &'static str, problem: Option<(CheckResult, String)>) -> Findin
 }
 
 /// `home` is the site that runs the workloads behind the name, if one does.
-pub(super) fn checks(scope: &Scope, step: &Step, home: Option<&str>) -> Vec<Finding> {
-    let Some(dns) = scope.dns.get(&step.name) else {
-        return vec![("DNSEndpoint", CheckResult::Failed, DROPPED.into())];
-    };
+pub(super) fn checks(scope: &Scope, dns: &Dns, home: Option<&str>) -> Vec<Finding> {
     let key = key(scope);
     let unusable = match endpoint::read(&key, scope.facts) {
         Ok(Some(found)) if found.is_read() => None,
@@ -108,10 +102,8 @@ fn record_problem(
     })
 }
 
-pub(super) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
+pub(super) fn advance(cx: &mut Context, task: &mut Task, dns: &Dns) -> Outcome {
     let scope = cx.scope;
-    let dns = scope.dns.get(&cx.step.name);
-    let dns = dns.ok_or_else(|| Halt::Fail(DROPPED.into()))?;
     let (name, site) = (&dns.name, &scope.target.name);
     let wanted = Records::of_site(dns, site);
     // The write comes first: clients must not wait for a server that only we cannot reach.

@@ -1,6 +1,5 @@
 //! A ProtectionGroup of Site Recovery.
 
-use farshore_common::extension::Extended;
 use farshore_common::hold::HELD;
 use farshore_common::{Seen, conditions, meta};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
@@ -115,8 +114,8 @@ pub(super) fn gone_vms(scope: &Scope, step: &Step) -> Option<Finding> {
 
 /// Names the members that have joined the group since its point.
 fn later_members(scope: &Scope, at: &ObjectRef, point: &str) -> Option<Finding> {
-    let group: Extended<ProtectionGroup> = scope.find(&Key::of(GROUP, at)).ok()?;
-    let vms = &group.extension.status.details(point)?.lacks;
+    let group: ProtectionGroup = scope.find(&Key::of(GROUP, at)).ok()?;
+    let vms = &group.status.as_ref()?.details(point)?.lacks;
     let label = match scope.mode {
         Mode::Test => format!("Not in point {point}, and not tested"),
         _ => format!("Not in point {point}, and restarted with their present data"),
@@ -143,7 +142,7 @@ fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
     if let Some(term) = automatic::term(cx.run, &cx.scope, cx.step) {
         request["metadata"]["annotations"][witness::TERM] = term.to_string().into();
     }
-    if cx.run.extension.spec.skip_undo_point {
+    if cx.run.spec.skip_undo_point {
         request["metadata"]["annotations"][restore::SKIP_UNDO_POINT] = "true".into();
     }
     request

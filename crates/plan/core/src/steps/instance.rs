@@ -8,12 +8,11 @@ use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::drill::DrillState;
-use farshore_testudo_api::extension::Extended;
 use farshore_testudo_api::instance::{self, FsmState};
 use farshore_testudo_api::operation::{
     self, DisasterOperationStatus, OperationState, OperationType, StepName, StepState,
 };
-use farshore_testudo_api::points::{self, InstancePoints};
+use farshore_testudo_api::points;
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use jiff::SignedDuration;
 use serde_json::{Value, json};
@@ -95,19 +94,22 @@ fn outdated_operator(scope: &Scope, instance: &DisasterInstance) -> Option<Findi
 }
 
 pub(super) fn point_check(scope: &Scope, at: &ObjectRef, point: &str) -> Finding {
-    let found = match scope.find::<Extended<DisasterInstance>>(&Key::of(INSTANCE, at)) {
+    let found = match scope.find::<DisasterInstance>(&Key::of(INSTANCE, at)) {
         Ok(instance) => instance,
         Err(finding) => return finding,
     };
-    if let Some(finding) = outdated_operator(scope, &found.object) {
+    if let Some(finding) = outdated_operator(scope, &found) {
         return finding;
     }
-    let instance = InstancePoints::from(&found);
     let usable = match scope.mode {
-        Mode::Test => instance.testable(point),
-        _ => instance.restorable(point, false),
+        Mode::Test => found.testable(point),
+        _ => found.restorable(point, false),
     };
-    match usable.map(|it| it.gaps(&found.extension.status.recovery_point_claims)) {
+    let claims = found
+        .status
+        .as_ref()
+        .map(|it| &it.recovery_point_claims[..]);
+    match usable.map(|it| it.gaps(claims.unwrap_or_default())) {
         Ok(gaps) if gaps.is_empty() => passed("Point"),
         Ok(gaps) => ("Point", CheckResult::Warning, gaps.join(" ")),
         Err(refusal) => ("Point", CheckResult::Failed, refusal.message),
@@ -256,7 +258,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         }
         if let Some(point) = point {
             let mut spec = with_timeout(cx, points::restore_spec(&at.name, &point.name));
-            if cx.run.extension.spec.skip_undo_point {
+            if cx.run.spec.skip_undo_point {
                 spec["skipFinalSync"] = true.into();
             }
             let mut restore = cx.manifest(&key, task, spec);
@@ -283,7 +285,9 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             return Ok(format!("The application on {source} has stopped{synced}."));
         }
     }
-    if points::is_restore(&operation) && has_slow_undo_point(cx, task, &status) {
+    if operation.spec.operation_type == OperationType::Restore
+        && has_slow_undo_point(cx, task, &status)
+    {
         return Ok(quote(
             &key,
             Some("The application runs. It has no standby until its undo point is taken."),
@@ -402,7 +406,7 @@ fn left_nothing_behind(cx: &Context, at: &ObjectRef, instance: &DisasterInstance
     // One from before the last reprotect says nothing about a later failover, whose operation may have been deleted.
     let failovers = all.iter().filter(|op| {
         op.spec.instance_name.as_ref() == Some(&at.name)
-            && op.spec.operation_type == OperationType::Failover
+            && op.spec.operation_type.fails_over()
             && op.state() == OperationState::Completed
             && began(op) >= status.standby_unlock_time
     });

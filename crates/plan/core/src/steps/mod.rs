@@ -62,8 +62,8 @@ pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
         drpc::checks(scope, step)
     } else if step.approval.is_some() {
         Vec::new()
-    } else if step.is_dns() {
-        dns::checks(scope, step, home(scope, step).as_deref())
+    } else if let Some(name) = &step.dns {
+        dns::checks(scope, name, home(scope, step).as_deref())
     } else {
         job::checks(scope, step)
     };
@@ -179,8 +179,8 @@ fn advance_by_kind(cx: &mut Context, task: &mut Task) -> Outcome {
         drpc::advance(cx, task, &step.dr_placement_controls)
     } else if task.action == Action::Approval {
         approval(cx, task)
-    } else if step.is_dns() {
-        dns::advance(cx, task)
+    } else if let Some(name) = &step.dns {
+        dns::advance(cx, task, name)
     } else {
         job::advance(cx, task)
     }

@@ -5,8 +5,6 @@ use farshore_common::kind::Kind;
 use farshore_common::problem::split_command;
 use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_common::{Cause, Problem, Seen, conditions, words};
-use farshore_plan_api::dns::DnsSteps;
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::plan::{CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use farshore_plan_api::run::{Action, DataLoss, State, StepPoint, Task};
 use farshore_plan_api::{RUN, RecoveryRun};
@@ -28,7 +26,6 @@ const HOLD: SignedDuration = SignedDuration::from_mins(10);
 pub(crate) struct Scope<'a> {
     /// Resolved.
     pub plan: &'a RecoveryPlanSpec,
-    pub dns: &'a DnsSteps,
     /// The plan's.
     pub namespace: &'a str,
     /// The plan's.
@@ -77,7 +74,7 @@ pub(crate) type Running = Outcome<Option<String>>;
 /// An action of a step at work.
 pub(crate) struct Context<'a> {
     pub scope: Scope<'a>,
-    pub run: &'a Extended<RecoveryRun>,
+    pub run: &'a RecoveryRun,
     pub step: &'a Step,
     pub commands: &'a mut Vec<Command>,
     /// Why the last decision's commands failed.

@@ -1,14 +1,15 @@
 //! What the webhook of plans refuses, and whom it records.
 
 use farshore_common::admission::Change;
+use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::run::User;
 use farshore_plan_api::{ABORTED_BY, AUTHOR};
-use farshore_plan_core::admission::{self, Admission, SubmittedPlan};
+use farshore_plan_core::admission::{self, Admission};
 use serde_json::{Value, json};
 
 use crate::world::*;
 
-fn admit(world: &World, change: &Change<SubmittedPlan>) -> Admission {
+fn admit(world: &World, change: &Change<RecoveryPlan>) -> Admission {
     let user = User {
         username: "ann".into(),
         ..User::default()
@@ -81,13 +82,7 @@ fn a_wrong_plan_is_refused_with_its_field() {
     ] {
         let mut world = World::new([step("a", &[], site_job(json!({})))]);
         world.put("hub RecoveryPlan plans/shop", json!({ "spec": spec }));
-        let refusal = admit(
-            &world,
-            &Change::Create {
-                new: world.submitted(),
-            },
-        )
-        .unwrap_err();
+        let refusal = admit(&world, &Change::Create { new: world.plan() }).unwrap_err();
         assert_eq!(refusal.field.as_deref(), Some(field), "{}", refusal.message);
         told += &format!("{}\n", refusal.message);
     }
@@ -98,7 +93,7 @@ fn a_wrong_plan_is_refused_with_its_field() {
 fn the_author_is_who_last_changed_the_spec_whatever_the_manifest_says() {
     let world = World::new([step("a", &[], approval())]);
     let by = |author: &str| {
-        let mut plan = world.submitted();
+        let mut plan = world.plan();
         plan.metadata.annotations = Some([(AUTHOR.into(), author.into())].into());
         plan
     };

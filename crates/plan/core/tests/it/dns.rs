@@ -119,9 +119,7 @@ fn a_wrong_step_is_refused_with_its_field() {
         ),
     ] {
         let world = World::new(steps);
-        let change = Change::Create {
-            new: world.submitted(),
-        };
+        let change = Change::Create { new: world.plan() };
         let refusal = world.decide(|facts| admission::plan(&change, &User::default(), facts));
         let refusal = refusal.unwrap_err();
         assert_eq!(
@@ -140,8 +138,8 @@ fn an_edit_of_the_targets_alone_is_validated() {
     let old = World::new(behind_db(json!({})));
     let new = World::new(behind_db(json!({ "targets": { "west": [] } })));
     let change = Change::Update {
-        old: old.submitted(),
-        new: new.submitted(),
+        old: old.plan(),
+        new: new.plan(),
     };
     let refusal = new.decide(|facts| admission::plan(&change, &User::default(), facts));
     assert_eq!(

@@ -294,7 +294,7 @@ fn a_run_waives_the_undo_points_of_both_engines_from_its_creation_or_not_at_all(
 
         let old = world.run.unwrap();
         let mut new = old.clone();
-        new.extension.spec.skip_undo_point = !waives;
+        new.spec.skip_undo_point = !waives;
         let change = Change::Update { old, new };
         let admitted = admission::run_at(
             &change,
@@ -326,15 +326,7 @@ fn the_check_names_a_vm_that_joined_later_and_the_command_for_one_that_is_gone()
         world.put(GROUP, json!({ "status": status }));
         start(&mut world, "Restore");
         assert_eq!(world.writes.is_empty(), result == CheckResult::Failed);
-        let check = world
-            .run
-            .unwrap()
-            .object
-            .status
-            .unwrap()
-            .checks
-            .unwrap()
-            .remove(0);
+        let check = world.run.unwrap().status.unwrap().checks.unwrap().remove(0);
         assert_eq!(check.result, result);
         assert!(json!(check).to_string().contains(words), "{check:?}");
     }

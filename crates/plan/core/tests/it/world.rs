@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{Cause, CauseKind, Seen};
-use farshore_plan_api::extension::Extended;
 use farshore_plan_api::run::{State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-use farshore_plan_core::admission::SubmittedPlan;
 use farshore_plan_core::{Command, Facts, Key, Query, Question, Settings, run};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -31,7 +29,7 @@ pub struct World {
     pub forbidden: BTreeSet<&'static str>,
     /// Kinds that admission refuses.
     pub refused: BTreeMap<&'static str, Cause>,
-    pub run: Option<Extended<RecoveryRun>>,
+    pub run: Option<RecoveryRun>,
     /// Such as `create Job on west`, in order.
     pub writes: Vec<String>,
     pub now: Timestamp,
@@ -245,11 +243,7 @@ impl World {
         );
     }
 
-    pub fn plan(&self) -> Extended<RecoveryPlan> {
-        serde_json::from_value(self.get("hub RecoveryPlan plans/shop").clone()).unwrap()
-    }
-
-    pub fn submitted(&self) -> SubmittedPlan {
+    pub fn plan(&self) -> RecoveryPlan {
         serde_json::from_value(self.get("hub RecoveryPlan plans/shop").clone()).unwrap()
     }
 
@@ -425,14 +419,12 @@ impl World {
             );
             self.last_error = errors.into_iter().next();
             if run.status.as_ref() == Some(&decision.status)
-                && run.extension.status == decision.extension
                 && before == (self.writes.len(), self.last_error.clone())
             {
                 return;
             }
             let stored = self.run.as_mut().unwrap();
             stored.status = Some(decision.status);
-            stored.extension.status = decision.extension;
         }
         panic!("the run keeps writing: {}", self.record());
     }

@@ -131,7 +131,7 @@ fn repeated(o: &Observed, site: &Site, want: &DesiredState) -> Vec<(&'static str
             vec![
                 (
                     annotations::NEEDS,
-                    text(home.needs.as_ref().map(|it| json!(it))),
+                    text(home.shown().needs.as_ref().map(|it| json!(it))),
                 ),
                 (
                     annotations::INVENTORY,

@@ -56,7 +56,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 pub(super) fn has_replica(pass: &Pass, target: &Site) -> Outcome {
     let (o, name) = (pass.o, &target.name);
     if pass.status.has_data_for(name)
-        || (o.protects_kube_objects() && o.added.last_kube_object_protection_time.is_some())
+        || (o.protects_kube_objects() && o.has_capture())
         || o.drpc.accepts_loss_on(name)
     {
         return Ok(());

@@ -44,9 +44,7 @@ impl Observed {
             Stage::Placed => false,
         };
         let mut vrgs = self.sites.iter().filter_map(Site::vrg);
-        has_left
-            && self.added.last_kube_object_protection_time.is_none()
-            && vrgs.all(|vrg| vrg.spec.kube_object_protection.is_none())
+        has_left && !self.has_capture() && vrgs.all(|vrg| vrg.spec.kube_object_protection.is_none())
     }
 
     /// Whether an earlier release has ignored the field, and the first capture is still to come.
@@ -55,9 +53,7 @@ impl Observed {
         let said = self.drpc.condition(UNSUPPORTED);
         let was_ignored = !annotation(&self.drpc.metadata, INACTIVE_KUBE_OBJECTS).is_empty()
             || said.is_some_and(|it| it.message.contains("spec.kubeObjectProtection"));
-        was_ignored
-            && self.drpc.spec.kube_object_protection.is_some()
-            && self.added.last_kube_object_protection_time.is_none()
+        was_ignored && self.drpc.spec.kube_object_protection.is_some() && !self.has_capture()
     }
 }
 

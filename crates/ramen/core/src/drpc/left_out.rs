@@ -36,9 +36,13 @@ pub(super) fn annotations(
     };
     let volumes = match o.site(&want.primary) {
         _ if want.primary == site.name => String::new(),
-        Some(home) if home.view.present().is_some() => {
-            Vec::from_iter(home.left_out.iter().map(|it| it.volume_name.as_str())).join(",")
-        }
+        Some(home) if home.view.present().is_some() => Vec::from_iter(
+            home.shown()
+                .left_out_pvcs
+                .iter()
+                .map(|it| it.volume_name.as_str()),
+        )
+        .join(","),
         _ => (site.vrg())
             .map_or("", |vrg| annotation(&vrg.metadata, LEFT_OUT_VOLUMES))
             .into(),
@@ -51,11 +55,13 @@ pub(super) fn report(pass: &mut Pass, home: &Site, peer: &Site) {
     if home.view.present().is_none() {
         return;
     }
-    let Some(first) = home.left_out.first() else {
+    let Some(first) = home.shown().left_out_pvcs.first() else {
         return pass.report.remove(PVCS_LEFT_OUT);
     };
-    let pvcs = list_by(&home.left_out, |it| format!("{}/{}", it.namespace, it.name));
-    let volumes = list_by(&home.left_out, |it| it.volume_name.clone());
+    let pvcs = list_by(&home.shown().left_out_pvcs, |it| {
+        format!("{}/{}", it.namespace, it.name)
+    });
+    let volumes = list_by(&home.shown().left_out_pvcs, |it| it.volume_name.clone());
     let fact = format!("The failover to {} left out PVC {pvcs}", home.name);
     let volume = ObjectRef::new("PersistentVolume", "", &first.volume_name).on(&peer.name);
     let (only, received) = match home.last_condition(REPLICAS_RETAINED) {

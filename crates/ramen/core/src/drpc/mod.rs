@@ -60,7 +60,6 @@ use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{
     DRPlacementControlStatus, Phase, PreferredDecision, Primary, Progression, Stage,
 };
-use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
 use jiff::{SignedDuration, Timestamp};
@@ -89,8 +88,6 @@ const POLL: Duration = Duration::from_secs(30);
 pub struct Observed {
     /// The DRPC.
     pub drpc: DRPlacementControl,
-    /// The rest of its status.
-    pub added: DrpcStatusExtension,
     /// The hub's settings.
     pub config: RamenConfig,
     /// Whether they allow `spec.retainNamespaceSCCAcrossPeers`.
@@ -161,8 +158,6 @@ pub enum Step {
 pub struct Decision {
     /// The status, to be written first.
     pub status: DRPlacementControlStatus,
-    /// The rest of it.
-    pub added: DrpcStatusExtension,
     /// What to do then, in order.
     pub steps: Vec<Step>,
     /// Events.
@@ -183,6 +178,11 @@ impl Decision {
 impl Observed {
     fn status(&self) -> Option<&DRPlacementControlStatus> {
         self.drpc.status.as_ref()
+    }
+
+    /// Whether the status names a capture of the application's resources.
+    fn has_capture(&self) -> bool {
+        (self.status()).is_some_and(|status| status.last_kube_object_protection_time.is_some())
     }
 
     fn primary(&self) -> Option<&Primary> {
@@ -239,7 +239,10 @@ impl Observed {
 
     /// Whether a relocation has yet to fix its deadline, which allows for the syncs of other applications.
     pub fn reads_all(&self) -> bool {
-        underway::is_under_way(&self.drpc) && self.added.rollback_time.is_none()
+        underway::is_under_way(&self.drpc)
+            && self
+                .status()
+                .is_none_or(|status| status.rollback_time.is_none())
     }
 
     /// Whether the stores must be read, once the sites are.
@@ -487,12 +490,12 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
         pass.report.set(AVAILABLE, false, blocked.reason, message);
     }
     protected::report(&mut pass);
+    protected::repeat_captures_and_syncs(&mut pass);
     vrg_namespace::report(&mut pass);
     let ignores_app_namespace = vrg_namespace::is_ignored(&pass);
     ignored::report(&mut pass, ignores_app_namespace);
-    let mut added = protected::added(&pass);
-    rollback::set_deadline(&pass, &mut added);
-    syncing::report(&mut pass, &mut added);
+    rollback::set_deadline(&mut pass);
+    syncing::report(&mut pass);
     let requeue = match watch_clock(&mut pass) {
         true => idle_interval(&pass),
         false if pass.is_recent() => SLOW,
@@ -522,7 +525,6 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     }
     Decision {
         status,
-        added,
         steps,
         notes,
         requeue,

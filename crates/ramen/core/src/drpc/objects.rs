@@ -13,7 +13,10 @@ impl Site {
     /// Its inventory, unless that is from an earlier time as the primary.
     pub(super) fn current_inventory(&self) -> Option<&InventoryStatus> {
         let epoch = epoch(&self.vrg()?.metadata);
-        self.inventory.as_ref().filter(|it| it.epoch == epoch)
+        self.shown()
+            .inventory
+            .as_ref()
+            .filter(|it| it.epoch == epoch)
     }
 
     /// What its standby has to compare.
@@ -24,7 +27,7 @@ impl Site {
 
 /// Whether the standby has yet to compare the present objects.
 pub(super) fn is_unchecked(home: &Site, standby: &Site) -> bool {
-    let compared = standby.comparison.as_ref().map(|it| &it.checksum);
+    let compared = standby.shown().comparison.as_ref().map(|it| &it.checksum);
     home.objects()
         .is_some_and(|it| compared != Some(&it.checksum()))
 }
@@ -42,6 +45,7 @@ pub(super) fn problems(o: &Observed, home: &Site, standby: &Site) -> Vec<Problem
     };
     let keep = format!("To keep one, add its Kind/name to the DRPC's annotation {ACCEPT}");
     if let Some(found) = standby
+        .shown()
         .comparison
         .as_ref()
         .filter(|_| home.objects().is_some())
@@ -111,6 +115,7 @@ pub(super) fn managed(home: &Site) -> String {
 /// What the user has to delete on a former primary, in that order. Empty if the cluster has not reported it.
 pub(super) fn cleanup(site: &Site) -> String {
     let Some(former) = site
+        .shown()
         .inventory
         .as_ref()
         .filter(|it| !it.workloads.is_empty())

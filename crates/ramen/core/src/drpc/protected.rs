@@ -14,7 +14,6 @@ use farshore_ramen_api::conditions::{
     PROTECTED, RECOVERABLE, VOLSYNC_READY,
 };
 use farshore_ramen_api::drpc::{Phase, Primary, RequiredMode, ResourceConditions, Stage};
-use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use farshore_ramen_api::vrg::{Role, State};
@@ -25,6 +24,7 @@ use super::{
     Observed, Pass, Site, checks, converge, gaps, left_out, objects, recoverable, removed, syncing,
     unreplicated, volsync,
 };
+use crate::vrg::kube_objects::last_capture;
 
 /// The conditions of a primary that must hold, and what each is about.
 const NEEDED: [(&str, &str); 5] = [
@@ -121,30 +121,30 @@ fn remember_new_pvcs(pass: &mut Pass, home: &Site) {
     }
 }
 
-/// The added fields of the status. While the application is on its way, the last known capture counts.
-pub(super) fn added(pass: &Pass) -> DrpcStatusExtension {
-    let (o, mut added) = (pass.o, pass.o.added.clone());
+/// While the application is on its way, the last known capture and syncs count.
+pub(super) fn repeat_captures_and_syncs(pass: &mut Pass) {
+    let o = pass.o;
     let placed = (pass.status.primary.as_ref()).filter(|it| has_run_on(pass, it));
-    let captured = placed.and_then(|primary| o.site(&primary.cluster)?.captured.clone());
-    let time = &mut added.last_kube_object_protection_time;
+    let home = placed.and_then(|primary| o.site(&primary.cluster));
+    let captured = home.and_then(|home| last_capture(home.shown())?.end_time.clone());
+    let status = &mut pass.status;
+    let time = &mut status.last_kube_object_protection_time;
     *time = captured
         .or(time.take())
         .filter(|_| o.protects_kube_objects());
-    let home = placed.and_then(|primary| o.site(&primary.cluster));
     if let Some(home) = home.filter(|it| it.view.present().is_some()) {
-        let sources = home.volsync.iter().flat_map(|it| &it.sources);
-        added.vol_sync_pvcs = sources.map(|it| it.pvc.name.clone()).collect();
+        let sources = home.shown().vol_sync.iter().flat_map(|it| &it.sources);
+        status.vol_sync_pvcs = sources.map(|it| it.pvc.name.clone()).collect();
         if let Some((_, standby)) = o.pair(&home.name) {
-            removed::add_restorable(o, standby, &mut added.vol_sync_pvcs);
+            removed::add_restorable(o, standby, &mut status.vol_sync_pvcs);
         }
-        added.newest_group_sync_time = match home.rbd_syncs[..] {
+        status.newest_group_sync_time = match home.shown().rbd_syncs[..] {
             [] => None,
             // An older CRD would drop the field, and it would be written at each look.
             _ if !o.has_current_crd() => None,
             _ => syncing::newest_group_sync(home).map(Time),
         };
     }
-    added
 }
 
 /// Why the hub could not carry out a failover or the spec, whatever the VRGs report.

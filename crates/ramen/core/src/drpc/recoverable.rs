@@ -22,7 +22,7 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
         return;
     }
     let is_unchecked = standby.status().is_some()
-        && ((home.needs.is_some() && home.needs != standby.needs)
+        && ((home.shown().needs.is_some() && home.shown().needs != standby.shown().needs)
             || objects::is_unchecked(home, standby));
     let differences = objects::problems(pass.o, home, standby);
     let differences = Vec::from_iter(differences.iter().map(Problem::to_string)).join("\n");
@@ -35,7 +35,7 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
         None => pass.report.remove(DOUBTED),
     }
     let is_link_unchecked = needs_link_report(home)
-        && home.link_reported.is_none()
+        && home.shown().link_reported.is_none()
         && !doubt::is_accepted(&pass.o.drpc.metadata, Kind::UnseenLink, "");
     match findings(home, standby) {
         Some((worst, lines)) if worst.status == "False" => {
@@ -80,7 +80,7 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
 }
 
 fn doubts(home: &Site, standby: &Site) -> Vec<Doubt> {
-    let unselected = home.unselected_pvcs.iter().map(|pvc| {
+    let unselected = home.shown().unselected_pvcs.iter().map(|pvc| {
         let problem = Problem::new(
             format!("PVC {pvc} is not replicated"),
             "no protection selects it",
@@ -106,8 +106,8 @@ fn unmapped_pools(home: &Site, standby: &Site) -> Vec<Doubt> {
         Doubt::new(Kind::UnmappedPool, pool, problem.advise(advice))
     };
     // Protected is not True without the standby's view.
-    let pools = (home.ceph_pools.iter()).filter(|_| standby.view.present().is_some());
-    let unmapped = pools.filter(|pool| !standby.ceph_pools.contains(pool));
+    let pools = (home.shown().ceph_pools.iter()).filter(|_| standby.view.present().is_some());
+    let unmapped = pools.filter(|pool| !standby.shown().ceph_pools.contains(pool));
     unmapped.map(doubt).collect()
 }
 
@@ -122,7 +122,7 @@ fn needs_link_report(home: &Site) -> bool {
 }
 
 fn unseen_link(home: &Site) -> Option<Doubt> {
-    if !needs_link_report(home) || home.link_reported != Some(false) {
+    if !needs_link_report(home) || home.shown().link_reported != Some(false) {
         return None;
     }
     let problem = Problem::new(

@@ -70,7 +70,7 @@ fn kept_replicas(standby: &Site) -> Vec<VolSyncPvc> {
 /// Adds the names of the kept replicas from which a failover would restore a PVC.
 pub(super) fn add_restorable(o: &Observed, standby: &Site, names: &mut Vec<String>) {
     for pvc in kept_replicas(standby) {
-        let has_snapshot = (standby.destinations.iter())
+        let has_snapshot = (standby.shown().rd_info.iter())
             .any(|it| it.pvc.is(&pvc.namespace, &pvc.name) && it.last_snapshot_time.is_some());
         let is_inside = namespaces::of(&o.drpc).contains(&&*pvc.namespace);
         if has_snapshot && is_inside && !names.contains(&pvc.name) {

@@ -11,8 +11,8 @@ use farshore_common::words::list;
 use farshore_common::{Cause, Note, Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{AVAILABLE, FINAL_SYNC_RUNNING, PEER_READY, ROLLED_BACK};
+use farshore_ramen_api::drpc::DRPlacementControlStatus;
 use farshore_ramen_api::drpc::{Phase, Stage};
-use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::vrg::Role;
 use jiff::{SignedDuration, Timestamp};
@@ -147,7 +147,8 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
     if unreachable {
         return None;
     }
-    if let Some((stopped, at)) = o.added.stop_time.as_ref().zip(deadline(o, &o.added))
+    let status = o.status()?;
+    if let Some((stopped, at)) = status.stop_time.as_ref().zip(deadline(o, status))
         && report.now >= at
     {
         let limit = rounded(at.duration_since(stopped.0).as_secs());
@@ -167,7 +168,7 @@ fn reason_to_return(o: &Observed, home: &str, report: &Report) -> Option<Cause> 
     if converge::is_by_hand(o) && is_being_removed {
         return None;
     }
-    let missing = converge::missing_pvcs(o.status()?, target);
+    let missing = converge::missing_pvcs(status, target);
     let lacks = (!missing.is_empty() && !o.drpc.accepts_loss_on(&target.name))
         .then(|| format!("PVC {} is in no S3 store", list(&missing)).into());
     let gap = gaps::first(o, source, target, report.now);
@@ -186,9 +187,9 @@ fn is_vacated(source: &Site) -> bool {
 }
 
 /// The default is fixed at the stop. A chosen timeout can still be changed.
-fn deadline(o: &Observed, added: &DrpcStatusExtension) -> Option<Timestamp> {
-    let stopped = added.stop_time.as_ref()?.0;
-    match &added.rollback_time {
+fn deadline(o: &Observed, status: &DRPlacementControlStatus) -> Option<Timestamp> {
+    let stopped = status.stop_time.as_ref()?.0;
+    match &status.rollback_time {
         Some(fixed) if !has_chosen_timeout(o) => Some(fixed.0),
         _ => {
             let all = Vec::from_iter(o.all.iter().map(|it| &**it));
@@ -202,7 +203,7 @@ fn has_chosen_timeout(o: &Observed) -> bool {
 }
 
 /// Records since when a relocation keeps the application stopped, and when it will roll back.
-pub(super) fn set_deadline(pass: &Pass, added: &mut DrpcStatusExtension) {
+pub(super) fn set_deadline(pass: &mut Pass) {
     let (o, home) = (pass.o, pass.last_placed());
     let leaves = o.drpc.spec.action == Some(Action::Relocate)
         && o.drpc.spec.target() != home
@@ -213,21 +214,21 @@ pub(super) fn set_deadline(pass: &Pass, added: &mut DrpcStatusExtension) {
         .current(AVAILABLE)
         .is_some_and(|it| it.reason == hold::HELD);
     if !leaves || is_held || !o.has_current_crd() {
-        (added.stop_time, added.rollback_time) = (None, None);
+        (pass.status.stop_time, pass.status.rollback_time) = (None, None);
         return;
     }
     let is_stopped = match converge::is_by_hand(o) {
         true => o.site(home).is_some_and(is_vacated),
         false => o.placement.active().is_empty(),
     };
-    if is_stopped && added.stop_time.is_none() {
-        added.stop_time = Some(meta::time(pass.report.now));
+    if is_stopped && pass.status.stop_time.is_none() {
+        pass.status.stop_time = Some(meta::time(pass.report.now));
     }
-    let mut deadline = deadline(o, added);
+    let mut deadline = deadline(o, &pass.status);
     // The time that the last sync has not used is not the promotion's.
     if o.primary().is_some_and(|it| it.stage == Stage::Promoting) && !has_chosen_timeout(o) {
         let limit = downtime::lengthened_by_step(&o.drpc, downtime::DEFAULT_TIMEOUT);
         deadline = deadline.map(|at| at.min(pass.report.now + limit));
     }
-    added.rollback_time = deadline.map(meta::time);
+    pass.status.rollback_time = deadline.map(meta::time);
 }

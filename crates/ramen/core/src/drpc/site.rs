@@ -4,20 +4,16 @@ use std::collections::BTreeMap;
 
 use farshore_common::meta::{self, annotation};
 use farshore_common::{Cause, ObjectRef, Seen, words};
-use farshore_ramen_api::added::Needs;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_READY, CRD_CURRENT, CRD_MISMATCH, DATA_PROTECTED, DATA_READY, FOREIGN_PVCS,
     RECONCILED, VALIDATED,
 };
 use farshore_ramen_api::drpc::{Primary, Stage};
-use farshore_ramen_api::extension::{LeftOutPvc, RbdSyncs};
-use farshore_ramen_api::inventory::{Comparison, InventoryStatus};
 use farshore_ramen_api::meta::annotations::DESTINATION;
-use farshore_ramen_api::volsync::{Endpoint, VolSyncStatus};
 use farshore_ramen_api::vrg::{Role, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, DRCluster, VolumeReplicationGroup};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::Value;
 
 use crate::cluster::ID_CHANGED;
@@ -102,28 +98,6 @@ pub struct Site {
     pub pending: bool,
     /// What has become of [`Self::sent`].
     pub delivery: Delivery,
-    /// When the capture ended that the view's status names.
-    pub captured: Option<Time>,
-    /// `status.needs` of the view.
-    pub needs: Option<Needs>,
-    /// `status.inventory` of the view.
-    pub inventory: Option<InventoryStatus>,
-    /// `status.comparison` of the view.
-    pub comparison: Option<Comparison>,
-    /// `status.leftOutPVCs` of the view.
-    pub left_out: Vec<LeftOutPvc>,
-    /// `status.rbdSyncs` of the view.
-    pub rbd_syncs: Vec<RbdSyncs>,
-    /// `status.unselectedPVCs` of the view.
-    pub unselected_pvcs: Vec<String>,
-    /// `status.linkReported` of the view.
-    pub link_reported: Option<bool>,
-    /// `status.cephPools` of the view.
-    pub ceph_pools: Vec<String>,
-    /// `status.volSync` of the view.
-    pub volsync: Option<VolSyncStatus>,
-    /// `status.rdInfo` of the view.
-    pub destinations: Vec<Endpoint>,
     /// The protected namespaces, if the cluster is reachable.
     pub namespaces: BTreeMap<String, Namespace>,
 }
@@ -167,6 +141,11 @@ impl Site {
         let cluster = ObjectRef::new("DRCluster", "", &self.name);
         self.is_retired()
             .then(|| Cause::of(cluster, "is being deleted"))
+    }
+
+    /// The status of the view, whichever spec it is for.
+    pub(super) fn shown(&self) -> &VolumeReplicationGroupStatus {
+        VolumeReplicationGroupStatus::or_empty(self.view.present())
     }
 
     /// The status of the view, if it answers the view's spec.

@@ -10,7 +10,6 @@ use farshore_common::words::{bytes, list_by};
 use farshore_common::{conditions, quantity};
 use farshore_ramen_api::conditions::{DATA_PROTECTED, DATA_READY, FINAL_SYNC_RUNNING, SYNCING};
 use farshore_ramen_api::drpc::Phase;
-use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::vrg::{ProtectedPvc, Role};
 use jiff::{SignedDuration, Timestamp};
@@ -50,7 +49,7 @@ fn interval(site: &Site) -> Option<&str> {
 /// A PVC's newest sync. On Ceph RBD that is later than its `lastSyncTime`.
 fn newest_sync(home: &Site, pvc: &ProtectedPvc) -> Option<Timestamp> {
     let path = format!("{}/{}", pvc.namespace, pvc.name);
-    match home.rbd_syncs.iter().find(|it| it.pvc == path) {
+    match home.shown().rbd_syncs.iter().find(|it| it.pvc == path) {
         Some(syncs) => Some(syncs.last.0),
         None => Some(pvc.last_sync_time.as_ref()?.0),
     }
@@ -58,7 +57,7 @@ fn newest_sync(home: &Site, pvc: &ProtectedPvc) -> Option<Timestamp> {
 
 /// The newest sync of all PVCs, which shows whether replication keeps its schedule.
 pub(super) fn newest_group_sync(home: &Site) -> Option<Timestamp> {
-    if home.rbd_syncs.is_empty() {
+    if home.shown().rbd_syncs.is_empty() {
         return Some(home.status()?.last_group_sync_time.as_ref()?.0);
     }
     pvcs(home).iter().map(|pvc| newest_sync(home, pvc)).min()?
@@ -99,7 +98,7 @@ pub(super) fn split_unsynced<'a>(
     unsynced: &[&'a ProtectedPvc],
 ) -> (Vec<&'a ProtectedPvc>, Vec<&'a ProtectedPvc>) {
     unsynced.iter().copied().partition(|pvc| {
-        let mut sources = home.volsync.iter().flat_map(|it| &it.sources);
+        let mut sources = home.shown().vol_sync.iter().flat_map(|it| &it.sources);
         !sources.any(|it| it.pvc.is(&pvc.namespace, &pvc.name) && !it.syncs.is_empty())
     })
 }
@@ -192,9 +191,9 @@ fn running<'a>(pass: &Pass<'a>, has_deadline: bool) -> Option<Running<'a>> {
 }
 
 /// Sets the condition and the progress.
-pub(super) fn report(pass: &mut Pass, added: &mut DrpcStatusExtension) {
-    let before = added.progress.take();
-    let Some(sync) = running(pass, added.rollback_time.is_some()) else {
+pub(super) fn report(pass: &mut Pass) {
+    let before = pass.status.progress.take();
+    let Some(sync) = running(pass, pass.status.rollback_time.is_some()) else {
         // Its transition time is the action's last progress.
         if conditions::get(&pass.report.conditions, SYNCING).is_some() {
             pass.report
@@ -226,7 +225,7 @@ pub(super) fn report(pass: &mut Pass, added: &mut DrpcStatusExtension) {
         return;
     }
     let total = total_size(pvcs(sync.home)).max(left);
-    added.progress = Some(match before {
+    let progress = match before {
         Some(same) if continues && (same.bytes_done, same.bytes_total) == (total - left, total) => {
             same
         }
@@ -235,7 +234,8 @@ pub(super) fn report(pass: &mut Pass, added: &mut DrpcStatusExtension) {
             progress.seconds_left = seconds_left(&sync, pass.report.now.duration_since(began));
             progress
         }
-    });
+    };
+    pass.status.progress = Some(progress);
 }
 
 /// Volumes are copied side by side, so the largest ends last. The rate is that of the longest sync that has ended.

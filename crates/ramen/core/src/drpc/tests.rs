@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use farshore_common::Seen;
 use farshore_ramen_api::conditions::{CANCELLED, DATA_LOSS_ACCEPTED, GLOBAL_ACTION, READY_TO_MOVE};
 use farshore_ramen_api::meta::labels;
@@ -21,6 +23,8 @@ struct DrpcEnv {
     claims: &'static [&'static str],
     /// What was sent and placed, in order.
     log: Vec<String>,
+    /// What each cluster showed last, of which it keeps the details.
+    last: BTreeMap<String, VolumeReplicationGroupStatus>,
 }
 
 fn of<T: serde::de::DeserializeOwned>(value: Value) -> T {
@@ -52,17 +56,6 @@ impl DrpcEnv {
             view: Seen::Absent,
             pending: false,
             delivery: Delivery::Done,
-            captured: None,
-            needs: None,
-            inventory: None,
-            comparison: None,
-            left_out: Vec::new(),
-            rbd_syncs: Vec::new(),
-            unselected_pvcs: Vec::new(),
-            link_reported: Some(true),
-            ceph_pools: Vec::new(),
-            volsync: None,
-            destinations: Vec::new(),
             namespaces: Default::default(),
         };
         let placement = json!({"metadata": {"name": "p", "namespace": "ns", "uid": "p", "annotations": {annotations::SCHEDULING_DISABLED: "true"}}});
@@ -71,7 +64,6 @@ impl DrpcEnv {
                 "metadata": {"name": "app", "namespace": "ns", "uid": "u", "generation": 1, "annotations": {annotations::APP_NAMESPACE: "ns"}},
                 "spec": {"placementRef": {"name": "p"}, "drPolicyRef": {"name": "policy"}, "pvcSelector": {}, "preferredCluster": "east"},
             })),
-            added: DrpcStatusExtension::default(),
             config: RamenConfig::default(),
             retains_scc: false,
             policy: Some(of(json!({
@@ -93,6 +85,7 @@ impl DrpcEnv {
             deaf: Vec::new(),
             claims: &["data"],
             log: Vec::new(),
+            last: BTreeMap::new(),
         }
     }
 
@@ -142,6 +135,11 @@ impl DrpcEnv {
     /// The status of a cluster's VRG, which no longer changes by itself.
     fn shown(&mut self, name: &'static str) -> &mut VolumeReplicationGroupStatus {
         self.deaf.push(name);
+        self.details(name)
+    }
+
+    /// The same, of a cluster that goes on answering. It keeps the fields that an answer does not set.
+    fn details(&mut self, name: &str) -> &mut VolumeReplicationGroupStatus {
         let Seen::Present(vrg) = &mut self.site(name).view else {
             unreachable!()
         };
@@ -175,11 +173,23 @@ impl DrpcEnv {
                 "ClusterDataProtected",
                 "NoClusterDataConflict",
             ];
-            vrg.status = Some(of(json!({
-                "state": spec.role().unwrap().achieved(), "observedGeneration": 1, "observedEpoch": crate::epoch(&vrg.metadata),
-                "conditions": all.map(|type_| condition(type_, 1)), "protectedPVCs": claims,
-                "prepareForFinalSyncComplete": spec.prepare_for_final_sync, "finalSyncComplete": spec.run_final_sync,
-            })));
+            let first = || of(json!({"linkReported": true}));
+            let last = self.last.entry(site.name.clone()).or_insert_with(first);
+            if let Some(shown) = site.view.present().and_then(|vrg| vrg.status.as_ref()) {
+                last.clone_from(shown);
+            }
+            vrg.status = Some(VolumeReplicationGroupStatus {
+                state: Some(spec.role().unwrap().achieved()),
+                observed_generation: Some(1),
+                observed_epoch: Some(crate::epoch(&vrg.metadata)),
+                conditions: all.map(|type_| of(condition(type_, 1))).into(),
+                protected_pvcs: of(json!(claims)),
+                prepare_for_final_sync_complete: spec.prepare_for_final_sync,
+                final_sync_complete: spec.run_final_sync,
+                last_group_sync_time: None,
+                removed_pvcs: Vec::new(),
+                ..last.clone()
+            });
             vrg.metadata.generation = Some(1);
             site.view = Seen::Present(vrg);
         }
@@ -189,7 +199,6 @@ impl DrpcEnv {
         self.now += SignedDuration::from_secs(1);
         let decision = decide(&self.o, self.now);
         self.o.drpc.status = Some(decision.status);
-        self.o.added = decision.added;
         for step in decision.steps {
             match step {
                 Step::PatchMetadata(marks) => {

@@ -73,8 +73,10 @@ pub(super) fn snapshot_class_selector(o: &Observed) -> Option<LabelSelector> {
 
 /// `spec.volSync` of a site's VRG. What the other site does not report now stays as it was sent.
 pub(super) fn spec(o: &Observed, site: &Site, want: &DesiredState) -> Opaque {
-    let mut spec = VolSyncSpec::default();
-    spec.disabled = true;
+    let mut spec = VolSyncSpec {
+        disabled: true,
+        ..Default::default()
+    };
     if is_enabled(o) {
         let sent = site.vrg().and_then(|vrg| vrg.spec.vol_sync.as_ref());
         let sent = VolSyncSpec::read(sent).unwrap_or_default();
@@ -93,7 +95,7 @@ pub(super) fn spec(o: &Observed, site: &Site, want: &DesiredState) -> Opaque {
                 Some(removed::with_kept_replicas(o, home, all, present))
             });
             // An application without VolSync has no list, so that its VRG does not change.
-            let is_involved = site.volsync.is_some() || sent.rd_spec.is_some();
+            let is_involved = site.shown().vol_sync.is_some() || sent.rd_spec.is_some();
             let reported = reported.filter(|all| is_involved || !all.is_empty());
             spec.rd_spec = reported.or(sent.rd_spec);
         }
@@ -124,7 +126,7 @@ fn addresses(standby: &Site, want: &DesiredState) -> Option<Vec<Endpoint>> {
         (entry.pvc, entry.rsync_tls) = (pvc, Some(destination.rsync_tls.clone()?));
         Some(entry)
     };
-    Some(standby.destinations.iter().filter_map(address).collect())
+    Some(standby.shown().rd_info.iter().filter_map(address).collect())
 }
 
 /// The PVCs of a primary that runs the application. Until then a former primary must not overwrite its volumes, and during a
@@ -163,13 +165,14 @@ pub(super) fn release_replicas(site: &Site) -> Option<Step> {
 }
 
 fn sources(site: &Site) -> &[Source] {
-    site.volsync.as_ref().map_or(&[], |it| &it.sources)
+    site.shown().vol_sync.as_ref().map_or(&[], |it| &it.sources)
 }
 
 /// Sends the hub's key to a site that has none, and to both if theirs differ. Sites that agree keep the key of a lost hub.
 pub(super) fn send_key(pass: &mut Pass) {
     let asking = pass.o.sites.iter().filter(|site| !site.is_retired());
-    let asking = Vec::from_iter(asking.filter_map(|site| Some((site, site.volsync.as_ref()?))));
+    let asking =
+        Vec::from_iter(asking.filter_map(|site| Some((site, site.shown().vol_sync.as_ref()?))));
     let differs = matches!(asking[..], [(_, a), (_, b)] if a.key_id != b.key_id);
     for (site, status) in asking {
         if (differs || status.key_id.is_empty()) && super::is_namespace(&status.key_namespace) {
@@ -225,7 +228,7 @@ fn confirmed_time<'a>(
 }
 
 fn destination<'a>(source: &Source, standby: &'a Site) -> Option<&'a Endpoint> {
-    let mut all = standby.destinations.iter();
+    let mut all = standby.shown().rd_info.iter();
     all.find(|it| it.pvc.is(&source.pvc.namespace, &source.pvc.name))
 }
 

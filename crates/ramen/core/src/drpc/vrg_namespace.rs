@@ -38,7 +38,7 @@ fn may_change(pass: &Pass) -> bool {
         && spec.protected_namespaces.is_empty()
         && (pass.o.primary()).is_some_and(|primary| primary.action.is_none())
         && !pass.status.knows_pvcs()
-        && pass.o.added.last_kube_object_protection_time.is_none()
+        && !pass.o.has_capture()
 }
 
 /// Whether the annotation has no effect.

@@ -128,9 +128,9 @@ impl Observed {
 
     /// Chooses a store that has the last capture. An error is a clause.
     pub fn source(&self, vrg: &vrg::Observed, stores: &Stores) -> Result<Source, String> {
-        let newest = stored::newest(stores).and_then(|it| last_capture(&it.added));
+        let newest = stored::newest(stores).and_then(|it| last_capture(it.status()));
         let has_it = |(_, seen): &&(String, Seen<Stored>)| {
-            (seen.present()).is_some_and(|it| last_capture(&it.added) == newest)
+            (seen.present()).is_some_and(|it| last_capture(it.status()) == newest)
         };
         let Some((newest, (profile, _))) = newest.zip(stores.iter().find(has_it)) else {
             return Err(match &stored::unreadable(stores)[..] {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, meta};
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::test::{
     DRTest, FINALIZER, TestPhase, TestStatus, VolumeReplicationGroupTest as SiteTest,
     VolumeReplicationGroupTestSpec as SiteSpec, reason, refusal,
@@ -25,7 +24,7 @@ pub struct Observed {
     /// The test.
     pub test: DRTest,
     /// Its DRPC, until the test has a cluster.
-    pub drpc: Option<Extended<DRPlacementControl>>,
+    pub drpc: Option<DRPlacementControl>,
     /// The policy of that.
     pub policy: Option<DRPolicy>,
     /// Whether its cluster has a DRCluster that is not being deleted.
@@ -131,7 +130,7 @@ fn standby(o: &Observed) -> Result<(&DRPlacementControl, &str), String> {
     }
     let mut clusters = o.policy.iter().flat_map(|it| &it.spec.dr_clusters);
     let other = clusters.find(|it| Some(it.as_str()) != drpc.placed_on());
-    Ok((&drpc.object, other.ok_or("Its DRPolicy does not exist.")?))
+    Ok((drpc, other.ok_or("Its DRPolicy does not exist.")?))
 }
 
 fn follow(o: &Observed, status: &mut TestStatus, now: Timestamp) -> Option<Step> {

@@ -300,9 +300,13 @@ fn a_copy_gets_only_what_the_restore_workflow_of_its_recipe_takes() {
     let o = on_standby();
     let mut vrg = o.vrg.clone().unwrap();
     vrg.vrg.spec.kube_object_protection = Some(typed(json!({"recipeRef": {"name": "shop"}})));
-    let mut stored = Stored::default();
-    let capture = json!({"captureToRecoverFrom": {"number": 1}});
-    stored.added.kube_object_protection = Some(typed(capture));
+    let mut head = vrg.vrg.clone();
+    let captures = json!({"captureToRecoverFrom": {"number": 1}});
+    head.status = Some(typed(json!({"kubeObjectProtection": captures})));
+    let stored = Stored {
+        vrg: Some(head),
+        ..Stored::default()
+    };
     let source = o.source(&vrg, &vec![("s3".into(), Seen::Present(stored))]);
     let recipe = json!({"spec": {
         "groups": [

@@ -16,7 +16,7 @@ impl Observed {
         let is_left = !self.is_primary()
             && !self.is_deleted()
             && self.vrg.spec.action == Some(Action::Relocate);
-        let former = self.added.inventory.iter();
+        let former = self.recorded().inventory.iter();
         let former = former.filter(move |it| is_left && it.epoch == epoch(&self.vrg.metadata));
         former.flat_map(|it| &it.awaited).filter(|it| {
             self.namespaces().contains(&it.namespace.as_str()) && !self.accepts(&it.id())

@@ -23,9 +23,9 @@ pub(super) fn record(pass: &mut Pass, named: &[String]) {
     let applies = o.is_home() && o.vrg.condition(CRD_CURRENT).is_none();
     // With a schedule, a late sync shows a broken link.
     let is_unscheduled = (o.vrg.spec.async_.iter()).any(|it| it.scheduling_interval == UNSCHEDULED);
-    pass.added.link_reported = (applies && is_unscheduled).then(|| is_link_reported(pass));
+    pass.status.link_reported = (applies && is_unscheduled).then(|| is_link_reported(pass));
     pools::record(pass);
-    pass.added.unselected_pvcs = if applies {
+    pass.status.unselected_pvcs = if applies {
         unselected(o, named)
     } else {
         Vec::new()

@@ -19,7 +19,7 @@ pub(super) fn begin(pass: &mut Pass, unit: &ReplicationRef, claim: &Pvc) {
     let mut specs = o.vrg.spec.async_.iter();
     let is_scheduled = specs.any(|it| it.scheduling_interval != UNSCHEDULED);
     let is_new = o.is_home() && annotation(claim, RESTORED).is_empty();
-    let unsynced = &mut pass.added.unsynced_pvcs;
+    let unsynced = &mut pass.status.unsynced_pvcs;
     if is_scheduled && is_new && unit.kind == VR && !unsynced.contains(&path(claim)) {
         unsynced.push(path(claim));
     }
@@ -28,8 +28,8 @@ pub(super) fn begin(pass: &mut Pass, unit: &ReplicationRef, claim: &Pvc) {
 /// Takes over the other cluster's list, with the PVCs that were restored from it.
 pub(super) fn inherit(pass: &mut Pass, stored: &Stored) {
     if pass.o.awaits_application() && !pass.o.has_written(stored) {
-        let unsynced = &mut pass.added.unsynced_pvcs;
-        unsynced.clone_from(&stored.added.unsynced_pvcs);
+        let unsynced = &mut pass.status.unsynced_pvcs;
+        unsynced.clone_from(&stored.status().unsynced_pvcs);
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) fn update(pass: &mut Pass) {
                 || (o.awaits_application() && found["status"]["state"] == "Primary")
         })
     };
-    pass.added.unsynced_pvcs.retain(|pvc| {
+    pass.status.unsynced_pvcs.retain(|pvc| {
         o.held()
             .any(|claim| path(claim) == *pvc && !has_replica(claim))
     });

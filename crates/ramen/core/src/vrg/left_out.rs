@@ -9,8 +9,8 @@ use farshore_common::words::list_by;
 use farshore_common::{Note, Problem};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::REPLICAS_MISSING;
-use farshore_ramen_api::extension::LeftOutPvc;
 use farshore_ramen_api::meta::annotations::{ACCEPT_DATA_LOSS, LEFT_OUT_VOLUMES, RESTORED};
+use farshore_ramen_api::vrg::LeftOutPvc;
 use jiff::SignedDuration;
 
 use super::pvc::{self, Volume};
@@ -38,7 +38,7 @@ pub(super) fn has_no_replica(pass: &mut Pass, unit: &ReplicationRef, claim: &Pvc
         return false;
     };
     is_arriving(o, claim)
-        && o.added.unsynced_pvcs.contains(&path(claim))
+        && o.recorded().unsynced_pvcs.contains(&path(claim))
         && ceph::has_no_replica(found)
         && pass.has_lasted(creation_time(found), REFUSAL_TIMEOUT)
 }
@@ -64,7 +64,7 @@ pub(super) fn record(pass: &mut Pass, claims: &[&Pvc], cause: &str, advice: &str
         (entry.namespace, entry.name) = (namespace(claim).into(), name(claim).into());
         entry.volume_name = pvc::volume_name(claim).into();
         entry.epoch = epoch(&o.vrg.metadata);
-        pass.added.left_out_pvcs.push(entry);
+        pass.status.left_out_pvcs.push(entry);
     }
     // The removal begins when the record is read back.
     pass.requeue = std::time::Duration::ZERO;
@@ -72,20 +72,20 @@ pub(super) fn record(pass: &mut Pass, claims: &[&Pvc], cause: &str, advice: &str
 
 /// Whether the present failover goes without this PV.
 pub(super) fn has_volume(o: &Observed, volume: &str) -> bool {
-    let mut all = o.added.left_out_pvcs.iter();
+    let mut all = o.recorded().left_out_pvcs.iter();
     all.any(|it| it.volume_name == volume && it.epoch == epoch(&o.vrg.metadata))
 }
 
 /// Whether the present failover goes without the PVC of this name. The application may have created it again since.
 pub(super) fn has_pvc(o: &Observed, namespace: &str, name: &str) -> bool {
-    let mut all = o.added.left_out_pvcs.iter();
+    let mut all = o.recorded().left_out_pvcs.iter();
     all.any(|it| it.namespace == namespace && it.name == name && it.epoch == epoch(&o.vrg.metadata))
 }
 
 /// Forgets the PVs that an earlier failover left out and this restore brings back.
 pub(super) fn forget_restored(pass: &mut Pass, stored: &Stored) {
     let o = pass.o;
-    pass.added.left_out_pvcs.retain(|it| {
+    pass.status.left_out_pvcs.retain(|it| {
         has_volume(o, &it.volume_name) || stored.claims().all(|(_, pv)| pv != it.volume_name)
     });
 }
@@ -108,7 +108,7 @@ pub(super) fn remove(pass: &mut Pass) -> Vec<String> {
     let (o, mut remaining) = (pass.o, Vec::new());
     for claim in o.claims.iter().filter(|claim| is_recorded(o, claim)) {
         if !is_removed(o, claim) {
-            let recorded = &mut pass.added.left_out_pvcs;
+            let recorded = &mut pass.status.left_out_pvcs;
             recorded.retain(|it| it.volume_name != pvc::volume_name(claim));
             continue;
         }
@@ -134,7 +134,7 @@ pub(super) fn is_only_copy(o: &Observed, claim: &Pvc) -> bool {
     let volume = pvc::volume_name(claim);
     let mut named = meta::annotation(&o.vrg.metadata, LEFT_OUT_VOLUMES).split_terminator(',');
     let later = stored::newest(&o.stores).filter(|it| it.epoch() > epoch(&o.vrg.metadata));
-    let mut stored = later.into_iter().flat_map(|it| &it.added.left_out_pvcs);
+    let mut stored = later.into_iter().flat_map(|it| &it.status().left_out_pvcs);
     named.any(|it| it == volume) || stored.any(|it| it.volume_name == volume)
 }
 

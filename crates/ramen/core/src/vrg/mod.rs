@@ -60,7 +60,6 @@ use farshore_ramen_api::conditions::{
     KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT, RECONCILED, STANDBY_READY,
 };
 use farshore_ramen_api::config::{self, RamenConfig};
-use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::{NO_S3, annotations, finalizers, labels};
 use farshore_ramen_api::vrg::{Role, State, VolumeReplicationGroupStatus};
 use farshore_ramen_api::{Action, VolumeReplicationGroup};
@@ -86,8 +85,6 @@ const POLL: Duration = Duration::from_secs(15);
 pub struct Observed {
     /// The VRG.
     pub vrg: VolumeReplicationGroup,
-    /// The rest of its status.
-    pub added: VrgStatusExtension,
     /// Namespace of the operator.
     pub operator_namespace: String,
     /// Its settings.
@@ -179,8 +176,6 @@ pub enum Step {
 pub struct Decision {
     /// The status, to be written first.
     pub status: VolumeReplicationGroupStatus,
-    /// The rest of it.
-    pub added: VrgStatusExtension,
     /// What to do then, in order.
     pub steps: Vec<Step>,
     /// Events.
@@ -195,7 +190,6 @@ impl Observed {
         Self {
             volsync: volsync::Objects::new(&vrg),
             vrg,
-            added: VrgStatusExtension::default(),
             operator_namespace: operator_namespace.into(),
             config,
             claims: Vec::new(),
@@ -221,6 +215,11 @@ impl Observed {
             unreplicated: Vec::new(),
             deleted_namespaces: BTreeSet::new(),
         }
+    }
+
+    /// The status that the last decision left.
+    pub fn recorded(&self) -> &VolumeReplicationGroupStatus {
+        VolumeReplicationGroupStatus::or_empty(Some(&self.vrg))
     }
 
     /// The namespaces of its PVCs. None if it names some that it has no right to.
@@ -251,7 +250,7 @@ impl Observed {
     /// The S3 profiles that it no longer names, once its deletion has come to empty them.
     pub fn former_profiles(&self) -> Vec<String> {
         let due = self.is_deleted() && self.is_home() && self.held().next().is_none();
-        let mut former = self.added.s3_profiles.clone();
+        let mut former = self.recorded().s3_profiles.clone();
         former.retain(|profile| due && !self.vrg.spec.s3_profiles.contains(profile));
         former
     }
@@ -447,7 +446,6 @@ fn other_engine(claim: &Pvc) -> Option<Engine> {
 struct Pass<'a> {
     o: &'a Observed,
     status: VolumeReplicationGroupStatus,
-    added: VrgStatusExtension,
     report: Report,
     steps: Vec<Step>,
     notes: Vec<Note>,
@@ -499,7 +497,6 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     let mut pass = Pass {
         o,
         status: old.clone(),
-        added: o.added.clone(),
         report,
         steps: Vec::new(),
         notes: Vec::new(),
@@ -556,7 +553,7 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             kube_objects::adopt(&mut pass);
             primary::run(&mut pass)
         } else {
-            pass.added.rbd_syncs.clear();
+            pass.status.rbd_syncs.clear();
             secondary::run(&mut pass)
         }
         snapshot_source::prune(&mut pass);
@@ -569,7 +566,6 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     date_errors(&mut pass);
     let Pass {
         mut status,
-        mut added,
         report,
         steps,
         mut notes,
@@ -595,11 +591,10 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     if status_differs(&old, &status) {
         status.last_update_time = Some(Time(whole_second(now)));
         // Never by itself: the CRD of release 0.1.0 drops the field.
-        added.s3_profiles = profiles_so_far(o);
+        status.s3_profiles = profiles_so_far(o);
     }
     Decision {
         status,
-        added,
         steps,
         notes,
         requeue,
@@ -654,7 +649,7 @@ fn profiles_so_far(o: &Observed) -> Vec<String> {
     let copies = o.stores.iter().filter_map(|(_, seen)| seen.present());
     let vrgs = copies.filter_map(|copy| copy.vrg.as_ref()).chain([&o.vrg]);
     let named = vrgs.flat_map(|vrg| &vrg.spec.s3_profiles);
-    let all = BTreeSet::from_iter(named.chain(&o.added.s3_profiles));
+    let all = BTreeSet::from_iter(named.chain(&o.recorded().s3_profiles));
     all.into_iter().cloned().collect()
 }
 

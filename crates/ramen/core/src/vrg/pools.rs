@@ -64,7 +64,7 @@ pub(super) fn record(pass: &mut Pass) {
     if pools.is_empty() && o.reads_ceph_configs() && !o.ceph_configs_to_read().is_empty() {
         pass.requeue = pass.requeue.min(RECHECK);
     }
-    pass.added.ceph_pools = pools.into_iter().collect();
+    pass.status.ceph_pools = pools.into_iter().collect();
 }
 
 /// A handle is `0001-<length of the cluster ID>-<cluster ID>-<pool ID>-<UUID>`, with hexadecimal numbers.

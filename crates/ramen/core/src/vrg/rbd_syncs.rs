@@ -7,8 +7,8 @@
 use farshore_common::object::{annotation, creation_time, path};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::CRD_CURRENT;
-use farshore_ramen_api::extension::RbdSyncs;
 use farshore_ramen_api::meta::annotations::RESTORED;
+use farshore_ramen_api::vrg::RbdSyncs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
@@ -25,7 +25,7 @@ fn applies(o: &Observed, claim: &Pvc) -> bool {
 pub(super) fn update(pass: &mut Pass) {
     let o = pass.o;
     let claims = o.held().filter(|claim| applies(o, claim));
-    pass.added.rbd_syncs = claims.filter_map(|claim| syncs_of(pass, claim)).collect();
+    pass.status.rbd_syncs = claims.filter_map(|claim| syncs_of(pass, claim)).collect();
 }
 
 fn syncs_of(pass: &Pass, claim: &Pvc) -> Option<RbdSyncs> {
@@ -35,7 +35,12 @@ fn syncs_of(pass: &Pass, claim: &Pvc) -> Option<RbdSyncs> {
     if summary::joined_after_last_sync(pass, claim, replication) {
         return None;
     }
-    let previous = match o.added.rbd_syncs.iter().find(|it| it.pvc == path(claim)) {
+    let previous = match o
+        .recorded()
+        .rbd_syncs
+        .iter()
+        .find(|it| it.pvc == path(claim))
+    {
         Some(known) if known.last == last => known.previous.clone(),
         Some(known) => Some(known.last.clone()),
         None => before_first_record(pass, claim, replication),

@@ -39,8 +39,8 @@ pub(super) fn run(pass: &mut Pass) {
     pass.report.remove(DESTINATION_INFO_AVAILABLE);
     pass.report.remove(FINAL_SYNC_PREPARED);
     pass.report.remove(REPLICAS_MISSING);
-    pass.added.unsynced_pvcs.clear();
-    pass.added.left_out_pvcs.clear();
+    pass.status.unsynced_pvcs.clear();
+    pass.status.left_out_pvcs.clear();
     pass.status.prepare_for_final_sync_complete = false;
     pass.status.final_sync_complete = false;
     pass.status.last_group_sync_bytes = None;

@@ -63,7 +63,12 @@ pub(super) fn joined_after_last_sync(pass: &Pass, claim: &Pvc, replication: &Val
 /// The time up to which a failover keeps a PVC's writes, given the status of its replication.
 fn recovery_point(pass: &Pass, claim: &Pvc, status: &Value) -> Option<Time> {
     let last = serde_json::from_value(status["lastSyncTime"].clone()).ok()?;
-    match pass.added.rbd_syncs.iter().find(|it| it.pvc == path(claim)) {
+    match pass
+        .status
+        .rbd_syncs
+        .iter()
+        .find(|it| it.pvc == path(claim))
+    {
         Some(syncs) => syncs.previous.clone(),
         None => Some(last),
     }

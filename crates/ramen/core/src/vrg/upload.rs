@@ -6,7 +6,6 @@ use farshore_common::object::{name, namespace, path, text};
 use farshore_common::words::list;
 use farshore_common::{Problem, Seen, quantity};
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, NOT_REPLICATED};
-use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -108,7 +107,7 @@ pub(super) fn run(pass: &mut Pass, mut withheld: Vec<String>) -> bool {
 fn is_outdated(stored: &Stored, wanted: &Stored) -> bool {
     let lacks = |object: &Value| !stored.objects.contains(object);
     stored.digest() != wanted.digest()
-        || stored.added.unsynced_pvcs != wanted.added.unsynced_pvcs
+        || stored.status().unsynced_pvcs != wanted.status().unsynced_pvcs
         || (stored.whole && wanted.objects.iter().any(lacks))
 }
 
@@ -139,16 +138,31 @@ fn withheld_replications(o: &Observed) -> Vec<ReplicationRef> {
     o.mirrored().filter_map(withheld).collect()
 }
 
-/// Of the added status, only what the other cluster needs is stored.
-fn stored_status(pass: &Pass) -> VrgStatusExtension {
-    let mut stored = VrgStatusExtension::default();
-    stored.unsynced_pvcs.clone_from(&pass.added.unsynced_pvcs);
-    stored.left_out_pvcs.clone_from(&pass.added.left_out_pvcs);
-    stored.kube_object_protection = pass.added.kube_object_protection.clone();
-    if let Some(status) = &mut stored.kube_object_protection {
-        status.progress = Default::default();
+/// The status without what only this cluster and the hub need.
+fn stored_status(pass: &Pass) -> VolumeReplicationGroupStatus {
+    let mut all = pass.status.clone();
+    if let Some(captures) = &mut all.kube_object_protection {
+        captures.progress = Default::default();
     }
-    stored
+    VolumeReplicationGroupStatus {
+        state: all.state,
+        protected_pvcs: all.protected_pvcs,
+        pvcgroups: all.pvcgroups,
+        conditions: all.conditions,
+        observed_generation: all.observed_generation,
+        observed_epoch: all.observed_epoch,
+        last_update_time: Some(Time(pass.report.now)),
+        prepare_for_final_sync_complete: all.prepare_for_final_sync_complete,
+        final_sync_complete: all.final_sync_complete,
+        last_group_sync_time: all.last_group_sync_time,
+        last_group_sync_duration: all.last_group_sync_duration,
+        last_group_sync_bytes: all.last_group_sync_bytes,
+        removed_pvcs: all.removed_pvcs,
+        kube_object_protection: all.kube_object_protection,
+        unsynced_pvcs: all.unsynced_pvcs,
+        left_out_pvcs: all.left_out_pvcs,
+        ..Default::default()
+    }
 }
 
 pub(super) fn contents(pass: &Pass) -> Stored {
@@ -200,13 +214,9 @@ pub(super) fn contents(pass: &Pass) -> Stored {
         .annotations
         .get_or_insert_default()
         .insert(annotations::DIGEST.into(), hex::encode(digest));
-    vrg.status = Some(VolumeReplicationGroupStatus {
-        last_update_time: Some(Time(pass.report.now)),
-        ..pass.status.clone()
-    });
+    vrg.status = Some(stored_status(pass));
     Stored {
         vrg: Some(vrg),
-        added: stored_status(pass),
         objects,
         whole: true,
         withheld: withheld.iter().map(stored::key).collect(),

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use farshore_common::CauseKind;
 use farshore_ramen_api::DRClusterConfig;
-use farshore_ramen_api::extension::ClusterConfigStatusExtension;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::cluster_config::{Observed, decide};
 use farshore_ramen_core::kinds;
@@ -20,11 +19,7 @@ use crate::Result;
 /// No watch reports that a store is back.
 const RETRY: Duration = Duration::from_secs(60);
 
-pub(super) async fn reconcile(
-    cx: &Context,
-    mut config: DRClusterConfig,
-    added: ClusterConfigStatusExtension,
-) -> Result<Requeue> {
+pub(super) async fn reconcile(cx: &Context, mut config: DRClusterConfig) -> Result<Requeue> {
     let frame = &cx.frame;
     if config.metadata.deletion_timestamp.is_some() {
         let removed = frame
@@ -51,10 +46,8 @@ pub(super) async fn reconcile(
         classes,
         nodes,
     };
-    let (status, new) = decide(&o, frame.now());
-    frame
-        .write_extended_status(&mut config, &status, &added, &new)
-        .await?;
+    let status = decide(&o, frame.now());
+    frame.write_status(&mut config, &status).await?;
     Ok(match Box::pin(hub_copy::upload(cx, &config)).await? {
         true => Requeue::Change,
         false => Requeue::After(RETRY),

@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::config::CLUSTER;
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_core::vrg::Sibling;
 use farshore_runtime::frame::{self, Controller};
 use farshore_runtime::metrics::Metrics;
@@ -57,28 +56,12 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let cx = Context::new(frame, CLUSTER, state);
         let controllers = vec![
             Controller::new(&cx, |cx, object| {
-                cx.guarded(
-                    object,
-                    |cx,
-                     Extended {
-                         object, extension, ..
-                     }| {
-                        Box::pin(config::reconcile(cx, object, extension.status))
-                    },
-                )
+                cx.guarded(object, |cx, object| Box::pin(config::reconcile(cx, object)))
             }),
             Controller::new(&cx, |cx, object| Box::pin(listing::reconcile(cx, object))),
             Controller::new(&cx, |cx, object| Box::pin(test::reconcile(cx, object))),
             Controller::new(&cx, |cx, object| {
-                cx.guarded(
-                    object,
-                    |cx,
-                     Extended {
-                         object, extension, ..
-                     }| {
-                        Box::pin(vrg::reconcile(cx, object, extension.status))
-                    },
-                )
+                cx.guarded(object, |cx, object| Box::pin(vrg::reconcile(cx, object)))
             }),
         ];
         let led = Box::pin(leader::lead(&process, NAME, async {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use farshore_common::inventory::{Id, Inventory, Rules};
 use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta};
-use farshore_ramen_api::added::Capture;
+use farshore_ramen_api::kube_objects::Capture;
 use farshore_ramen_core::kinds::{DEFINITION, POD, SECRET, SELF_ACCESS_REVIEW, VRG};
 use farshore_ramen_core::permission::Permission;
 use farshore_ramen_core::vrg::Observed;

@@ -10,7 +10,6 @@ use farshore_common::object::{self, namespace};
 use farshore_common::projection::Pod;
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_common::storage::Snapshot;
-use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::labels::{CONSISTENCY_GROUP, VGR_OWNER};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::kinds::{self, Kind};
@@ -27,15 +26,10 @@ const VERIFY_EVERY: Duration = Duration::from_mins(9);
 
 const ATTACHMENT_BY_VOLUME: Index = Index::of(&["/spec/source/persistentVolumeName"]);
 
-pub(super) async fn vrg(
-    cx: &Context,
-    vrg: VolumeReplicationGroup,
-    added: VrgStatusExtension,
-) -> Result<Observed> {
+pub(super) async fn vrg(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Observed> {
     let frame = &cx.frame;
     let own = path(&vrg.metadata);
     let mut o = Observed::new(vrg, &frame.process().namespace, cx.config().await?);
-    o.added = added;
     Box::pin(super::kube_objects::observe(cx, &mut o)).await?;
     o.last_error = cx.frame.failed_steps();
     let namespaces: Vec<String> = o.namespaces().into_iter().map(Into::into).collect();

@@ -6,7 +6,6 @@ use farshore_common::converge::{Decided, Outcome, Reads};
 use farshore_common::meta;
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::config::CLUSTER;
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::test::{FINALIZER, VolumeReplicationGroupTest};
 use farshore_ramen_core::test::site::{self, Done, Step};
 use farshore_ramen_core::test::{Observed, Version};
@@ -55,17 +54,12 @@ pub(super) async fn reconcile(cx: &Context, test: VolumeReplicationGroupTest) ->
 
 async fn observe(cx: &Context, test: VolumeReplicationGroupTest) -> Result<Observed> {
     let frame = &cx.frame;
-    let vrgs = frame.own::<Extended<VolumeReplicationGroup>>(meta::namespace(&test.metadata));
+    let vrgs = frame.own::<VolumeReplicationGroup>(meta::namespace(&test.metadata));
     let vrgs = vrgs.wake_on(&["/spec/replicationState", "/metadata/deletionTimestamp"]);
     let mut vrg = None;
     if let Some(found) = vrgs.get(&test.spec.vrg_name).await? {
         let namespace = &frame.process().namespace;
-        let seen = vrg.insert(vrg::Observed::new(
-            found.object,
-            namespace,
-            cx.config().await?,
-        ));
-        seen.added = found.extension.status;
+        let seen = vrg.insert(vrg::Observed::new(found, namespace, cx.config().await?));
         seen.kube_objects.config = shared::config(frame, CLUSTER).await?;
     }
     Ok(Observed {

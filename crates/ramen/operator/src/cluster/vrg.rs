@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use farshore_common::CauseKind;
 use farshore_common::meta::{self, path};
+use farshore_common::{CauseKind, same_but_for};
 use farshore_ramen_api::VolumeReplicationGroup;
-use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_core::stored::Stored;
 use farshore_ramen_core::vrg::{Decision, Observed, Step, decide, unobserved};
@@ -21,21 +20,30 @@ use crate::{ReconcileError, Result, shared};
 /// Pause before a VRG looks again whose step was held back by a pod that is not its own: no watch tells it of that.
 const HELD_BACK: Duration = Duration::from_secs(5);
 
-pub(super) async fn reconcile(
-    cx: &Context,
-    mut vrg: VolumeReplicationGroup,
-    added: VrgStatusExtension,
-) -> Result<Requeue> {
+/// Fields of the status whose change alone claims nothing new.
+const ROUTINE: &[&str] = &[
+    "conditions",
+    "protectedPVCs",
+    "pvcgroups",
+    "removedPVCs",
+    "observedGeneration",
+    "observedEpoch",
+    "prepareForFinalSyncComplete",
+    "finalSyncComplete",
+    "lastGroupSyncTime",
+    "lastGroupSyncDuration",
+    "lastGroupSyncBytes",
+];
+
+pub(super) async fn reconcile(cx: &Context, mut vrg: VolumeReplicationGroup) -> Result<Requeue> {
     let frame = &cx.frame;
-    let mut o = match Box::pin(observe::vrg(cx, vrg.clone(), added.clone())).await {
+    let mut o = match Box::pin(observe::vrg(cx, vrg.clone())).await {
         Ok(o) => o,
         Err(error) => {
             // The hub sees no log. An API server that is away cannot be told.
             if error.0.kind != CauseKind::Unreachable {
                 let status = unobserved(&vrg, &error.0, frame.now());
-                frame
-                    .write_extended_status(&mut vrg, &status, &added, &added)
-                    .await?;
+                frame.write_status(&mut vrg, &status).await?;
             }
             return Err(error);
         }
@@ -66,9 +74,7 @@ pub(super) async fn reconcile(
     if decision.steps.is_empty() && !claims_more(&o, &decision) {
         frame.rests_on(Evidence::NONE).await;
     }
-    frame
-        .write_extended_status(&mut o.vrg, &decision.status, &added, &decision.added)
-        .await?;
+    frame.write_status(&mut o.vrg, &decision.status).await?;
     frame.publish(&o.vrg, &decision.notes).await;
     let done = Box::pin(act(cx, &mut o, &decision.steps)).await;
     Box::pin(super::kube_objects::act(cx, &o, &decision.steps)).await;
@@ -99,7 +105,7 @@ fn claims_more(o: &Observed, decision: &Decision) -> bool {
         new.status != "True" || old.conditions.iter().any(same)
     };
     old.state != new.state
-        || o.added != decision.added
+        || !same_but_for(ROUTINE, &json!(old), &json!(new))
         || old.protected_pvcs.len() != new.protected_pvcs.len()
         || !new.conditions.iter().all(is_known)
 }

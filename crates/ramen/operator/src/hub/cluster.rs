@@ -9,9 +9,9 @@ use farshore_ramen_api::cluster::{DRClusterConfigSpec, Fence, MaintenanceModeSpe
 use farshore_ramen_api::conditions::CIDRS_VALIDATED;
 use farshore_ramen_api::hub_copy::{RECOVERING, SUPERSEDED_BY};
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
-use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
+use farshore_ramen_api::{DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::{self, Observed, ObservedMode, decide};
-use farshore_ramen_core::cluster_config::{Config, detected, offered};
+use farshore_ramen_core::cluster_config::{detected, offered};
 use farshore_ramen_core::fence::State;
 use farshore_ramen_core::hub_copy::{self, Carrier, Kept};
 use farshore_ramen_core::{cidrs, kinds};
@@ -84,7 +84,7 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
         return Ok(Requeue::After(EVERY));
     }
     let sent = link.sent(&remote, &shown).await;
-    let config = decoded::<Config>(shown.seen.clone());
+    let config = decoded::<DRClusterConfig>(shown.seen.clone());
     if let (Some(config), Ok(id)) = (config.present(), &identity)
         && config.status.is_some()
         && cluster::is_same(&object, id).is_ok()
@@ -229,7 +229,7 @@ async fn remove(cx: &Context, cluster: &DRCluster) -> Result<()> {
     let (name, none) = (meta::name(&cluster.metadata), BTreeSet::new());
     let (link, config) = (cx.to(name), RemoteObject::config(name));
     let (uid, shown) = (cx.frame.hub_identity().await?, link.view(&config).await);
-    let withdrawn = match hub_copy::may_delete(cluster, uid.as_deref(), &shown.seen) {
+    let withdrawn = match hub_copy::may_delete(cluster, Some(&uid), &shown.seen) {
         true => link.withdraw(&config).await,
         false => link.abandon(&config).await,
     };

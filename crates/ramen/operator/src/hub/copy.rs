@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use farshore_common::hub::Hub;
 use farshore_ramen_api::config::HUB;
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::hub_copy::epoch;
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::hub_copy::Objects;
@@ -32,7 +31,7 @@ pub(super) async fn read(cx: &Context, policies: &[DRPolicy]) -> Result<(Hub, Ob
         Transport::Direct => "direct",
     });
     let clusters = frame.own::<DRCluster>("");
-    let drpcs = frame.own::<Extended<DRPlacementControl>>("");
+    let drpcs = frame.own::<DRPlacementControl>("");
     let mut hub = Objects {
         namespace: process.namespace.clone(),
         values,

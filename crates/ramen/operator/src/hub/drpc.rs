@@ -6,7 +6,6 @@ use farshore_common::meta::{self, path};
 use farshore_common::{CauseKind, Note};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::conditions::AVAILABLE;
-use farshore_ramen_api::extension::DrpcStatusExtension;
 use farshore_ramen_api::hub_copy::RECOVERING;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{
@@ -33,16 +32,12 @@ pub(super) fn pace(drpc: &DRPlacementControl) -> Pace {
     Pace::default().first((!runs).into())
 }
 
-pub(super) async fn reconcile(
-    cx: &Context,
-    drpc: DRPlacementControl,
-    added: DrpcStatusExtension,
-) -> Result<Requeue> {
+pub(super) async fn reconcile(cx: &Context, drpc: DRPlacementControl) -> Result<Requeue> {
     if !meta::annotation(&drpc.metadata, RECOVERING).is_empty() {
         return Ok(Requeue::Change);
     }
     let own = path(&drpc.metadata);
-    let done = Box::pin(once(cx, drpc, added)).await;
+    let done = Box::pin(once(cx, drpc)).await;
     match done {
         Ok(requeue) => Ok(Requeue::After(requeue)),
         Err(error) if error.is_conflict() => Ok(Requeue::After(RETRY / 15)),
@@ -53,22 +48,16 @@ pub(super) async fn reconcile(
     }
 }
 
-async fn once(
-    cx: &Context,
-    mut drpc: DRPlacementControl,
-    added: DrpcStatusExtension,
-) -> Result<Duration> {
+async fn once(cx: &Context, mut drpc: DRPlacementControl) -> Result<Duration> {
     let frame = &cx.frame;
-    let mut o = match Box::pin(observe::drpc(cx, drpc.clone(), added.clone())).await {
+    let mut o = match Box::pin(observe::drpc(cx, drpc.clone())).await {
         Ok(o) => o,
         Err(error) if error.is_conflict() || error.0.kind == CauseKind::Unreachable => {
             return Err(error);
         }
         Err(error) => {
             let status = unobserved(&drpc, &error.0, frame.now());
-            frame
-                .write_extended_status(&mut drpc, &status, &added, &added)
-                .await?;
+            frame.write_status(&mut drpc, &status).await?;
             return Err(error);
         }
     };
@@ -76,9 +65,7 @@ async fn once(
     // One site is enough: the placement and the other site's VRG belong to the same application.
     if let Some(newer) = cx.state.claims.newer_hub(frame, sites).await? {
         let status = newer.drpc_status(&o.drpc, frame.now());
-        frame
-            .write_extended_status(&mut o.drpc, &status, &added, &added)
-            .await?;
+        frame.write_status(&mut o.drpc, &status).await?;
         return Ok(SUPERSEDED);
     }
     if let Some(pause) = cx.state.polling.adjust(cx.state.transport, &o).await {
@@ -99,9 +86,7 @@ async fn once(
     if decision.steps.is_empty() {
         frame.rests_on(Evidence::NONE).await;
     }
-    let written = frame
-        .write_extended_status(&mut o.drpc, &decision.status, &added, &decision.added)
-        .await;
+    let written = frame.write_status(&mut o.drpc, &decision.status).await;
     if let Err(error) = &written {
         // No condition can carry this one.
         let is_new = o.last_error.as_ref() != Some(&error.0);

@@ -4,7 +4,6 @@ use farshore_common::conditions::{get, is_true};
 use farshore_common::meta::{self, annotation};
 use farshore_ramen_api::conditions::{GLOBAL_ACTION, PROTECTED, ROLLED_BACK, STALLED};
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Progression};
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::meta::{UNSCHEDULED, annotations};
 use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::test::TestPhase;
@@ -91,21 +90,18 @@ fn dr_type(policy: &DRPolicy) -> Option<DrType> {
 }
 
 pub(super) async fn read(frame: Frame) -> Result<Figures> {
-    let drpcs = frame
-        .own::<Extended<DRPlacementControl>>("")
-        .list("")
-        .await?;
+    let drpcs = frame.own::<DRPlacementControl>("").list("").await?;
     let policies = frame.own::<DRPolicy>("").list("").await?;
     let tests = frame.own::<DRTest>("").list_if_served("").await?;
     let apps: Vec<App> = drpcs
         .iter()
-        .filter_map(|found| {
-            let drpc = &found.object;
-            let newest = found.extension.status.newest_group_sync_time.as_ref();
+        .filter_map(|drpc| {
+            let status = drpc.status.as_ref()?;
+            let newest = status.newest_group_sync_time.as_ref();
             Some(App {
                 drpc,
                 newest_sync: newest.or(drpc.recovery_point()).map(|at| at.0),
-                status: drpc.status.as_ref()?,
+                status,
                 policy: policy_of(drpc, &policies),
             })
         })

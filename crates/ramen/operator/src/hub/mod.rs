@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use farshore_ramen_api::DRPlacementControl;
 use farshore_ramen_api::config::HUB;
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_core::drpc::Peer;
 use farshore_runtime::frame::{self, Controller, Pace};
 use farshore_runtime::metrics::Metrics;
@@ -88,15 +87,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
                 cx.guarded(object, |cx, object| Box::pin(policy::reconcile(cx, object)))
             }),
             Controller::new(&cx, |cx, object| {
-                cx.guarded(
-                    object,
-                    |cx,
-                     Extended {
-                         object, extension, ..
-                     }| {
-                        Box::pin(drpc::reconcile(cx, object, extension.status))
-                    },
-                )
+                cx.guarded(object, |cx, object| Box::pin(drpc::reconcile(cx, object)))
             })
             .paced_by(drpc::pace),
             Controller::new(&cx, |cx, object| Box::pin(group::reconcile(cx, object)))

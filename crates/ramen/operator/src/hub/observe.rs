@@ -5,9 +5,8 @@ use std::sync::Arc;
 use farshore_common::object::has_finalizer;
 use farshore_common::{Seen, meta};
 use farshore_ramen_api::config::HUB;
-use farshore_ramen_api::extension::{DrpcStatusExtension, Extended};
 use farshore_ramen_api::meta::{finalizers, labels};
-use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy, VolumeReplicationGroup};
+use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::{Delivery, Namespace, Observed, Placement, Site};
 use farshore_ramen_core::kinds;
 use farshore_ramen_core::policy::policy_of;
@@ -26,11 +25,7 @@ struct Settings {
     retains_scc: bool,
 }
 
-pub(super) async fn drpc(
-    cx: &Context,
-    drpc: DRPlacementControl,
-    added: DrpcStatusExtension,
-) -> Result<Observed> {
+pub(super) async fn drpc(cx: &Context, drpc: DRPlacementControl) -> Result<Observed> {
     let frame = &cx.frame;
     let mut o = Observed {
         config: cx.config().await?,
@@ -46,7 +41,6 @@ pub(super) async fn drpc(
         peers: Arc::default(),
         all: Vec::new(),
         drpc,
-        added,
     };
     let (namespace, name) = meta::namespace_and_name(&o.drpc.metadata);
     // Without the finalizer nothing would remove the views that reading makes.
@@ -113,29 +107,11 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
     {
         delivery = Delivery::Refused(why);
     }
-    let view = decoded::<Extended<VolumeReplicationGroup>>(shown.seen);
-    let captures =
-        (view.present()).and_then(|vrg| vrg.extension.status.kube_object_protection.as_ref());
-    let capture = captures.and_then(|status| status.capture_to_recover_from.as_ref());
-    let added = view.present().map(|vrg| &vrg.extension.status);
     let site = Site {
         name: cluster.into(),
         cluster: dr_cluster(cx, cluster).await?,
         sent,
-        captured: capture.and_then(|capture| capture.end_time.clone()),
-        needs: added.and_then(|it| it.needs.clone()),
-        inventory: added.and_then(|it| it.inventory.clone()),
-        comparison: added.and_then(|it| it.comparison.clone()),
-        left_out: added.map(|it| it.left_out_pvcs.clone()).unwrap_or_default(),
-        rbd_syncs: added.map(|it| it.rbd_syncs.clone()).unwrap_or_default(),
-        unselected_pvcs: added
-            .map(|it| it.unselected_pvcs.clone())
-            .unwrap_or_default(),
-        link_reported: added.and_then(|it| it.link_reported),
-        ceph_pools: added.map(|it| it.ceph_pools.clone()).unwrap_or_default(),
-        volsync: added.and_then(|it| it.vol_sync.clone()),
-        destinations: added.map(|it| it.rd_info.clone()).unwrap_or_default(),
-        view: view.map_into(|vrg| vrg.object),
+        view: decoded(shown.seen),
         pending: shown.pending,
         delivery: match delivery {
             // Each healthy step passes through this state, which is not worth a status write.

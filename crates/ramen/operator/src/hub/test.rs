@@ -1,7 +1,6 @@
 //! The reconciler of DRTests.
 
 use farshore_common::{Seen, meta};
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::test::{DRTest, FINALIZER};
 use farshore_ramen_api::{DRCluster, DRPlacementControl};
 use farshore_ramen_core::test::hub::{Observed, Step, decide, place, site_name};
@@ -49,7 +48,7 @@ async fn observed(cx: &Context, test: DRTest) -> Result<Observed> {
         failure: frame.failed_steps(),
     };
     if o.test.status.as_ref().is_none_or(|it| it.phase.is_none()) {
-        let drpcs = frame.own::<Extended<DRPlacementControl>>(meta::namespace(&o.test.metadata));
+        let drpcs = frame.own::<DRPlacementControl>(meta::namespace(&o.test.metadata));
         o.drpc = drpcs.get(&o.test.spec.drpc_name).await?;
         if let Some(drpc) = &o.drpc {
             o.policy = observe::policy(cx, drpc).await?;

@@ -114,6 +114,7 @@ impl Requests {
         Format {
             collection: &self.collection,
             manager: self.scope.shared.manager,
+            steps: self.steps(),
             kept,
         }
     }

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use farshore_common::merge_patch::difference;
 use farshore_common::object::name as name_of;
-use farshore_common::{Cause, same_but_for, status_change};
+use farshore_common::{Cause, migrate, same_but_for, status_change};
 use futures::future::BoxFuture;
 use kube::api::{
     DeleteParams, GetParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions,
@@ -55,11 +56,21 @@ impl Requests {
     fn patching(&self, name: &str, subresource: &str, patch: &Patch<&Value>) -> Built {
         let mut params = PatchParams::apply(self.scope.manager);
         params.force = matches!(patch, Patch::Apply(_));
+        self.patching_with(&params, name, subresource, patch)
+    }
+
+    fn patching_with(
+        &self,
+        params: &PatchParams,
+        name: &str,
+        subresource: &str,
+        patch: &Patch<&Value>,
+    ) -> Built {
         match subresource {
-            "" => self.request().patch(name, &params, patch),
+            "" => self.request().patch(name, params, patch),
             subresource => self
                 .request()
-                .patch_subresource(subresource, name, &params, patch),
+                .patch_subresource(subresource, name, params, patch),
         }
     }
 
@@ -170,6 +181,18 @@ impl Requests {
             .map(drop)
     }
 
+    /// Sends a merge patch of a migration. A CRD that lacks one of its fields refuses it, so that no value is lost.
+    pub(super) async fn merge_migration(
+        &self,
+        name: &str,
+        subresource: &str,
+        patch: &Value,
+    ) -> Result<()> {
+        let params = PatchParams::apply(migrate::MANAGER).validation_strict();
+        let request = self.patching_with(&params, name, subresource, &Patch::Merge(patch));
+        self.write("migrating", name, request, &[]).await.map(drop)
+    }
+
     fn guarded<'a>(
         &'a self,
         doing: &'a str,
@@ -215,7 +238,10 @@ impl Requests {
     fn status_patch(&self, [old, new]: [Value; 2]) -> Option<Value> {
         let is_progress = !self.progress.is_empty() && same_but_for(self.progress, &old, &new);
         let is_due = !(is_progress && self.scope.defers_progress());
-        is_due.then(|| Value::from_iter([("status", compare::difference(&old, new))]))
+        if !is_due {
+            return None;
+        }
+        Some(Value::from_iter([("status", difference(&old, &new)?)]))
     }
 
     /// Adds or removes a finalizer, as [`Self::patch`] does. None is added to what is being deleted.

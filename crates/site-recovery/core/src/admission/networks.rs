@@ -1,14 +1,13 @@
 //! A policy's `networkMappings`.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::ProtectionZone;
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone};
 
 use super::{Asked, Change, Denial, Verdict, beside, known};
 use crate::networks::mappings;
 
 /// The policy, if this change gives it new mappings.
-pub fn remaps(asked: &Asked<PolicyAdditions>) -> Option<&PolicyAdditions> {
+pub fn remaps(asked: &Asked<DRBDReplicationPolicy>) -> Option<&DRBDReplicationPolicy> {
     let (before, new) = match &asked.change {
         Change::Create { new } => (&[][..], new),
         Change::Update { old, new } => (old.spec.network_mappings.as_slice(), new),
@@ -19,7 +18,7 @@ pub fn remaps(asked: &Asked<PolicyAdditions>) -> Option<&PolicyAdditions> {
 }
 
 /// A policy that is created before its zone passes, and its readers check it.
-pub fn judge(policy: &PolicyAdditions, zone: &Seen<ProtectionZone>) -> Verdict {
+pub fn judge(policy: &DRBDReplicationPolicy, zone: &Seen<ProtectionZone>) -> Verdict {
     let rules = || {
         let Some(zone) = known(zone, &beside(&policy.metadata, "ProtectionZone"))? else {
             return Ok(());

@@ -12,7 +12,6 @@
 
 use farshore_common::Seen;
 use farshore_common::schedule::{Schedule, oversized_step};
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 
 use super::{
@@ -152,12 +151,12 @@ fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) ->
 }
 
 /// A warning about `spec.verifySchedule`. Releases have stored any text there, so an invalid one is not refused.
-pub fn schedule_warning(asked: &Asked<PolicyAdditions>) -> Option<String> {
+pub fn schedule_warning(asked: &Asked<DRBDReplicationPolicy>) -> Option<String> {
     let (Change::Create { new } | Change::Update { new, .. }) = &asked.change else {
         return None;
     };
     let text = new.spec.verify_schedule.as_ref()?;
-    if text == farshore_site_recovery_api::policy_settings::NEVER {
+    if text == farshore_site_recovery_api::replication_policy::NEVER {
         return Some("spec.verifySchedule is never: damage in the storage below DRBD stays unnoticed until a failover".into());
     }
     let why = Schedule::parse(text, None)

@@ -1,36 +1,33 @@
 //! `spec.rule` of a ProtectionGroup. Who may set it is for the chart's admission policy to check, which needs no webhook to be up.
 
 use farshore_site_recovery_api::rule::Rule;
-use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
 use super::{Asked, Change, Denial, Verdict};
 use crate::group::hub::contains;
-use crate::rule::Group;
 use crate::rule::settings::Settings;
 
 /// The group's rule, if that is new or changed.
-pub fn changed(asked: &Asked<Group>) -> Option<&Rule> {
+pub fn changed(asked: &Asked<ProtectionGroup>) -> Option<&Rule> {
     match &asked.change {
-        Change::Create { new } => new.extension.spec.rule.as_ref(),
-        Change::Update { old, new } if old.extension.spec.rule != new.extension.spec.rule => {
-            new.extension.spec.rule.as_ref()
-        }
+        Change::Create { new } => new.spec.rule.as_ref(),
+        Change::Update { old, new } if old.spec.rule != new.spec.rule => new.spec.rule.as_ref(),
         _ => None,
     }
 }
 
 /// The stored group, if the update leaves it with a rule and takes all its members.
-pub fn emptied(asked: &Asked<Group>) -> Option<&Group> {
+pub fn emptied(asked: &Asked<ProtectionGroup>) -> Option<&ProtectionGroup> {
     let Change::Update { old, new } = &asked.change else {
         return None;
     };
-    let stays = new.extension.spec.rule.is_some() && old.metadata.deletion_timestamp.is_none();
+    let stays = new.spec.rule.is_some() && old.metadata.deletion_timestamp.is_none();
     (stays && new.spec.members.is_empty() && !old.spec.members.is_empty()).then_some(old)
 }
 
 /// The verdict on both. Without the zone, the reconciler reports a wrong cluster. Only [`emptied`] needs the requests.
 pub fn judge(
-    asked: &Asked<Group>,
+    asked: &Asked<ProtectionGroup>,
     zone: Option<&ProtectionZone>,
     requests: &[ProtectionRequest],
 ) -> Verdict {
@@ -48,8 +45,7 @@ pub fn judge(
     };
     let parsed = Settings::parse(rule, zone).map(drop);
     let mut warnings = Vec::new();
-    let had_rule =
-        matches!(&asked.change, Change::Update { old, .. } if old.extension.spec.rule.is_some());
+    let had_rule = matches!(&asked.change, Change::Update { old, .. } if old.spec.rule.is_some());
     if !had_rule
         && matches!(&asked.change, Change::Create { new } | Change::Update { new, .. } if !new.spec.members.is_empty())
     {

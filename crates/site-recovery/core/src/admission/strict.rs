@@ -1,7 +1,6 @@
 //! Strict mode and `spec.paused` exclude each other: a strict VM whose replication is paused could not write.
 
 use farshore_common::{Seen, words};
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
 
 use super::{Asked, Change, Denial, Verdict, beside, known, known_all, name};
@@ -17,12 +16,14 @@ pub struct Facts {
 }
 
 impl Facts {
-    fn policy_of(&self, request: &ProtectionRequest) -> Result<Option<&str>, Denial> {
+    fn policy_of(
+        &self,
+        request: &ProtectionRequest,
+    ) -> Result<Option<&DRBDReplicationPolicy>, Denial> {
         let of = |kind: &str| beside(&request.metadata, kind);
         let zone = known(&self.zone, &of("ProtectionZone"))?;
         let policies = known_all(&self.policies, &of("DRBDReplicationPolicies"))?;
-        let policy = zone.and_then(|zone| governing(policies, zone, request));
-        Ok(policy.map(|p| name(&p.metadata)))
+        Ok(zone.and_then(|zone| governing(policies, zone, request)))
     }
 }
 
@@ -41,20 +42,14 @@ pub fn pauses(asked: &Asked<ProtectionRequest>) -> Option<&ProtectionRequest> {
 }
 
 /// The policy, if this change makes it strict.
-pub fn tightens(asked: &Asked<PolicyAdditions>) -> Option<&PolicyAdditions> {
+pub fn tightens(asked: &Asked<DRBDReplicationPolicy>) -> Option<&DRBDReplicationPolicy> {
     turned_on(asked, |policy| policy.spec.strict)
 }
 
-/// A request that is being paused, with the settings of all policies.
-pub fn pause(
-    request: &ProtectionRequest,
-    facts: &Facts,
-    settings: &Seen<Vec<PolicyAdditions>>,
-) -> Verdict {
+/// A request that is being paused.
+pub fn pause(request: &ProtectionRequest, facts: &Facts) -> Verdict {
     let rules = || {
-        let policy = facts.policy_of(request)?;
-        let mut all = known_all(settings, "the DRBDReplicationPolicies")?.iter();
-        let Some(strict) = all.find(|p| p.spec.strict && Some(name(&p.metadata)) == policy) else {
+        let Some(strict) = facts.policy_of(request)?.filter(|it| it.spec.strict) else {
             return Ok(());
         };
         let message = format!(
@@ -68,14 +63,15 @@ pub fn pause(
 
 /// A policy that is becoming strict, with the requests that are paused.
 pub fn tighten(
-    policy: &PolicyAdditions,
+    policy: &DRBDReplicationPolicy,
     facts: &Facts,
     paused: &Seen<Vec<ProtectionRequest>>,
 ) -> Verdict {
     let rules = || {
         let mut governed = Vec::new();
         for request in known_all(paused, "the ProtectionRequests")? {
-            if facts.policy_of(request)? == Some(name(&policy.metadata)) {
+            let governing = facts.policy_of(request)?;
+            if governing.is_some_and(|it| it.metadata.name == policy.metadata.name) {
                 governed.push(name(&request.metadata));
             }
         }

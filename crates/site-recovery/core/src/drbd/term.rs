@@ -1,6 +1,5 @@
 //! The values of the witness's protocol, as the objects store them.
 
-use farshore_common::extension::Extended;
 use farshore_common::meta;
 use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::witness::{
@@ -102,12 +101,12 @@ pub(crate) fn role(resource: &DRBDResource) -> node::Role {
     }
 }
 
-pub(crate) fn replica(resource: &Extended<DRBDResource>) -> Replica {
+pub(crate) fn replica(resource: &DRBDResource) -> Replica {
     let status = resource.status.as_ref();
     Replica {
         role: role(resource),
-        order: resource.extension.spec.witness.as_ref().map(order),
-        report: report(resource.extension.status.witness.as_ref()),
+        order: resource.spec.witness.as_ref().map(order),
+        report: report(status.and_then(|it| it.witness.as_ref())),
         has_role: status.and_then(|it| it.role_epoch) >= Some(resource.spec.role_epoch),
         has_peer: status.is_some_and(|it| {
             it.connection_state == Some(ConnectionState::Connected) || it.split_brain == Some(true)

@@ -11,7 +11,6 @@ pub const CERTIFICATE_FOLDER: &str = "etc/replication-tls";
 
 /// Why a node cannot use TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Obstacle {
     /// The version of its DRBD module.
     Module(String),
@@ -29,7 +28,6 @@ pub enum Obstacle {
 
 /// A `tlshd` process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Daemon {
     /// It has no [`CERTIFICATE_FOLDER`].
     Foreign,

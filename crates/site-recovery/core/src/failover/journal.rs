@@ -46,7 +46,6 @@ impl Failure {
 #[derive(Clone, Debug)]
 pub struct Journal {
     status: FailoverRequestStatus,
-    progress: Option<Progress>,
     notes: Vec<Note>,
     now: Timestamp,
     generation: Option<i64>,
@@ -58,7 +57,6 @@ impl Journal {
     pub fn open(seen: &Observed, now: Timestamp) -> Self {
         let mut journal = Self {
             status: seen.request.status.clone().unwrap_or_default(),
-            progress: seen.progress.clone(),
             notes: Vec::new(),
             now: whole_second(now),
             generation: seen.request.metadata.generation,
@@ -196,7 +194,7 @@ impl Journal {
 
     /// The resync that was waited for, once it has made progress.
     pub(super) fn resync(&self) -> Option<&Progress> {
-        sync::measured(self.progress.as_ref())
+        sync::measured(self.status.progress.as_ref())
     }
 
     /// Records how much the target has of the disks.
@@ -205,7 +203,11 @@ impl Journal {
             return;
         };
         let resources = resources.values().map(|it| &**it);
-        self.progress = Some(sync::progress(self.progress.as_ref(), resources, self.now));
+        self.status.progress = Some(sync::progress(
+            self.status.progress.as_ref(),
+            resources,
+            self.now,
+        ));
         if let Some(at) = self.resync().map(Progress::last_progress) {
             self.progressed(seen, at);
         }
@@ -444,7 +446,6 @@ impl Journal {
         conditions::observed(&mut self.status.conditions, generation);
         Decision {
             status: self.status,
-            progress: self.progress,
             steps,
             notes: self.notes,
             requeue,
@@ -481,7 +482,7 @@ impl Journal {
     }
 
     fn stamp_end(&mut self) {
-        self.progress = None;
+        self.status.progress = None;
         self.status.completion_time = Some(Time(self.now));
         let start = self.status.start_time.as_ref().map(|start| start.0);
         let waits = conditions::is_true(&self.status.conditions, reason::WAITING_FOR_TURN);

@@ -33,16 +33,12 @@ use crate::points::contents::Contents;
 pub struct Observed {
     /// The request, as it was when it was first seen ([`accepted::hold`](super::accepted::hold)).
     pub request: FailoverRequest,
-    /// Its `status.progress`.
-    pub progress: Option<Progress>,
     /// Fields of its spec that were changed since.
     pub changed: Vec<&'static str>,
     /// Its zone.
     pub zone: ProtectionZone,
     /// Its group on the hub.
     pub group: Option<ProtectionGroup>,
-    /// Its `status.witness`.
-    pub witness: Option<WitnessStatus>,
     /// The group's members, in the group's order.
     pub members: Vec<Arc<ProtectionRequest>>,
     /// ProtectionRequests of VMs that this failover began with and the group no longer names.
@@ -190,6 +186,16 @@ impl Side {
 }
 
 impl Observed {
+    /// The resync that the request has recorded.
+    pub fn progress(&self) -> Option<&Progress> {
+        self.request.status.as_ref()?.progress.as_ref()
+    }
+
+    /// The record of the group's witness.
+    pub(super) fn witness(&self) -> Option<&WitnessStatus> {
+        self.group.as_ref()?.status.as_ref()?.witness.as_ref()
+    }
+
     /// The request's timeout, or else the zone's.
     pub(super) fn timeout(&self) -> Timeout {
         let duration = |seconds: i32| SignedDuration::from_secs(seconds.into());

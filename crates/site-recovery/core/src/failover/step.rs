@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::progress::Progress;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverType};
 use farshore_site_recovery_api::protection_group::DesiredState;
@@ -123,9 +122,6 @@ pub enum LockPurpose {
 pub struct Decision {
     /// The new status of the request.
     pub status: FailoverRequestStatus,
-    /// Its field `progress`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub progress: Option<Progress>,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// Transitions to tell as Events.

@@ -14,7 +14,7 @@ pub(super) fn clearance(seen: &Observed) -> Clearance {
     if seen.request.spec.failover_type != FailoverType::Unplanned {
         return Clearance::Go(None);
     }
-    let (status, failover) = (seen.witness.as_ref(), term::failover_of(&seen.request));
+    let (status, failover) = (seen.witness(), term::failover_of(&seen.request));
     // A term says nothing about the way back.
     let is_back = status.is_some_and(|it| it.active_cluster == seen.target.cluster);
     match hub::clearance(status.map(term::record), failover) {
@@ -34,7 +34,7 @@ pub(super) fn takeover(seen: &Observed) -> Option<Term> {
 
 /// Whether the witness vouches for the target's disks, or has yet to decide that.
 pub(super) fn is_armed(seen: &Observed) -> bool {
-    let record = seen.witness.as_ref().map(term::record);
+    let record = seen.witness().map(term::record);
     let is_armed = record.is_some_and(|it| it.state == State::Armed);
     is_armed && clearance(seen) == Clearance::Wait || takeover(seen).is_some()
 }
@@ -44,11 +44,11 @@ pub(super) fn foresee(seen: &mut Observed) {
     if clearance(seen) != Clearance::Wait {
         return;
     }
-    let group = seen.group.as_ref().and_then(|it| it.status.as_ref());
-    let is_lossless = group.is_some_and(|it| conditions::is_true(&it.conditions, ARMED));
-    if let Some(status) = &mut seen.witness {
+    if let Some(group) = seen.group.as_mut().and_then(|it| it.status.as_mut())
+        && let Some(status) = &mut group.witness
+    {
         status.state = WitnessState::TakenOver;
-        if !is_lossless {
+        if !conditions::is_true(&group.conditions, ARMED) {
             status.holder = None;
         }
     }

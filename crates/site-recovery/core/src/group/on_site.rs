@@ -5,7 +5,7 @@ use farshore_common::conditions;
 use farshore_common::meta;
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
+use farshore_site_recovery_api::protection_group::{ProtectionGroupSpec, ProtectionGroupStatus};
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, ADOPTION};
 use farshore_site_recovery_api::zone_settings::gates::ADOPT_SITE_GROUPS;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
@@ -115,8 +115,16 @@ pub fn adopt(
             other.vm()
         ));
     }
+    // Only the hub sets these. A rule, for one, would reach the VMs of other namespaces.
+    let adopted = ProtectionGroupSpec {
+        recovery_points: None,
+        rule: None,
+        witness: None,
+        node_failover: None,
+        ..group.spec.clone()
+    };
     if on_hub.is_some() {
-        let mut spec = json!(group.spec);
+        let mut spec = json!(adopted);
         spec["failover"] = json!(group.spec.failover);
         return Adoption::Patch(
             json!({"metadata": {"annotations": {ADOPTED_FROM: version}}, "spec": spec}),
@@ -129,7 +137,7 @@ pub fn adopt(
             other.spec.source_cluster
         ));
     }
-    let mut new = ProtectionGroup::new(name, group.spec.clone());
+    let mut new = ProtectionGroup::new(name, adopted);
     new.metadata.annotations = Some([(ADOPTED_FROM.into(), version)].into());
     Adoption::Create(Box::new(new))
 }

@@ -7,9 +7,9 @@ use serde_json::Value;
 const CONSOLE: &str = "site-recovery-backend";
 
 /// Whether the request may have the old default. This release sets `status.migrated` together with the first phase.
-pub fn may_have_old_default(request: &ProtectionRequest, is_migrated: bool) -> bool {
-    let has_phase = request.status.as_ref().is_some_and(|it| it.phase.is_some());
-    !is_migrated && has_phase && !request.spec.copy_dependencies
+pub fn may_have_old_default(request: &ProtectionRequest) -> bool {
+    let status = request.status.as_ref();
+    status.is_some_and(|it| it.phase.is_some() && !it.migrated) && !request.spec.copy_dependencies
 }
 
 /// What the rule of a group says of copying.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use farshore_common::text::is_name;
-use farshore_site_recovery_api::policy_settings::NetworkMapping;
+use farshore_site_recovery_api::replication_policy::NetworkMapping;
 
 use super::Network;
 

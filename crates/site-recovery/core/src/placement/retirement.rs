@@ -6,7 +6,6 @@ use farshore_common::converge::{Decided, Pending, Reads, Write, after};
 use farshore_common::kind::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use farshore_common::meta;
 use farshore_common::object::{annotation, creation_time, is_deleted, label, name, phase, uid};
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::restore_request::Retirement;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
@@ -32,11 +31,11 @@ pub fn carry_out(
     now: Timestamp,
 ) -> Decided<()> {
     let (home, own_name) = meta::namespace_and_name(&of.metadata);
-    let live = reads.get::<Extended<DRBDResource>>(DRBD_RESOURCE, home, own_name)?;
-    let Some(live) = live.filter(|it| is_due(it)) else {
+    let live = reads.get::<DRBDResource>(DRBD_RESOURCE, home, own_name)?;
+    let Some(live) = live.filter(is_due) else {
         return Ok(());
     };
-    let mut writes = match &live.extension.spec.retirement {
+    let mut writes = match &live.spec.retirement {
         Some(order) if holds(reads, &live, order)? => take_disks(reads, &live, order, mirror, now)?,
         _ => Vec::new(),
     };

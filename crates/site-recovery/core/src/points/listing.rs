@@ -8,13 +8,11 @@ use farshore_common::points::Point;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::group::POINT_FAILED;
 use farshore_site_recovery_api::protection_group::PointFailure;
-use farshore_site_recovery_api::recovery_points::{
-    GroupStatusExtension, PointDetails, RequestPhase, RequestedPoint,
-};
+use farshore_site_recovery_api::recovery_points::{PointDetails, RequestPhase, RequestedPoint};
 use jiff::Timestamp;
 
 use super::record::{Record, State, VERIFIED};
-use super::work::{Observed, Stored};
+use super::work::{Decision, Observed, Stored};
 use crate::drbd::point_due::Due;
 
 /// The most VMs in one list of a point's details, so that the status stays small.
@@ -32,22 +30,22 @@ pub(super) fn summary(stored: &Stored) -> Point {
     }
 }
 
-/// The later fields of the status, but for the costs.
-pub(super) fn extension(
+/// Adds what the status shows beside the list of points.
+pub(super) fn describe(
     seen: &Observed,
     listed: &[&Stored],
     now: Timestamp,
-) -> GroupStatusExtension {
-    let mut status = GroupStatusExtension::default();
-    status.requested_point = answer(seen, now);
-    status.point_details = details(seen, listed);
+    decision: &mut Decision,
+) {
+    decision.requested = answer(seen, now);
+    decision.details = details(seen, listed);
+    decision.costs.clone_from(&seen.costs);
     if listed
         .iter()
         .any(|it| it.record.inventory.as_ref().is_some_and(|it| !it.kept))
     {
-        status.points_not_retained_on.push(seen.cluster.clone());
+        decision.not_retained_on.push(seen.cluster.clone());
     }
-    status
 }
 
 fn answer(seen: &Observed, now: Timestamp) -> Option<RequestedPoint> {
@@ -66,10 +64,9 @@ fn answer(seen: &Observed, now: Timestamp) -> Option<RequestedPoint> {
     };
     let before = seen
         .mirror
-        .extension
         .status
-        .requested_point
         .as_ref()
+        .and_then(|it| it.requested_point.as_ref())
         .filter(|it| it.name == name);
     let since = before.map_or(meta::time(now), |it| it.since.clone());
     Some(RequestedPoint::new(
@@ -99,9 +96,11 @@ fn details(seen: &Observed, listed: &[&Stored]) -> Vec<PointDetails> {
     };
     let mut all: Vec<(PointDetails, Vec<String>)> = Vec::new();
     for stored in listed {
-        let mut own = PointDetails::default();
-        own.on_demand = stored.record.on_demand;
-        own.problem = problem(stored);
+        let mut own = PointDetails {
+            on_demand: stored.record.on_demand,
+            problem: problem(stored),
+            ..PointDetails::default()
+        };
         if let Some(inventory) = &stored.record.inventory {
             let vms = BTreeSet::from_iter(&inventory.vms);
             (own.lacks, own.former_members) = (only_in(&members, &vms), only_in(&vms, &members));

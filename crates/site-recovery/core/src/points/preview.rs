@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::extension::Extended;
 use farshore_common::progress::rounded;
 use farshore_common::retention::{self, MOST_POINTS, Retention};
 use farshore_common::{meta, words};
@@ -161,8 +160,8 @@ pub(super) fn load(settings: &Settings, snapshots: i64) -> f64 {
 
 /// The costs of a point as the hub knows them. What depends on the storage is known only once the site takes points.
 pub fn estimate(
-    group: &Extended<ProtectionGroup>,
-    all_groups: &[Extended<ProtectionGroup>],
+    group: &ProtectionGroup,
+    all_groups: &[ProtectionGroup],
     requests: &[ProtectionRequest],
 ) -> PointCosts {
     let home = &group.metadata.namespace;
@@ -180,10 +179,9 @@ pub fn estimate(
     let disks = |request: &&ProtectionRequest| request.volumes().len().max(1) as i64;
     let own = members(group);
     let mut costs = group
-        .extension
         .status
-        .point_costs
-        .clone()
+        .as_ref()
+        .and_then(|it| it.point_costs.clone())
         .unwrap_or_default();
     (costs.vms, costs.snapshots) = (own.len() as i64, own.iter().map(disks).sum());
     if costs.limit.is_none() {
@@ -194,12 +192,7 @@ pub fn estimate(
     for other in all_groups {
         if other.metadata.namespace == *home
             && other.metadata.name != group.metadata.name
-            && let Some(Ok(settings)) = other
-                .extension
-                .spec
-                .recovery_points
-                .as_ref()
-                .map(Settings::parse)
+            && let Some(Ok(settings)) = other.spec.recovery_points.as_ref().map(Settings::parse)
         {
             let mut members = members(other);
             members.retain(|it| Some(&it.spec.source_cluster) == primary);

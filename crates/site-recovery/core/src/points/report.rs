@@ -8,11 +8,8 @@ use farshore_common::{Seen, conditions, words};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group::{self as condition, RECOVERY_POINTS_CURRENT};
 use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
-use farshore_site_recovery_api::recovery_points::{
-    GroupStatusExtension, PointCosts, PointSettings,
-};
+use farshore_site_recovery_api::recovery_points::PointCosts;
 use jiff::{SignedDuration, Timestamp};
-use serde::{Deserialize, Serialize};
 
 use super::preview::{Preview, round_seconds};
 use super::request::{self, Standby};
@@ -24,61 +21,47 @@ type Mirrors = BTreeMap<String, Seen<ProtectionGroup>>;
 /// Time for a site to report the cause of a timeout, before the point counts as late.
 const GRACE: SignedDuration = SignedDuration::from_mins(1);
 
-/// The later fields of the statuses that the hub has read.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Extensions {
-    /// Of its group.
-    pub stored: GroupStatusExtension,
-    /// Of each mirror that is present.
-    pub mirrors: BTreeMap<String, GroupStatusExtension>,
-}
-
-/// The next later fields of the group's status. What an unreachable site has reported stays.
-pub(crate) fn extension(
+/// Takes over the details and costs of the sites' points, and the answer to a request. What an unreachable site has reported stays.
+pub(crate) fn gather(
+    status: &mut ProtectionGroupStatus,
     group: &ProtectionGroup,
     mirrors: &Mirrors,
-    read: &Extensions,
     now: Timestamp,
-) -> GroupStatusExtension {
-    let (mut next, status) = (read.stored.clone(), group.status.as_ref());
-    let listed = status.into_iter().flat_map(|it| &it.recovery_points);
+) {
+    let reports = || {
+        mirrors
+            .values()
+            .filter_map(|it| it.present()?.status.as_ref())
+    };
+    let listed = status.recovery_points.iter();
     let unread = Vec::from_iter(
         listed
             .filter(|it| is_unread(mirrors, &it.site))
             .map(|it| &it.name),
     );
-    next.point_details
-        .retain(|it| it.points.iter().any(|name| unread.contains(&name)));
-    next.point_details.extend(
-        read.mirrors
-            .values()
-            .flat_map(|it| it.point_details.clone()),
-    );
-    next.point_details.sort_by(|a, b| a.points.cmp(&b.points));
-    let sites = &mut next.points_not_retained_on;
+    let details = &mut status.point_details;
+    details.retain(|it| it.points.iter().any(|name| unread.contains(&name)));
+    details.extend(reports().flat_map(|it| it.point_details.clone()));
+    details.sort_by(|a, b| a.points.cmp(&b.points));
+    let sites = &mut status.points_not_retained_on;
     sites.retain(|site| is_unread(mirrors, site));
-    sites.extend(
-        read.mirrors
-            .values()
-            .flat_map(|it| it.points_not_retained_on.clone()),
-    );
+    sites.extend(reports().flat_map(|it| it.points_not_retained_on.clone()));
     sites.sort();
 
-    let active = status.and_then(|it| it.active_cluster.as_ref());
+    let active = status.active_cluster.as_ref();
     let standby = active.and_then(|active| mirrors.iter().find(|(cluster, _)| *cluster != active));
-    let reported = standby.and_then(|(cluster, _)| read.mirrors.get(cluster));
-    if let Some(reported) = reported {
-        next.point_costs.clone_from(&reported.point_costs);
+    let present = standby.and_then(|(_, mirror)| mirror.present());
+    let reported = present.and_then(|mirror| mirror.status.as_ref());
+    if present.is_some() {
+        status.point_costs = reported.and_then(|it| it.point_costs.clone());
     }
     let standby = standby.map(|(cluster, mirror)| Standby {
         cluster,
         mirror,
         answer: reported.and_then(|it| it.requested_point.as_ref()),
-        limit: time_limit(next.point_costs.as_ref()),
+        limit: time_limit(status.point_costs.as_ref()),
     });
-    next.requested_point =
-        request::follow(group, read.stored.requested_point.as_ref(), standby, now);
-    next
+    status.requested_point = request::follow(group, status.requested_point.as_ref(), standby, now);
 }
 
 fn is_unread(mirrors: &Mirrors, site: &str) -> bool {
@@ -97,8 +80,6 @@ fn time_limit(costs: Option<&PointCosts>) -> SignedDuration {
 pub(crate) fn update(
     status: &mut ProtectionGroupStatus,
     group: &ProtectionGroup,
-    settings: Option<&PointSettings>,
-    later: &GroupStatusExtension,
     mirrors: &Mirrors,
     now: Timestamp,
 ) {
@@ -110,7 +91,7 @@ pub(crate) fn update(
         points.extend(reported.filter(|point| point.site == *cluster).cloned());
     }
     points.sort_by_key(|point| (point.time.0, point.name.clone()));
-    let settings = settings.map(|given| {
+    let settings = group.spec.recovery_points.as_ref().map(|given| {
         (
             given,
             Settings::parse(given).map_err(|(_, message)| message),
@@ -118,11 +99,11 @@ pub(crate) fn update(
     });
     let limits = match &settings {
         Some((_, Ok(settings))) => {
-            Preview::new(settings, &later.point_costs.clone().unwrap_or_default()).warnings
+            Preview::new(settings, &status.point_costs.clone().unwrap_or_default()).warnings
         }
         _ => Vec::new(),
     };
-    match limited(&limits, &later.points_not_retained_on) {
+    match limited(&limits, &status.points_not_retained_on) {
         Some(found) => found.set(
             &mut status.conditions,
             RECOVERY_POINTS_LIMITED,
@@ -136,14 +117,7 @@ pub(crate) fn update(
     };
     let found = match settings {
         Err(message) => NewCondition::unmet(condition::POINT_SETTINGS_INVALID, message),
-        Ok(settings) => judge(
-            status,
-            &settings,
-            &settings.warnings(given),
-            mirrors,
-            later,
-            now,
-        ),
+        Ok(settings) => judge(status, &settings, &settings.warnings(given), mirrors, now),
     };
     found.set(
         &mut status.conditions,
@@ -176,7 +150,6 @@ fn judge(
     settings: &Settings,
     warnings: &[String],
     mirrors: &Mirrors,
-    later: &GroupStatusExtension,
     now: Timestamp,
 ) -> NewCondition {
     let reports = mirrors
@@ -186,11 +159,11 @@ fn judge(
     if let Some(failure) = reports.iter().find_map(|report| report.failure.as_ref()) {
         return NewCondition::unmet(&failure.reason, &failure.message);
     }
-    let limit = time_limit(later.point_costs.as_ref());
+    let limit = time_limit(status.point_costs.as_ref());
     let newest = status.recovery_points.iter().rfind(|p| {
         p.reason == PointReason::Scheduled
             && !p.partial
-            && !later.details(&p.name).is_some_and(|it| it.on_demand)
+            && !status.details(&p.name).is_some_and(|it| it.on_demand)
     });
     let late = |what: String| {
         let message = format!("{what} Check the standby's cluster and its workload manager.");

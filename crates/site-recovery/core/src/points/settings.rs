@@ -106,7 +106,7 @@ mod tests {
     fn a_site_keeps_points_for_days() {
         let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
         let sent = for_sites(&given("@every 1d", "30d"));
-        let copy = hub_copy::of_group(&group, Some(&sent), None, None, None).unwrap();
+        let copy = hub_copy::of_group(&group, Some(&sent)).unwrap();
         group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
         let on_site = Settings::of_mirror(&group).unwrap();
         assert_eq!(on_site.retention.length().as_hours(), 720);

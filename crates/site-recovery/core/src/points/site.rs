@@ -109,8 +109,7 @@ pub fn decide(seen: &Observed, grant: &Grant, now: Timestamp) -> Decision {
             failure: refusal.or(listing::failure(seen, &all)),
             held,
         });
-        decision.later = listing::extension(seen, &listed, now);
-        decision.later.point_costs.clone_from(&seen.costs);
+        listing::describe(seen, &listed, now, &mut decision);
     }
     decision
 }

@@ -74,7 +74,7 @@ impl Cluster {
     fn write(&mut self, write: &Write) {
         match write {
             Write::Create(kind, it) if self.get(*kind, name(it)).is_object() => {}
-            Write::Create(kind, it) | Write::Patch(kind, it) => {
+            Write::Create(kind, it) | Write::Patch(kind, it) | Write::PatchStatus(kind, it) => {
                 self.put(*kind, name(it), it.clone())
             }
             Write::Delete(kind, it) => self.remove(*kind, name(it)),

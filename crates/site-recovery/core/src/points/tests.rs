@@ -347,8 +347,9 @@ fn the_last_good_point_of_a_vm_outlasts_its_deletion_and_its_recreation() {
         .push(vm("gone"));
     assert_eq!(
         decide(&left, at(500))
-            .later
-            .details("old")
+            .details
+            .iter()
+            .find(|it| it.points == ["old"])
             .unwrap()
             .former_members,
         [vm("gone")]
@@ -450,10 +451,7 @@ fn a_failover_fails_a_point_on_demand_but_not_the_schedule() {
     annotate_mirror(&mut seen, crate::activity::FAILOVER, "go");
     seen.points[0].record = written(&seen, 11).unwrap();
     let decision = decide(&seen, at(12));
-    assert_eq!(
-        decision.later.requested_point.unwrap().phase,
-        RequestPhase::Failed
-    );
+    assert_eq!(decision.requested.unwrap().phase, RequestPhase::Failed);
     assert_eq!(decision.report.unwrap().failure, None);
 }
 

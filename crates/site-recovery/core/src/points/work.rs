@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use farshore_common::extension::Extended;
 use farshore_common::kind::{CONFIG_MAP, Kind};
 use farshore_common::meta;
 use farshore_common::object::{is_deleted, is_owned_by, name, namespace, owners, uid};
@@ -11,7 +10,9 @@ use farshore_common::points::Point;
 use farshore_common::snapshot::SNAPSHOT;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::protection_group::PointsOnSite;
-use farshore_site_recovery_api::recovery_points::{GroupStatusExtension, PointCosts, REQUEST};
+use farshore_site_recovery_api::recovery_points::{
+    PointCosts, PointDetails, REQUEST, RequestedPoint,
+};
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, VmRef};
 use jiff::Timestamp;
 use k8s_openapi::api::storage::v1::StorageClass;
@@ -34,7 +35,7 @@ pub struct Observed {
     /// The members' DRBDResources. Before a VM is recorded they are read live, after the Leases.
     pub resources: BTreeMap<VmRef, Arc<DRBDResource>>,
     /// The group's mirror.
-    pub mirror: Arc<Extended<ProtectionGroup>>,
+    pub mirror: Arc<ProtectionGroup>,
     /// The cluster's classes.
     pub classes: Arc<Classes>,
     /// The free bytes of the group's pools, where the storage reports them.
@@ -95,8 +96,14 @@ pub struct Decision {
     pub points: Vec<Point>,
     /// What else the mirror reports. None once nothing is stored.
     pub report: Option<PointsOnSite>,
-    /// The later fields of its status.
-    pub later: GroupStatusExtension,
+    /// What sets some of the points apart.
+    pub details: Vec<PointDetails>,
+    /// The answer to the request for a point.
+    pub requested: Option<RequestedPoint>,
+    /// What a point costs this site.
+    pub costs: Option<PointCosts>,
+    /// This cluster, if it does not retain the storage of every point.
+    pub not_retained_on: Vec<String>,
     /// When a point is next due or expires.
     pub next: Option<Timestamp>,
 }

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::Step;
-use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, policy, zone_refusal};
+use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, zone_refusal};
 use crate::activity::{Activities, Activity, Running};
 use crate::new_condition::NewCondition;
 use crate::run_state::{self, Guest};
@@ -114,7 +114,7 @@ impl<'a> RequestContext<'a> {
             s,
             t,
             has_waited: Cell::new(false),
-            policy: policy::governing(&seen.policies, zone, &seen.request),
+            policy: seen.policy(),
         })
     }
 

@@ -43,8 +43,8 @@ use farshore_site_recovery_api::conditions::{request as condition, zone as zone_
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::drbd_volume::DRBDVolumeStatus;
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_api::policy_settings::NetworkMapping;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
+use farshore_site_recovery_api::replication_policy::NetworkMapping;
 use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionRequest, ProtectionZone,
 };
@@ -106,55 +106,55 @@ pub struct Observed {
     pub sides: BTreeMap<String, Side>,
     /// Why a step of the last attempt failed, if one did.
     pub trouble: Option<String>,
-    /// Whether the governing policy asks for strict mode.
-    #[serde(default)]
-    pub strict: bool,
-    /// Its `spec.tls`.
-    #[serde(default)]
-    pub tls: Option<bool>,
     /// Whether the VM's group has a witness.
     #[serde(default)]
     pub has_witness: bool,
-    /// Its storage class for metadata and state claims, by cluster.
-    #[serde(default)]
-    pub metadata_classes: BTreeMap<String, String>,
-    /// Its names of the networks on each cluster.
-    #[serde(default)]
-    pub network_mappings: Vec<NetworkMapping>,
-    /// Its schedule of online verification.
-    #[serde(default)]
-    pub verify_schedule: Option<String>,
     /// How many other VMs do the work of this one's [`settled::awaited_turn`]; read only while it has one.
     #[serde(default)]
     pub others_at_work: Option<(pair::turn::Work, usize)>,
-    /// Its budget for all syncs.
+    /// The governing policy's budget for all syncs.
     #[serde(default)]
     pub sync_budget: Option<Budget>,
     /// Whether the request's namespace or CRD is being deleted; read only while the request is.
     #[serde(default)]
     pub swept: bool,
-    /// The request's `status.progress`; read only if it [`may_have_progress`].
-    #[serde(default)]
-    pub progress: Option<Progress>,
     /// The bytes that each disk of other VMs has to sync in the same direction; read only when a replica begins to move.
     #[serde(default)]
     pub other_syncs: Vec<i64>,
     /// The name of its group; read only when the source has no VM.
     #[serde(default)]
     pub group: Option<String>,
-    /// The request's `copyNetworking`.
-    #[serde(default)]
-    pub copy_networking: Option<bool>,
     /// What was last found of the VM's surroundings on the standby site.
     #[serde(skip)]
     pub checks: Checks,
 }
 
 impl Observed {
-    /// Whether all that can be copied is: also what leads to the VM, and the owner's labels and annotations.
-    pub fn copies_all(&self) -> bool {
-        self.request.spec.copy_dependencies && self.copy_networking != Some(false)
+    /// The policy that governs the request.
+    pub fn policy(&self) -> Option<&DRBDReplicationPolicy> {
+        policy::governing(&self.policies, self.zone.as_ref()?, &self.request)
     }
+
+    /// Whether that policy asks for strict mode.
+    fn is_strict(&self) -> bool {
+        self.policy().is_some_and(|policy| policy.spec.strict)
+    }
+
+    /// Its names of the networks on each cluster.
+    pub fn network_mappings(&self) -> &[NetworkMapping] {
+        self.policy()
+            .map_or(&[], |policy| &policy.spec.network_mappings)
+    }
+
+    /// Its schedule of online verification.
+    fn verify_schedule(&self) -> Option<&str> {
+        self.policy()?.spec.verify_schedule.as_deref()
+    }
+}
+
+/// Whether all that can be copied is: also what leads to the VM, and the owner's labels and annotations.
+pub fn copies_all(request: &ProtectionRequest) -> bool {
+    request.spec.copy_dependencies && request.spec.copy_networking != Some(false)
 }
 
 /// One write. VMs and DRBDResources are those of the request's VM.
@@ -351,9 +351,6 @@ pub enum Step {
 pub struct Decision {
     /// The status, written before the steps.
     pub status: ProtectionRequestStatus,
-    /// Its field `progress`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub progress: Option<Progress>,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// What to tell.
@@ -381,9 +378,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let old = seen.request.status.clone().unwrap_or_default();
     let mut status = old.clone();
     status.observed_generation = seen.request.metadata.generation;
+    status.progress = sync_progress(seen, old.progress.as_ref(), now);
     let mut decision = Decision {
         status,
-        progress: sync_progress(seen, now),
         steps: Vec::new(),
         notes: Vec::new(),
         requeue: Some(MOVING),
@@ -441,27 +438,27 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     );
     ignored::report(&fields, &mut decision.status.conditions, generation, now);
     note_phase(&seen.request, &old, &mut decision);
-    if !may_have_progress(&decision.status) {
-        decision.progress = None;
+    if !shows_sync(&decision.status) {
+        decision.status.progress = None;
     }
     decision
 }
 
-/// Whether this status can have the field `progress`. The others are not decoded a second time, which saves memory.
-pub fn may_have_progress(status: &ProtectionRequestStatus) -> bool {
+/// Whether the status shows a disk that joins or syncs.
+fn shows_sync(status: &ProtectionRequestStatus) -> bool {
     status.joining.is_some()
         || status.volumes.iter().any(|it| {
             it.connection_state == Some(ConnectionState::Connected) && it.sync_percent != Some(100)
         })
 }
 
-fn sync_progress(seen: &Observed, now: Timestamp) -> Option<Progress> {
+fn sync_progress(seen: &Observed, last: Option<&Progress>, now: Timestamp) -> Option<Progress> {
     let source = &seen.sides.get(&seen.request.spec.source_cluster)?.resource;
     if source.unknown().is_some() {
-        return seen.progress.clone();
+        return last.cloned();
     }
     let resource = source.present().filter(|it| sync::runs(it))?;
-    Some(sync::progress(seen.progress.as_ref(), [resource], now))
+    Some(sync::progress(last, [resource], now))
 }
 
 fn in_phase(ctx: &RequestContext, phase: ProtectionPhase, decision: &mut Decision) {

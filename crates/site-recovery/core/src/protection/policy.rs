@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_site_recovery_api::conditions::{policy as condition, request as told};
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionRequestStatus;
 use farshore_site_recovery_api::replication_policy::{
     DRBDReplicationPolicySpec, DRBDReplicationPolicyStatus,
@@ -36,13 +35,6 @@ pub fn default_of<'a>(
     let own = names::default_policy(zone);
     let defaults = policies.iter().filter(|p| p.spec.is_default);
     defaults.min_by_key(|&p| (meta::name(&p.metadata) != own, crate::age(&p.metadata)))
-}
-
-/// A policy's budget for all syncs, among the added fields of all policies.
-pub fn sync_budget(additions: &[PolicyAdditions], policy: &DRBDReplicationPolicy) -> Option<i64> {
-    meta::named(additions, meta::name(&policy.metadata))?
-        .spec
-        .sync_budget_kibps
 }
 
 /// The policy whose parameters a request gets.

@@ -93,6 +93,8 @@ fn begin(ctx: &RequestContext, decision: &mut Decision) {
     decision.status = ProtectionRequestStatus {
         phase: Some(ProtectionPhase::Validating),
         observed_generation: request.metadata.generation,
+        // Another task writes these.
+        primary_copies: std::mem::take(&mut decision.status.primary_copies),
         ..ProtectionRequestStatus::default()
     };
     ctx.set(

@@ -6,7 +6,6 @@
 use farshore_common::converge::Write;
 use farshore_common::kind::Kind;
 use farshore_common::meta;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
 use farshore_site_recovery_api::restore_request::{RESTORED_BY, RestorePhase};
@@ -22,8 +21,6 @@ farshore_common::kinds! {
     REQUEST = "siterecovery.trilio.io/v1alpha1" "ProtectionRequest" "protectionrequests";
     GROUP = "siterecovery.trilio.io/v1alpha1" "ProtectionGroup" "protectiongroups";
 }
-
-type Group = Extended<ProtectionGroup>;
 
 /// The changes of the hub's objects for some VMs.
 pub struct Repair<'a> {
@@ -119,7 +116,7 @@ impl<'a> Repair<'a> {
             .collect()
     }
 
-    fn named(&self, name: &str) -> Option<&'a Group> {
+    fn named(&self, name: &str) -> Option<&'a ProtectionGroup> {
         self.seen
             .groups
             .iter()
@@ -130,7 +127,7 @@ impl<'a> Repair<'a> {
         self.vms.iter().any(|it| is_member(member, it))
     }
 
-    fn present_groups(&self) -> Vec<&'a Group> {
+    fn present_groups(&self) -> Vec<&'a ProtectionGroup> {
         let all = self
             .seen
             .groups
@@ -146,7 +143,7 @@ impl<'a> Repair<'a> {
     }
 
     /// Whether all its other members are on the point's site.
-    fn fits(&self, group: &Group) -> bool {
+    fn fits(&self, group: &ProtectionGroup) -> bool {
         let requests = ByMember::new(&self.seen.requests);
         let others = group.spec.members.iter().filter(|it| !self.is_restored(it));
         group.metadata.deletion_timestamp.is_none()
@@ -161,14 +158,14 @@ impl<'a> Repair<'a> {
 
     /// The writes that are still due. Admission accepts them only in this order.
     pub fn writes(&self) -> Vec<Write> {
-        let set_members = |group: &Group, members: Vec<GroupMember>| {
+        let set_members = |group: &ProtectionGroup, members: Vec<GroupMember>| {
             Write::patch(
                 GROUP,
                 &json!({"metadata": group.metadata}),
                 json!({"spec": {"members": members}}),
             )
         };
-        let (staying, leaving): (Vec<&Group>, Vec<&Group>) = self
+        let (staying, leaving): (Vec<&ProtectionGroup>, Vec<&ProtectionGroup>) = self
             .present_groups()
             .into_iter()
             .partition(|it| self.fits(it));
@@ -190,7 +187,7 @@ impl<'a> Repair<'a> {
                 .iter()
                 .filter_map(|(vm, name)| self.request(vm, name)),
         );
-        let entry = |groups: &[&Group], vm: &(VmRef, String)| {
+        let entry = |groups: &[&ProtectionGroup], vm: &(VmRef, String)| {
             groups
                 .iter()
                 .flat_map(|it| &it.spec.members)
@@ -231,12 +228,7 @@ impl<'a> Repair<'a> {
 
     fn point_settings(&self) -> Option<Value> {
         if let Some(home) = self.named(&self.home) {
-            return home
-                .extension
-                .spec
-                .recovery_points
-                .as_ref()
-                .map(|it| json!(it));
+            return home.spec.recovery_points.as_ref().map(|it| json!(it));
         }
         let point = record::read::<Record>(&self.seen.point.present()?.config_map)?;
         point.group_copy["spec"].get("recoveryPoints").cloned()

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use farshore_common::{Cause, Seen, meta, object};
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::restore_request::{ACCEPT_COPIES, RESTORED_BY};
 use farshore_site_recovery_api::{
     DRBDResource, ProtectionGroup, ProtectionRequest, RestoreRequest, VmRef,
@@ -37,7 +36,7 @@ pub struct Observed {
     /// The zone's ProtectionRequests.
     pub requests: Vec<Arc<ProtectionRequest>>,
     /// The zone's groups.
-    pub groups: Vec<Extended<ProtectionGroup>>,
+    pub groups: Vec<ProtectionGroup>,
     /// The locks of the groups that the restore would change.
     pub locks: Vec<Lock>,
 }

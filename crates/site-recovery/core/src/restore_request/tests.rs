@@ -356,7 +356,10 @@ fn the_tpm_state_is_lost_only_with_consent() {
 #[test]
 fn no_group_is_left_with_members_on_both_sites() {
     let describe = |write: &Write| {
-        let (Write::Create(_, it) | Write::Patch(_, it) | Write::Delete(_, it)) = write;
+        let (Write::Create(_, it)
+        | Write::Patch(_, it)
+        | Write::PatchStatus(_, it)
+        | Write::Delete(_, it)) = write;
         let members = farshore_common::object::items(&it["spec"]["members"])
             .map(|it| &it["protectionRequestRef"]);
         let values = Vec::from_iter(

@@ -21,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::{Note, Seen, meta, schedule, words};
 use farshore_site_recovery_api::conditions::request::{NOT_PROTECTED, PROTECTED, RECOVERABLE};
 use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
@@ -37,9 +36,6 @@ use self::settings::Settings;
 use self::survey::{Entry, Standing, Survey};
 use crate::protection::protect::permit;
 
-/// A group with its rule.
-pub type Group = Extended<ProtectionGroup>;
-
 /// Pause while a permit or a preparation can expire. All else is watched.
 const MOVING: Duration = Duration::from_secs(30);
 /// Pause otherwise, for a credential that may not watch VMs.
@@ -51,13 +47,13 @@ const AFTER_REJECTION: SignedDuration = SignedDuration::from_mins(5);
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// The group.
-    pub group: Group,
+    pub group: ProtectionGroup,
     /// Its zone.
     pub zone: ProtectionZone,
     /// The FailoverRequest that holds its lock. With one, the fields below need not be read.
     pub locked_by: Option<String>,
     /// The zone's other groups.
-    pub others: Vec<Arc<Group>>,
+    pub others: Vec<Arc<ProtectionGroup>>,
     /// All requests of the zone.
     pub requests: Vec<Arc<ProtectionRequest>>,
     /// The VMs of the rule's namespaces, by cluster.
@@ -116,9 +112,12 @@ type State = (&'static str, String);
 
 /// Decides about one group's rule.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
-    let old = seen.group.extension.status.rule.clone().unwrap_or_default();
+    let stored = seen.group.status.as_ref();
+    let old = stored
+        .and_then(|status| status.rule.clone())
+        .unwrap_or_default();
     let survey = Survey::new(seen);
-    let Some(rule) = &seen.group.extension.spec.rule else {
+    let Some(rule) = &seen.group.spec.rule else {
         return Decision {
             steps: withdrawals(&survey, &old, None, now),
             ..Decision::default()

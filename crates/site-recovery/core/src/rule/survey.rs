@@ -68,7 +68,7 @@ impl<'a> Survey<'a> {
             }
         }
         let by_member = ByMember::new(&seen.requests);
-        let vms_of = |group: &'a super::Group| {
+        let vms_of = |group: &'a super::ProtectionGroup| {
             let members = group.spec.members.iter();
             Vec::from_iter(members.filter_map(|it| {
                 by_member
@@ -82,7 +82,7 @@ impl<'a> Survey<'a> {
         for other in seen.others.iter().filter(|it| holds_members(it)) {
             let name = meta::name(&other.metadata);
             taken.extend(vms_of(other).into_iter().map(|vm| (vm, name)));
-            with_rule.extend(other.extension.spec.rule.as_ref().map(|_| name));
+            with_rule.extend(other.spec.rule.as_ref().map(|_| name));
         }
         for (vm, &request) in &requests {
             if let Some(issuer) = permit::issuer(request).filter(|it| with_rule.contains(it)) {

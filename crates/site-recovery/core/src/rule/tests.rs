@@ -18,7 +18,7 @@ fn condition(type_: &str, status: &str, reason: &str) -> Value {
     json!({"type": type_, "status": status, "reason": reason, "message": reason, "lastTransitionTime": NOON})
 }
 
-fn group(name: &str, spec: Value) -> Group {
+fn group(name: &str, spec: Value) -> ProtectionGroup {
     typed(json!({"metadata": {"name": name, "namespace": "dr-metro"}, "spec": spec}))
 }
 
@@ -98,7 +98,7 @@ fn put_request<'a>(seen: &'a mut Observed, name: &str, state: &str) -> &'a mut P
 }
 
 fn status(seen: &Observed) -> &RuleStatus {
-    seen.group.extension.status.rule.as_ref().unwrap()
+    seen.group.status.as_ref().unwrap().rule.as_ref().unwrap()
 }
 
 fn refusals(seen: &Observed) -> Vec<String> {
@@ -114,7 +114,7 @@ fn refusals(seen: &Observed) -> Vec<String> {
 fn round_at(seen: &mut Observed, minutes: i64) -> String {
     let now = NOON.parse::<Timestamp>().unwrap() + SignedDuration::from_mins(minutes);
     let decision = decide(seen, now);
-    seen.group.extension.status.rule = decision.status;
+    seen.group.status.get_or_insert_default().rule = decision.status;
     let mut told = Vec::new();
     for step in decision.steps {
         told.push(match step {
@@ -385,7 +385,7 @@ fn a_paused_rule_does_nothing_and_forgets_nothing() {
             reasons::MEMBERS_DISAGREE,
         ),
         (
-            |it| it.group.extension.spec.rule.as_mut().unwrap().selector = Some("=".into()),
+            |it| it.group.spec.rule.as_mut().unwrap().selector = Some("=".into()),
             reasons::INVALID,
         ),
     ];
@@ -533,7 +533,7 @@ fn a_permit_that_the_rule_would_no_longer_give_is_ended_once() {
             |it| it.group = world(json!({"restart": "InWindow"})).group,
             ended,
         ),
-        (|it| it.group.extension.spec.rule = None, ended),
+        (|it| it.group.spec.rule = None, ended),
         (
             |it| put_vm(it, "east", "a", |vm| vm["metadata"]["labels"] = json!({})),
             ended,
@@ -574,7 +574,7 @@ fn without_a_rule_a_booting_guest_keeps_its_place_too() {
 fn admission_keeps_protected_members_and_warns_when_a_group_with_members_gets_a_rule() {
     let seen = settled();
     let requests = Vec::from_iter(seen.requests.iter().map(|it| (**it).clone()));
-    let judge = |old: &Group, new: &Group, requests: &[ProtectionRequest]| {
+    let judge = |old: &ProtectionGroup, new: &ProtectionGroup, requests: &[ProtectionRequest]| {
         let (old, new) = (old.clone(), new.clone());
         let by: Requester = typed(json!({"username": "git"}));
         let asked = Asked {
@@ -591,7 +591,7 @@ fn admission_keeps_protected_members_and_warns_when_a_group_with_members_gets_a_
     let mut other = full.clone();
     other.spec.members.pop();
     assert_eq!(judge(full, &other, &requests), (true, 0));
-    other.extension.spec.rule = None;
+    other.spec.rule = None;
     assert_eq!(judge(&other, full, &requests), (true, 1));
     other.metadata.deletion_timestamp = Some(typed(json!(NOON)));
     assert_eq!(judge(&other, empty, &requests), (true, 0));

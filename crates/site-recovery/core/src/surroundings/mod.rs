@@ -24,10 +24,8 @@ use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{
     INSUFFICIENT_CAPACITY, MANAGED_ELSEWHERE, NOT_COMPARED, OBJECTS_NOT_CARRIED, POLICIES_MISSING,
 };
-use farshore_site_recovery_api::extension::{ProtectionSpecExtension, ProtectionStatusExtension};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use serde::Deserialize;
 use serde_json::Value;
 
 use crate::kinds::VM;
@@ -85,17 +83,6 @@ pub fn is_reported(request: &ProtectionRequest, checks: &Checks) -> bool {
 pub fn rules() -> Rules {
     let extended = Rules::built_in().extended(OWN_KINDS);
     extended.expect("a test parses the table")
-}
-
-/// The later fields of a ProtectionRequest. A cache keeps each type that an object was read as, so reading them with the
-/// released fields would store every request twice.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct LaterFields {
-    /// Those of its spec.
-    pub spec: ProtectionSpecExtension,
-    /// Those of its status.
-    pub status: ProtectionStatusExtension,
 }
 
 /// A namespaced kind, as inventories name it.

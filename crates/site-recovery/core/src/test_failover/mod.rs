@@ -39,7 +39,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::conditions::{self, whole_second};
-use farshore_common::progress::Progress;
 use farshore_common::{Cause, Note, Problem, Seen, meta};
 use farshore_site_recovery_api::conditions::test as condition;
 use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, finalizers};
@@ -81,8 +80,6 @@ pub const SNAPSHOT_LIMIT: SignedDuration = SignedDuration::from_secs(300);
 pub struct Observed {
     /// The test.
     pub test: TestFailover,
-    /// Its `status.progress`.
-    pub progress: Option<Progress>,
     /// Its zone, if that exists.
     pub zone: Option<ProtectionZone>,
     /// Its group, if that exists.
@@ -239,9 +236,6 @@ pub enum Step {
 pub struct Decision {
     /// The status, written before the steps.
     pub status: TestFailoverStatus,
-    /// Its field `progress`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub progress: Option<Progress>,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// What to tell.
@@ -310,7 +304,6 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let status = seen.test.status.clone().unwrap_or_default();
     let mut decision = Decision {
         status,
-        progress: seen.progress.clone(),
         steps: vec![],
         notes: vec![],
         requeue: None,
@@ -426,7 +419,7 @@ fn ended(
 
 /// Writes down how the test went, and has what it made removed. `Complete` follows when nothing of it is left.
 fn conclude(ctx: &TestContext, decision: &mut Decision, end: Result<String, Failure>) {
-    decision.progress = None;
+    decision.status.progress = None;
     let begun = decision.status.test_namespace.is_some();
     decision.status.phase = Some(if begun {
         TestPhase::CleaningUp
@@ -495,7 +488,7 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
                 decision.status.phase = Some(phase);
                 decision.steps.extend(steps);
                 decision.requeue = Some(MOVING);
-                decision.progress = progress::observe(ctx, &decision.status);
+                decision.status.progress = progress::observe(ctx, &decision.status);
                 let Some(line) = line else { return };
                 // Replication is held during the snapshots, so their end must be seen at once.
                 if phase != Snapshotting && ctx.now >= ctx.since(decision) + SLOW_AFTER {
@@ -508,7 +501,7 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
                 };
                 let mut step = Problem::new(format!("{line} on {}", ctx.target), why)
                     .run(format!("kubectl --context {} {scope}", ctx.target));
-                if let Some(progress) = &decision.progress {
+                if let Some(progress) = &decision.status.progress {
                     step = step.advise(format!("Done: {progress}"));
                 }
                 let message = message::progress(
@@ -523,7 +516,7 @@ fn go_on(ctx: &TestContext, decision: &mut Decision) {
             Next::Fail(failure) => return conclude(ctx, decision, Err(failure)),
         }
     }
-    decision.progress = progress::observe(ctx, &decision.status);
+    decision.status.progress = progress::observe(ctx, &decision.status);
     decision.status.phase = Some(TestPhase::Running);
     decision.requeue = Some(STANDING);
 }

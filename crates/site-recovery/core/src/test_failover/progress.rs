@@ -33,7 +33,12 @@ fn work(ctx: &TestContext, status: &TestFailoverStatus) -> Work {
 
 /// The record that goes with this new status.
 pub(super) fn observe(ctx: &TestContext, status: &TestFailoverStatus) -> Option<Progress> {
-    let stored = ctx.seen.progress.as_ref();
+    let stored = ctx
+        .seen
+        .test
+        .status
+        .as_ref()
+        .and_then(|it| it.progress.as_ref());
     let (Some(old), Some(resources)) = (&ctx.seen.test.status, ctx.seen.target.resources.present())
     else {
         return stored.cloned();

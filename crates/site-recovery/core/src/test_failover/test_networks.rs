@@ -8,7 +8,7 @@ use farshore_common::{Seen, words};
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::conditions::test::TEST_NETWORK_INVALID;
 use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_api::policy_settings::NetworkMapping;
+use farshore_site_recovery_api::replication_policy::NetworkMapping;
 use serde_json::Value;
 
 use super::objects::VM;

@@ -11,7 +11,13 @@ const DEFAULT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
 /// Only stored progress counts, because an older CRD drops the field.
 fn deadline(ctx: &TestContext, decision: &Decision, timeout: Timeout) -> Timestamp {
-    let last = ctx.seen.progress.as_ref().map(Progress::last_progress);
+    let stored = ctx
+        .seen
+        .test
+        .status
+        .as_ref()
+        .and_then(|it| it.progress.as_ref());
+    let last = stored.map(Progress::last_progress);
     timeout.deadline(ctx.since(decision), last)
 }
 

@@ -45,7 +45,7 @@ impl LostNodes {
 
     /// A VM's lost node, and when that makes a failover of the group due.
     pub fn of(&self, seen: &Observed, vm: &VmRef) -> Option<(&str, Timestamp)> {
-        let settings = seen.group.as_ref()?.extension.spec.node_failover.as_ref();
+        let settings = seen.group.as_ref()?.spec.node_failover.as_ref();
         let settings = settings.filter(|it| it.enabled);
         let wait = SignedDuration::from_secs(settings.map_or(0, |it| it.wait_seconds.into()));
         self.0.get(vm).map(|it| (&*it.node, it.since + wait))

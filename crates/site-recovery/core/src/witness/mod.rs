@@ -22,7 +22,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use lost_node::LostNodes;
 use observed::Pair;
-pub use observed::{Observed, Resource, Site};
+pub use observed::{Observed, Site};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 

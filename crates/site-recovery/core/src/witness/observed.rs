@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::drbd::term;
-use farshore_common::extension::Extended;
 use farshore_common::{CauseKind, Seen, meta};
 use farshore_site_recovery_api::witness::{Witness, WitnessStatus};
 use farshore_site_recovery_api::{
@@ -15,9 +14,6 @@ use farshore_site_recovery_witness::hub::Side;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 
-/// A DRBDResource with its order and its report.
-pub type Resource = Extended<DRBDResource>;
-
 /// Everything about one group. Any of it may be stale.
 #[derive(Clone, Debug)]
 pub struct Observed {
@@ -26,7 +22,7 @@ pub struct Observed {
     /// The zone's namespace.
     pub namespace: String,
     /// The group. Its orders can outlast it.
-    pub group: Option<Arc<Extended<ProtectionGroup>>>,
+    pub group: Option<Arc<ProtectionGroup>>,
     /// Its members' requests.
     pub members: Vec<Arc<ProtectionRequest>>,
     /// The members that have none.
@@ -43,7 +39,7 @@ pub struct Observed {
 #[derive(Clone, Debug)]
 pub struct Site {
     /// The replicas of the members, and those that have an order of this group.
-    pub resources: Seen<BTreeMap<VmRef, Arc<Resource>>>,
+    pub resources: Seen<BTreeMap<VmRef, Arc<DRBDResource>>>,
     /// Their nodes. One that could not be read is left out, and one that was deleted is None.
     pub nodes: BTreeMap<String, Option<Arc<Node>>>,
     /// Whether the hub runs on this cluster.
@@ -70,7 +66,7 @@ impl Site {
         self.all().any(|it| !term::replica(it).has_peer)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Resource>> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<DRBDResource>> {
         self.resources
             .present()
             .into_iter()
@@ -83,7 +79,7 @@ impl Site {
 pub(super) struct Place<'a> {
     pub cluster: &'a str,
     pub site: &'a Site,
-    pub resource: Option<&'a Resource>,
+    pub resource: Option<&'a DRBDResource>,
 }
 
 impl<'a> Place<'a> {
@@ -98,7 +94,7 @@ impl<'a> Place<'a> {
 
     pub fn seen(self) -> Seen<&'a DRBDResource> {
         match (self.resource, self.site.resources.unknown()) {
-            (Some(resource), _) => Seen::Present(&resource.object),
+            (Some(resource), _) => Seen::Present(resource),
             (None, Some(cause)) => Seen::Unknown(cause.clone()),
             (None, None) => Seen::Absent,
         }
@@ -121,7 +117,7 @@ pub(super) struct Pair<'a> {
 }
 
 impl<'a> Pair<'a> {
-    pub fn resources(&self) -> impl Iterator<Item = &'a Resource> + use<'a> {
+    pub fn resources(&self) -> impl Iterator<Item = &'a DRBDResource> + use<'a> {
         self.primary
             .resource
             .into_iter()
@@ -138,13 +134,13 @@ impl Observed {
     /// The group's settings, unless it is being deleted.
     pub fn settings(&self) -> Option<&Witness> {
         let group = self.group.as_ref()?;
-        let settings = group.extension.spec.witness.as_ref();
+        let settings = group.spec.witness.as_ref();
         settings.filter(|_| group.metadata.deletion_timestamp.is_none())
     }
 
     /// The stored record.
     pub fn status(&self) -> Option<&WitnessStatus> {
-        self.group.as_ref()?.extension.status.witness.as_ref()
+        self.group.as_ref()?.status.as_ref()?.witness.as_ref()
     }
 
     /// The cluster that runs the VMs, while a term is open.
@@ -166,7 +162,7 @@ impl Observed {
         all.sort_by_key(|it| std::cmp::Reverse(it.spec.role_epoch));
         for newest in all.into_iter().filter(|it| known.insert(it.vm())) {
             let pair = self.pair(newest.vm(), newest.spec.primary_cluster(), None);
-            let is_open = |it: &Resource| term::replica(it).open_term().is_some();
+            let is_open = |it: &DRBDResource| term::replica(it).open_term().is_some();
             pairs.extend(pair.filter(|pair| pair.resources().any(is_open)));
         }
         pairs

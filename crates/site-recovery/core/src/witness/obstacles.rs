@@ -1,6 +1,7 @@
 //! What keeps a group's witness from being armed.
 
 use farshore_common::{Seen, conditions, meta, words};
+use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::{request, resource};
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::drbd_resource::DRBDResourcePhase;
@@ -10,7 +11,7 @@ use farshore_site_recovery_witness::hub::Need;
 use jiff::Timestamp;
 
 use super::lost_node::{has_lost_node, is_off};
-use super::observed::{Observed, Pair, Resource};
+use super::observed::{Observed, Pair};
 use crate::activity::{Activities, Activity, Lock, witness_need};
 use crate::drbd::term;
 use crate::replication::is_stale;
@@ -114,7 +115,7 @@ fn of_agent(pair: &Pair) -> Option<Obstacle> {
 fn of_data(pair: &Pair) -> Option<Obstacle> {
     let (vm, of) = (&pair.vm, pair.request?);
     let has = |type_, status| of.condition(type_).is_some_and(|it| it.status == status);
-    let is_legacy = |it: &Resource| {
+    let is_legacy = |it: &DRBDResource| {
         let status = it.status.as_ref();
         status.is_some_and(|it| conditions::is_true(&it.conditions, resource::LEGACY_MODULE))
     };
@@ -174,7 +175,7 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
         );
         return changing(witness_need(Activity::DrainStandby), message);
     }
-    let order = pair.standby.resource?.extension.spec.witness.as_ref()?;
+    let order = pair.standby.resource?.spec.witness.as_ref()?;
     if order.mode != OrderMode::Enforce {
         return None;
     }
@@ -192,7 +193,7 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
 
 /// The VMs whose replicas are not known to be in sync in their roles, as a sentence.
 pub(super) fn out_of_sync(pairs: &[Pair]) -> Option<String> {
-    let is_in_sync = |it: &&Resource| {
+    let is_in_sync = |it: &&DRBDResource| {
         let phase = it.status.as_ref().and_then(|it| it.phase);
         phase == Some(DRBDResourcePhase::Ready) && !is_stale(it) && term::replica(it).has_role
     };

@@ -272,17 +272,11 @@ pub fn yielded(observed: &Observed, cluster: &Cluster, to: &Successor) -> Record
 }
 
 fn zone_copy(observed: &Observed, cluster: &Cluster) -> ZoneCopy {
-    let mut spec = json!(observed.zone.spec);
-    for added in [json!(observed.settings), json!(observed.limits)] {
-        if let (Value::Object(spec), Value::Object(added)) = (&mut spec, added) {
-            spec.extend(added);
-        }
-    }
     ZoneCopy {
         name: observed.name().into(),
         cluster: cluster.name.clone(),
         labels: observed.zone.metadata.labels.clone().unwrap_or_default(),
-        spec,
+        spec: json!(observed.zone.spec),
         policies: observed.policies.clone(),
         controller: observed.controller.clone(),
     }

@@ -30,7 +30,7 @@ use farshore_common::{Cause, CauseKind, Note, Problem, meta};
 use farshore_site_recovery_api::conditions::zone as conditions;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZoneCluster, ZonePhase};
-use farshore_site_recovery_api::zone_settings::{ZoneLimitsSpec, ZoneSettingsSpec, gates};
+use farshore_site_recovery_api::zone_settings::gates;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone, VmRef, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -260,10 +260,6 @@ pub struct Observed {
     pub zone: ProtectionZone,
     /// UID of its namespace.
     pub namespace_uid: String,
-    /// Its added fields.
-    pub settings: ZoneSettingsSpec,
-    /// Its limits.
-    pub limits: ZoneLimitsSpec,
     /// The annotation `zone-identity` of its namespace.
     pub noted_identity: Option<String>,
     /// The VMs of all ProtectionRequests.
@@ -292,8 +288,6 @@ impl Observed {
         Self {
             zone,
             namespace_uid: String::new(),
-            settings: ZoneSettingsSpec::default(),
-            limits: ZoneLimitsSpec::default(),
             noted_identity: None,
             requested: Vec::new(),
             hub_uid: String::new(),

@@ -26,7 +26,6 @@ pub const SETTLE: Duration = Duration::from_secs(10 * 60);
 
 /// What happens to one site's Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Change {
     /// Nothing.
     Keep,
@@ -40,7 +39,6 @@ pub enum Change {
 
 /// What happens to both.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Decision {
     /// In the order of the sites.
     pub changes: [Change; 2],

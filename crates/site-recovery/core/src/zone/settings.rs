@@ -64,7 +64,7 @@ pub fn without_module(cluster: &Cluster) -> usize {
 
 /// Values of a cluster's workload chart. What the zone does not set is left to the controller's chart.
 pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
-    let settings = &observed.settings;
+    let settings = &observed.zone.spec;
     let mut values = json!({});
     let loader = settings
         .module_loader

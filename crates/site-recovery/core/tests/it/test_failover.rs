@@ -108,7 +108,6 @@ impl World {
                 test_networks: Seen::Absent,
                 mirror: Seen::Absent,
             },
-            progress: None,
             trouble: None,
         };
         Self {
@@ -291,7 +290,6 @@ impl World {
             self.phases.push(phase);
         }
         self.seen.test.status = Some(decision.status.clone());
-        self.seen.progress.clone_from(&decision.progress);
         decision
             .steps
             .iter()

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 
 use super::{Look, unasked};
 
-pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict {
+pub(super) async fn answer(look: &Look, asked: Asked<ProtectionGroup>) -> Verdict {
     let zone = match rule::changed(&asked) {
         Some(_) => look.zone().await,
         None => unasked(),
@@ -26,7 +26,7 @@ pub(super) async fn answer(look: &Look, asked: Asked<points::Group>) -> Verdict 
             true => futures::future::join(cached(look), cached(look)).await,
             false => (Vec::new(), Vec::new()),
         };
-    let (verdict, asked) = points::judge(asked, &groups, &requests);
+    let verdict = points::judge(&asked, &groups, &requests);
     if !verdict.is_allowed() {
         return verdict;
     }

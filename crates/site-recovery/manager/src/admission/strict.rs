@@ -1,7 +1,6 @@
-//! Strict mode and the other fields of which the released type of a policy knows nothing.
+//! Strict mode, and a policy's network mappings and verification schedule.
 
-use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest};
 use farshore_site_recovery_core::admission::policy::schedule_warning;
 use farshore_site_recovery_core::admission::{Asked, Verdict, networks, strict};
 use futures::future::join;
@@ -13,7 +12,7 @@ async fn facts(look: &Look) -> strict::Facts {
     strict::Facts { zone, policies }
 }
 
-pub(super) async fn policy(look: &Look, asked: Asked<PolicyAdditions>) -> Verdict {
+pub(super) async fn policy(look: &Look, asked: Asked<DRBDReplicationPolicy>) -> Verdict {
     let mut verdict = Verdict::default();
     if let Some(policy) = strict::tightens(&asked) {
         let paused = look.some(|request: &ProtectionRequest| request.spec.paused);
@@ -32,6 +31,5 @@ pub(super) async fn policy(look: &Look, asked: Asked<PolicyAdditions>) -> Verdic
 /// The refusal, if this change pauses a request under a strict policy.
 pub(super) async fn pause(look: &Look, asked: &Asked<ProtectionRequest>) -> Option<Verdict> {
     let request = strict::pauses(asked)?;
-    let (facts, settings) = join(facts(look), look.all()).await;
-    Some(strict::pause(request, &facts, &settings)).filter(|verdict| !verdict.is_allowed())
+    Some(strict::pause(request, &facts(look).await)).filter(|verdict| !verdict.is_allowed())
 }

@@ -17,7 +17,6 @@ use farshore_common::{Seen, conditions, meta};
 use farshore_runtime::frame::{Controller, Evidence, Frame, Pace, lock};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::conditions::failover::TARGET_RUNNING;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::failover_request::FailoverState::{
     PromotingTarget, RemovingTaints, RollingBack, RunningPreHooks, StartingOnTarget,
     StoppingOnSource, Validating,
@@ -36,7 +35,6 @@ use survey::Survey;
 use tokio::time::{Instant, timeout};
 
 use crate::hub::Hub;
-use crate::status::WithProgress;
 
 /// With more members than are reconciled at a time, the reports of their role changes would delay the starts of the others.
 const LARGE_GROUP: usize = 16;
@@ -127,7 +125,7 @@ pub(crate) async fn planned(
 
 async fn reconcile(
     context: &Failovers,
-    request: Extended<FailoverRequest>,
+    request: FailoverRequest,
 ) -> Result<Requeue, ReconcileError> {
     let status = request.status.as_ref();
     let running = status.is_some_and(|s| s.start_time.is_some() && s.completion_time.is_none());
@@ -143,10 +141,7 @@ async fn reconcile(
     }
 }
 
-async fn round(
-    context: &Failovers,
-    request: Extended<FailoverRequest>,
-) -> Result<Requeue, ReconcileError> {
+async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue, ReconcileError> {
     let hub = &match request.spec.failover_type {
         FailoverType::Unplanned => context
             .hub
@@ -158,8 +153,7 @@ async fn round(
         request.status.clone().unwrap_or_default(),
     );
     let needs = needs(before.state, request.spec.queue);
-    let mut seen = observe::observe(hub, request.object, Duration::MAX).await?;
-    seen.progress = request.extension.status.progress;
+    let mut seen = observe::observe(hub, request, Duration::MAX).await?;
     let (name, uid) = (seen.name().to_owned(), seen.uid().to_owned());
     let kept = lock(&context.surveys).get(&name).cloned();
     let kept = kept.filter(|(of, _)| *of == uid);
@@ -191,8 +185,7 @@ async fn round(
     let is_news = decision.status != before;
     // These waits can take hours, and no VM is down for them.
     let is_patient = turn::waits(&seen.request)
-        || before.state == Some(Validating)
-            && seen.progress.as_ref().is_some_and(|it| !it.is_complete());
+        || before.state == Some(Validating) && seen.progress().is_some_and(|it| !it.is_complete());
     if needs.clusters && is_stalled && !is_news && !is_patient {
         look_past_the_caches(hub, &seen).await;
     }
@@ -232,11 +225,7 @@ async fn round(
         false => requests,
     };
     requests
-        .patch_status(
-            &mut metadata,
-            &WithProgress::new(&before, seen.progress.as_ref()),
-            &WithProgress::new(&decision.status, decision.progress.as_ref()),
-        )
+        .patch_status(&mut metadata, &before, &decision.status)
         .await?;
     drop(room);
     if metadata.resource_version != seen.request.metadata.resource_version {

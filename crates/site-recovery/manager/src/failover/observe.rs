@@ -10,7 +10,6 @@ use farshore_common::{Cause, Seen, meta, object};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, Evidence, Frame, Index};
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::zone::{SafetyCheckScope, ZoneCluster};
 use farshore_site_recovery_api::{
@@ -68,7 +67,6 @@ pub(super) async fn observe(
     let target_name = request.spec.target_cluster.clone();
     let mut seen = Observed {
         group: None,
-        witness: None,
         members: vec![],
         former: vec![],
         unresolved: vec![],
@@ -79,7 +77,6 @@ pub(super) async fn observe(
         full_at: None,
         queue_advanced_at: None,
         last_move: None,
-        progress: None,
         source: Side::unknown("", "it was not read"),
         source_silent_since: None,
         target: Side::unknown(&target_name, "it was not read"),
@@ -104,16 +101,14 @@ pub(super) async fn observe(
     if !needs.clusters {
         return Ok(seen);
     }
-    let groups = hub.objects::<Extended<ProtectionGroup>>().evidence(GROUP);
+    let groups = hub.objects::<ProtectionGroup>().evidence(GROUP);
     let groups = groups.wake_on(&[
         "/metadata/generation",
         "/status/conditions",
         "/status/clusters",
         "/status/witness",
     ]);
-    if let Some(group) = groups.get(&group_name).await? {
-        (seen.group, seen.witness) = (Some(group.object), group.extension.status.witness);
-    }
+    seen.group = groups.get(&group_name).await?;
     if let Some(group) = &seen.group {
         let all = reads::requests(hub, group, &[]).await?;
         (seen.members, seen.unresolved) = resolve_members(group, &all);
@@ -213,14 +208,10 @@ pub(super) struct ZoneFailovers {
 impl ZoneFailovers {
     pub async fn read(hub: &Hub) -> Result<Self, ReconcileError> {
         let hub = hub.with(|frame: &Frame| frame.cached().unwatched());
-        let zone = hub
-            .objects::<Extended<ProtectionZone>>()
-            .get(&hub.zone)
-            .await?;
-        let limits = zone.map(|zone| zone.extension.spec.limits);
+        let zone = hub.objects::<ProtectionZone>().require(&hub.zone).await?;
         Ok(Self {
             requests: hub.objects().shared().list("").await?,
-            limit: limits.unwrap_or_default().failing_over_vms(),
+            limit: zone.spec.failing_over_vms(),
         })
     }
 

@@ -7,7 +7,6 @@ use std::ops::BitOr;
 use std::time::Duration;
 
 use farshore_common::conditions::is_true;
-use farshore_common::extension::{Extended, merged};
 use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
@@ -18,7 +17,6 @@ use farshore_site_recovery_core::group::hub::{Step, decide, start};
 use farshore_site_recovery_core::group::is_mirror;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt;
-use serde::{Serialize, Serializer};
 
 use crate::hub::Hub;
 
@@ -28,7 +26,7 @@ const DURING_FAILOVER: Pace = Pace::every(Duration::from_secs(5));
 
 pub fn controller(hub: &Hub) -> Controller {
     let own = hub.clone();
-    let pace = move |group: &Extended<ProtectionGroup>| {
+    let pace = move |group: &ProtectionGroup| {
         let status = group.status.as_ref();
         let moves = status.is_some_and(|s| is_true(&s.conditions, FAILOVER_IN_PROGRESS));
         let lock = names::failover_lock(&group.name_any());
@@ -45,7 +43,7 @@ pub fn controller(hub: &Hub) -> Controller {
         .concurrency(4)
 }
 
-async fn reconcile(hub: &Hub, group: Extended<ProtectionGroup>) -> Result<Requeue, ReconcileError> {
+async fn reconcile(hub: &Hub, group: ProtectionGroup) -> Result<Requeue, ReconcileError> {
     // A site that has just become the hub has its mirrors here, until they are moved.
     if is_mirror(&group) {
         return Ok(Requeue::Change);
@@ -70,11 +68,7 @@ async fn reconcile(hub: &Hub, group: Extended<ProtectionGroup>) -> Result<Requeu
     hub.rests_on(steps.fold(Evidence::NONE, BitOr::bitor)).await;
     let mut metadata = seen.group.metadata.clone();
     hub.beside(&seen.group)
-        .patch_status(
-            &mut metadata,
-            &Merged(&seen.group.status, &seen.extensions.stored),
-            &Merged(&decision.status, &decision.later),
-        )
+        .patch_status(&mut metadata, &seen.group.status, &decision.status)
         .await?;
     hub.publish(&seen.group, &decision.notes).await;
     // One cluster that does not take its step does not keep the other from taking its own.
@@ -84,13 +78,4 @@ async fn reconcile(hub: &Hub, group: Extended<ProtectionGroup>) -> Result<Requeu
     }
     hub.record_steps(&acted);
     acted.map(|()| decision.requeue.into())
-}
-
-/// A status with its later fields. Its JSON tree exists only while it is serialized: that of a large group takes a megabyte.
-struct Merged<'a, Released, Later>(&'a Released, &'a Later);
-
-impl<Released: Serialize, Later: Serialize> Serialize for Merged<'_, Released, Later> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        merged(self.0, self.1).serialize(serializer)
-    }
 }

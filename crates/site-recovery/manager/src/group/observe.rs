@@ -2,12 +2,10 @@
 //! then the lock, then the requests.
 
 use farshore_common::Seen;
-use farshore_common::extension::Extended;
 use farshore_runtime::frame::{Evidence, Frame};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{ProtectionGroup, names};
 use farshore_site_recovery_core::group::hub::Observed;
-use farshore_site_recovery_core::points::report::Extensions;
 use futures::future::join_all;
 use kube::ResourceExt;
 
@@ -24,43 +22,25 @@ pub fn mirror_on(clusters: &Clusters, cluster: &str) -> Evidence {
 
 pub async fn observe(
     hub: &Hub,
-    group: Extended<ProtectionGroup>,
+    group: ProtectionGroup,
 ) -> Result<(Observed, Clusters), ReconcileError> {
     let name = group.name_any();
-    let Extended {
-        object: group,
-        extension,
-        ..
-    } = group;
     let zone = hub.read_zone().await?;
     let clusters = hub.clusters(zone.as_ref()).await;
     let mirrors = Vec::from_iter(clusters.values().map(|cluster| {
         cluster
-            .objects::<Extended<ProtectionGroup>>(&hub.mirror_namespace(&cluster.name))
+            .objects::<ProtectionGroup>(&hub.mirror_namespace(&cluster.name))
             .evidence(mirror_on(&clusters, &cluster.name))
     }));
     let mirrors = join_all(mirrors.iter().map(|mirrors| mirrors.look(&name))).await;
     // If the hub's own site has lost its claim, nothing records where its mirrors are.
-    let mirrors =
-        mirrors.into_iter().map(
-            |mirror: Seen<Extended<ProtectionGroup>>| match mirror.present() {
-                Some(found) if found.uid() == group.uid() => {
-                    Seen::Unknown("the cluster is the hub, and is not claimed".into())
-                }
-                _ => mirror,
-            },
-        );
-    let mut extensions = Extensions {
-        stored: extension.status,
-        ..Extensions::default()
-    };
-    let mirrors = Vec::from_iter(clusters.keys().zip(mirrors).map(|(cluster, mirror)| {
-        mirror.map_into(|it| {
-            extensions
-                .mirrors
-                .insert(cluster.clone(), it.extension.status);
-            it.object
-        })
+    let mirrors = Vec::from_iter(mirrors.into_iter().map(|mirror: Seen<ProtectionGroup>| {
+        match mirror.present() {
+            Some(found) if found.uid() == group.uid() => {
+                Seen::Unknown("the cluster is the hub, and is not claimed".into())
+            }
+            _ => mirror,
+        }
     }));
     let leases = hub.objects().wake_on(&["/spec/holderIdentity"]);
     let leases = leases.evidence(LOCK);
@@ -73,11 +53,6 @@ pub async fn observe(
     let seen = Observed {
         mirrors: clusters.keys().cloned().zip(mirrors).collect(),
         others: others.await?,
-        points: extension.spec.recovery_points,
-        rule: extension.spec.rule,
-        witness: extension.spec.witness,
-        node_failover: extension.spec.node_failover,
-        extensions,
         lease,
         failovers,
         requests,

@@ -16,7 +16,7 @@ use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
 use farshore_site_recovery_core::placement::handover_pod;
 use farshore_site_recovery_core::points::reclaim;
-use farshore_site_recovery_core::protection::{Observed, Side, Step};
+use farshore_site_recovery_core::protection::{self, Observed, Side, Step};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use serde_json::{Value, json};
@@ -296,7 +296,7 @@ impl Actor<'_> {
             seen,
             origin,
             &self.hub.zone,
-            self.seen.copies_all(),
+            protection::copies_all(&self.seen.request),
         )
         .await
     }

@@ -10,14 +10,12 @@ use farshore_site_recovery_core::migrate::{DEFAULT_CHANGED, is_chosen};
 use serde_json::json;
 
 use crate::hub::Hub;
-use crate::{reads, surroundings};
+use crate::reads;
 
 /// Where a request stands.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Migration {
-    /// Its status records that it has the defaults.
-    Recorded,
-    /// It has them, and its next status records that.
+    /// It has the defaults, and its next status records that.
     Done,
     /// A later reconcile tries again.
     Open,
@@ -30,16 +28,11 @@ pub(super) async fn run(
     hub: &Hub,
     request: &ProtectionRequest,
 ) -> Result<Migration, ReconcileError> {
-    let stored = surroundings::stored(hub, request).await?;
-    let is_recorded = stored.as_ref().is_some_and(|it| it.status.migrated);
-    if is_recorded {
-        return Ok(Migration::Recorded);
-    }
-    if !may_have_old_default(request, is_recorded) {
+    if !may_have_old_default(request) {
         return Ok(Migration::Done);
     }
     let is_deleted = request.metadata.deletion_timestamp.is_some();
-    if stored.is_none() || is_deleted || hub.is_in_failover(meta::name(&request.metadata)) {
+    if is_deleted || hub.is_in_failover(meta::name(&request.metadata)) {
         return Ok(Migration::Open);
     }
     let outcome = turn_copying_on(hub, request).await;

@@ -27,7 +27,6 @@ use farshore_site_recovery_core::protection::{self, roles};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::hub::{Clusters, Hub};
-use crate::status::WithProgress;
 use migrate::Migration;
 
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
@@ -111,7 +110,6 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         return Ok(Some(protection::MOVING).into());
     }
     let (mut seen, clusters) = observe::observe(hub, request).await?;
-    Box::pin(observe::add_progress(hub, &mut seen)).await?;
     let has_lost_port = Box::pin(check_ports(cx, hub, &mut seen, &clusters)).await;
     let mut ports = None;
     if has_lost_port || observe::may_choose_ports(hub, &seen.request) {
@@ -159,16 +157,11 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
             ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing
         )
     });
+    decision.status.migrated = migration != Migration::Open;
     let is_paced = is_building && decision.notes.is_empty();
     hub.beside(&seen.request)
         .progress(if is_paced { PROGRESS } else { &[] })
-        .patch_status(
-            &mut metadata,
-            &WithProgress::new(&seen.request.status, seen.progress.as_ref())
-                .migrated(migration == Migration::Recorded),
-            &WithProgress::new(&decision.status, decision.progress.as_ref())
-                .migrated(migration != Migration::Open),
-        )
+        .patch_status(&mut metadata, &seen.request.status, &decision.status)
         .await?;
     drop(ports);
     drop(turn);

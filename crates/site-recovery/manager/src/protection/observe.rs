@@ -14,7 +14,6 @@ use farshore_runtime::frame::{ClusterClient, Frame, Index, LONGEST_MEMORY};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDVolume, FailoverRequest, GROUP, ProtectionRequest, VmRef, names,
@@ -39,7 +38,7 @@ use super::site::CLASSES_VALID;
 use super::{claims, dry_runs, is_forced, references};
 use crate::hub::{Clusters, Hub};
 use crate::indexes::FAILOVER_BY_GROUP;
-use crate::{reads, resources, surroundings};
+use crate::{reads, resources};
 
 /// How long it is believed that a Secret exists. No watch reports those, and DRBD needs one only when a node configures it.
 const SECRET_VALID: Duration = Duration::from_mins(5);
@@ -143,15 +142,6 @@ pub async fn add_others(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileE
     Ok(())
 }
 
-/// Adds the stored progress of a sync. Only this process writes it, and its cache has its own writes.
-pub async fn add_progress(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
-    if (seen.request.status.as_ref()).is_some_and(protection::may_have_progress) {
-        let stored = surroundings::stored(hub, &seen.request).await?;
-        seen.progress = stored.and_then(|it| it.status.progress);
-    }
-    Ok(())
-}
-
 /// Adds the syncs that a resync would share the link with.
 pub async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
     let own = &seen.request;
@@ -234,28 +224,16 @@ pub async fn observe(
     let zone = hub.read_zone().await?;
     let policies = hub.objects().wake_on(&["/spec"]).list("").await?;
     let drbd_volumes = drbd_volumes(hub, &request).await?;
-    let settings = hub.objects::<PolicyAdditions>().wake_on(&["/spec"]);
     let governing = zone
         .as_ref()
         .and_then(|zone| policy::governing(&policies, zone, &request));
-    let added = match governing {
-        Some(policy) => settings.get(&policy.name_any()).await?,
-        None => None,
-    };
-    let added = added.unwrap_or_default().spec;
+    let budget_kibps = governing.and_then(|policy| policy.spec.sync_budget_kibps);
     let swept = needs.deleting && is_swept(hub).await?;
-    let stored = surroundings::stored(hub, &request).await?;
 
     let mut seen = Observed {
-        copy_networking: stored.and_then(|it| it.spec.copy_networking),
-        strict: added.strict,
-        tls: added.tls,
         has_witness: reads::has_witness(hub, &request).await?,
-        metadata_classes: added.metadata_storage_classes,
-        network_mappings: added.network_mappings,
-        verify_schedule: added.verify_schedule,
         others_at_work: None,
-        sync_budget: sync_budget(hub, &request, added.sync_budget_kibps).await?,
+        sync_budget: sync_budget(hub, &request, budget_kibps).await?,
         swept,
         checks: hub.findings.get(&request),
         zone_namespace_uid: hub.namespace_uid().await?.to_owned(),
@@ -265,7 +243,6 @@ pub async fn observe(
         others: Vec::new(),
         taken_ports: Vec::new(),
         starting: Vec::new(),
-        progress: None,
         other_syncs: Vec::new(),
         group: None,
         drbd_volumes,
@@ -308,7 +285,7 @@ pub async fn observe(
             references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
         }
     } else if needs.settled || needs.building {
-        let has_services = !seen.copies_all();
+        let has_services = !protection::copies_all(&seen.request);
         references::observe(&mut seen, &reachable, has_services).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }

@@ -55,7 +55,7 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters, has_services: boo
     let translation = Translation {
         from: source,
         to: target.unwrap_or(source),
-        mappings: &seen.network_mappings,
+        mappings: seen.network_mappings(),
     };
     let mut all = translation.needs(vm);
     all.extend(

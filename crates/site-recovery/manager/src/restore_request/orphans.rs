@@ -12,7 +12,6 @@ use farshore_common::snapshot::SNAPSHOT_CONTENT;
 use farshore_common::storage::Content;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::restore_request::{MANAGER, OrphanedPoints};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone};
 use farshore_site_recovery_core::group::mirror_selector;
@@ -57,13 +56,15 @@ pub async fn follow(hub: &Hub) {
 }
 
 async fn round(hub: &Hub, sites: &mut BTreeMap<String, Listed>) -> Result<(), ReconcileError> {
-    let zones = hub
-        .objects::<Extended<ProtectionZone>>()
-        .wake_on(&["/spec"]);
+    let zones = hub.objects::<ProtectionZone>().wake_on(&["/spec"]);
     let Some(zone) = zones.get(&hub.zone).await? else {
         return Ok(());
     };
-    let (old, mut new) = (&zone.extension.status.orphaned_points, Vec::new());
+    let old = zone
+        .status
+        .as_ref()
+        .map_or(&[][..], |it| &it.orphaned_points);
+    let mut new = Vec::new();
     for cluster in hub.clusters(Some(&zone)).await.values() {
         match of_site(hub, cluster, sites).await {
             Ok(found) => new.extend(found),

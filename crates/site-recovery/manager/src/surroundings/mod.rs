@@ -18,8 +18,8 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{HUB_BEHIND, PROTECTED};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_core::kinds::REQUESTS;
-use farshore_site_recovery_core::surroundings::{self, Checks, LaterFields};
+use farshore_site_recovery_core::protection::copies_all;
+use farshore_site_recovery_core::surroundings::{self, Checks};
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use tokio::time::sleep;
@@ -57,27 +57,6 @@ fn record(hub: &Hub, request: &ProtectionRequest, change: impl FnOnce(&mut Check
     }
 }
 
-/// A request's later fields. Only this process writes its status, and its cache has its own writes.
-pub(crate) async fn stored(
-    hub: &Hub,
-    request: &ProtectionRequest,
-) -> Result<Option<LaterFields>, ReconcileError> {
-    let all = hub.cached().unwatched().local(REQUESTS, &hub.namespace);
-    all.get(meta::name(&request.metadata)).await
-}
-
-/// Whether a request has its VM's policies, routes and Services copied here.
-pub(crate) async fn copies_networking(
-    hub: &Hub,
-    request: &ProtectionRequest,
-) -> Result<bool, ReconcileError> {
-    if !request.spec.copy_dependencies {
-        return Ok(false);
-    }
-    let stored = stored(hub, request).await?;
-    Ok(stored.and_then(|it| it.spec.copy_networking) != Some(false))
-}
-
 /// What one round leaves for the next.
 #[derive(Default)]
 struct Memory {
@@ -91,9 +70,6 @@ struct Memory {
 struct Followed {
     /// What its last visit depended on.
     asked: Asked,
-    /// The request's resourceVersion when `copies` was read. Decoding each request in each round would cost more than the rest.
-    version: Option<String>,
-    copies: bool,
     /// The state of its namespace's watched objects at that time.
     watched: Option<Watched>,
     due: Timestamp,
@@ -186,28 +162,23 @@ async fn round(
     let (now, mut due) = (hub.now(), Vec::new());
     for request in &requests {
         let (uid, asked) = (meta::uid(&request.metadata), Asked::of(request));
-        let own = followed.entry(uid.into()).or_insert_with(|| Followed {
-            asked: Asked::of(request),
-            version: None,
-            copies: false,
-            watched: None,
-            due: now + BATCH,
-            progress: Progress::new(request, now),
+        let own = followed.entry(uid.into()).or_insert_with(|| {
+            let mut progress = Progress::new(request, now);
+            if let Some(status) = &request.status {
+                progress.recorded.clone_from(&status.primary_copies);
+            }
+            origins.restore(request, &progress.recorded);
+            Followed {
+                asked: Asked::of(request),
+                watched: None,
+                due: now + BATCH,
+                progress,
+            }
         });
         if own.asked != asked && own.progress.has_begun {
             own.due = now;
         }
-        if own.version != request.metadata.resource_version {
-            if own.version.is_none()
-                && let Some(stored) = stored(hub, request).await?
-            {
-                own.progress.recorded = stored.status.primary_copies;
-                origins.restore(request, &own.progress.recorded);
-            }
-            own.copies = copies_networking(hub, request).await?;
-            own.version.clone_from(&request.metadata.resource_version);
-        }
-        let copies = own.copies;
+        let copies = copies_all(request);
         own.progress.follow(request, copies, now);
         own.asked = asked;
         let watched = changes

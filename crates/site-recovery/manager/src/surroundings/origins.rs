@@ -11,7 +11,7 @@ use farshore_common::meta;
 use farshore_runtime::frame::{ClusterClient, lock};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::extension::PrimaryCopy;
+use farshore_site_recovery_api::protection_request::PrimaryCopy;
 use farshore_site_recovery_core::surroundings::carried;
 use serde_json::{Value, json};
 

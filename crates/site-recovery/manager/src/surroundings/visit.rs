@@ -10,7 +10,7 @@ use farshore_common::kind::Kind;
 use farshore_common::{Cause, CauseKind, meta};
 use farshore_runtime::frame::{ClusterClient, INVENTORY_PAUSE, INVENTORY_PERIOD, lock};
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::extension::PrimaryCopy;
+use farshore_site_recovery_api::protection_request::PrimaryCopy;
 use farshore_site_recovery_core::kinds::{QUOTA, VM};
 use farshore_site_recovery_core::surroundings::{self, Comparison, carried};
 use jiff::Timestamp;

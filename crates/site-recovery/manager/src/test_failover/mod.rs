@@ -7,13 +7,11 @@ mod observe;
 use farshore_runtime::frame::{Controller, Frame};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::TestFailover;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_core::test_failover::decide;
 use kube::ResourceExt;
 
 use crate::hub::Hub;
-use crate::status::WithProgress;
 
 pub fn controller(hub: &Hub) -> Controller {
     Controller::new(hub, |hub, test| Box::pin(reconcile(hub, test)))
@@ -22,18 +20,14 @@ pub fn controller(hub: &Hub) -> Controller {
 }
 
 /// Only its own changes wake a test. It polls each second while it progresses, and every ten while its VMs run.
-async fn reconcile(hub: &Hub, test: Extended<TestFailover>) -> Result<Requeue, ReconcileError> {
+async fn reconcile(hub: &Hub, test: TestFailover) -> Result<Requeue, ReconcileError> {
     // Most of what it reads has no cache, and would be read twice.
     hub.confirm().await;
     let (seen, cluster) = observe::observe(&hub.with(Frame::unwatched), test).await?;
     let decision = decide(&seen, hub.now());
     let mut metadata = seen.test.metadata.clone();
     hub.beside(&seen.test)
-        .patch_status(
-            &mut metadata,
-            &WithProgress::new(&seen.test.status, seen.progress.as_ref()),
-            &WithProgress::new(&decision.status, decision.progress.as_ref()),
-        )
+        .patch_status(&mut metadata, &seen.test.status, &decision.status)
         .await?;
     hub.publish(&seen.test, &decision.notes).await;
     let acted = async {

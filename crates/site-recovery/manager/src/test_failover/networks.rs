@@ -3,7 +3,6 @@
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
@@ -23,16 +22,12 @@ pub(super) async fn observe(
     requests: &[ProtectionRequest],
     cluster: &ClusterClient,
 ) -> Result<Seen<TestNetworks>, ReconcileError> {
-    let mut settings: Vec<PolicyAdditions> = hub.objects().list("").await?;
-    settings.retain(|it| !it.spec.network_mappings.is_empty());
-    if settings.is_empty() {
-        return Ok(Seen::Absent);
-    }
     let policies: Vec<DRBDReplicationPolicy> = hub.objects().list("").await?;
     let mut found = TestNetworks::default();
     for request in requests {
-        let name = governing(&policies, zone, request).map(|it| &it.metadata.name);
-        if let Some(policy) = settings.iter().find(|it| Some(&it.metadata.name) == name) {
+        if let Some(policy) = governing(&policies, zone, request)
+            && !policy.spec.network_mappings.is_empty()
+        {
             let mappings = policy.spec.network_mappings.clone();
             found.mappings.insert(request.vm(), mappings);
         }

@@ -8,10 +8,10 @@ use farshore_common::object::text;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::extension::Extended;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionRequest, TestFailover, VmRef};
 use farshore_site_recovery_core::kinds::{SNAPSHOT_CLASS, VM};
+use farshore_site_recovery_core::protection::copies_all;
 use farshore_site_recovery_core::test_failover::objects::{
     CLAIM, CONTENT, KINDS, NAMESPACE, POLICY, SNAPSHOT, TestObjects, selector, volume_to_check,
 };
@@ -22,14 +22,14 @@ use serde_json::Value;
 
 use super::networks;
 use crate::hub::Hub;
+use crate::point_reads;
 use crate::reads::{OF_REQUEST, failovers, requests};
 use crate::resources::{self, Listed};
-use crate::{point_reads, surroundings};
 
 /// Also returns the test's cluster, if the zone has it.
 pub(super) async fn observe(
     hub: &Hub,
-    test: Extended<TestFailover>,
+    test: TestFailover,
 ) -> Result<(Observed, Option<ClusterClient>), ReconcileError> {
     let zone = hub.read_zone().await?;
     let named = &test.spec.protection_group_ref.name;
@@ -45,8 +45,7 @@ pub(super) async fn observe(
         failovers: failovers(hub, named, None).await?,
         target: Target::unknown("it was not read"),
         trouble: hub.failed_steps().map(Into::into),
-        test: test.object,
-        progress: test.extension.status.progress,
+        test,
         zone,
         group,
     };
@@ -107,7 +106,7 @@ pub(super) async fn observe(
         if phase == Some(TestPhase::Provisioning) {
             let mut namespaces = BTreeSet::new();
             for request in &seen.requests {
-                if surroundings::copies_networking(hub, request).await? {
+                if copies_all(request) {
                     namespaces.insert(request.spec.vm_namespace.clone());
                 }
             }

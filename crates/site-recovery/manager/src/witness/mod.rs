@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::meta;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
@@ -61,12 +60,12 @@ pub(crate) async fn follow(hub: &Hub) {
 
 /// The groups that ask for a witness, or have something left of one.
 async fn wanted(hub: &Hub) -> BTreeSet<String> {
-    let asks = |group: Arc<Extended<ProtectionGroup>>| {
-        let (spec, status) = (&group.extension.spec, &group.extension.status);
-        let asks = spec.witness.is_some() || status.witness.is_some();
+    let asks = |group: Arc<ProtectionGroup>| {
+        let has_record = group.status.as_ref().is_some_and(|it| it.witness.is_some());
+        let asks = group.spec.witness.is_some() || has_record;
         (asks && !is_mirror(&group)).then(|| meta::name(&group.metadata).to_owned())
     };
-    let groups = hub.objects::<Extended<ProtectionGroup>>().shared();
+    let groups = hub.objects::<ProtectionGroup>().shared();
     let groups = groups.wake_on(&["/spec/witness"]);
     let mut names = BTreeSet::from_iter(groups.filter_map("", asks).await.unwrap_or_default());
     if let Ok(Some(zone)) = hub.read_zone().await {
@@ -121,7 +120,7 @@ async fn round(
             .patch_status(&mut group.metadata.clone(), &before, &after)
             .await?;
         memory.saw(decision.status.as_ref());
-        hub.publish(&group.object, &decision.notes).await;
+        hub.publish(&**group, &decision.notes).await;
     }
     let (steps, hub) = (&decision.steps, &hub.with(|frame| frame.needing_only("")));
     // By index: a closure over references would keep the future from being Send.

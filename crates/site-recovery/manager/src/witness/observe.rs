@@ -5,15 +5,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::{Seen, meta};
 use farshore_runtime::frame::{ClusterClient, Index, Objects};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone::ZoneCluster;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionZone, names};
+use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionZone, names};
 use farshore_site_recovery_core::failover::resolve_members;
-use farshore_site_recovery_core::witness::{Observed, Resource, Site};
+use farshore_site_recovery_core::witness::{Observed, Site};
 use futures::future::{join_all, maybe_done};
 use k8s_openapi::api::core::v1::Node;
 use tokio::time::timeout;
@@ -43,7 +42,7 @@ pub async fn observe(
     zone: &ProtectionZone,
     name: &str,
 ) -> Result<Observed, ReconcileError> {
-    let groups = hub.objects::<Extended<ProtectionGroup>>().shared();
+    let groups = hub.objects::<ProtectionGroup>().shared();
     let group = groups.get(name).await?;
     let leases = hub.objects().wake_on(&["/spec/holderIdentity"]);
     let lease = leases.get(&names::failover_lock(name)).await?;
@@ -107,17 +106,17 @@ async fn both(
     [primary, standby]
 }
 
-fn resources(cluster: &ClusterClient) -> Objects<Arc<Resource>> {
-    cluster.objects::<Resource>("").shared()
+fn resources(cluster: &ClusterClient) -> Objects<Arc<DRBDResource>> {
+    cluster.objects::<DRBDResource>("").shared()
 }
 
-fn is_ours(hub: &Hub, resource: &Resource) -> bool {
+fn is_ours(hub: &Hub, resource: &DRBDResource) -> bool {
     meta::label(&resource.metadata, labels::ZONE) == hub.zone
 }
 
 async fn site(hub: &Hub, zone: &ProtectionZone, seen: &Observed, cluster: &ZoneCluster) -> Site {
     let cluster = hub.cluster(zone, cluster).await;
-    let ours = |it: Arc<Resource>| is_ours(hub, &it).then(|| (it.vm(), it));
+    let ours = |it: Arc<DRBDResource>| is_ours(hub, &it).then(|| (it.vm(), it));
     let ordered = resources(&cluster).by(BY_GROUP, [&seen.name]);
     let places = seen
         .members
@@ -152,13 +151,8 @@ pub async fn groups_with_orders(hub: &Hub, cluster: &ClusterClient) -> Vec<Strin
     if !open.is_cached() {
         return Vec::new();
     }
-    let group = |it: Arc<Resource>| {
-        let order = it
-            .extension
-            .spec
-            .witness
-            .as_ref()
-            .filter(|_| is_ours(hub, &it))?;
+    let group = |it: Arc<DRBDResource>| {
+        let order = it.spec.witness.as_ref().filter(|_| is_ours(hub, &it))?;
         Some(order.group.clone())
     };
     open.filter_map("", group).await.unwrap_or_default()

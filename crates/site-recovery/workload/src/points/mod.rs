@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::kind::CONFIG_MAP;
 use farshore_common::{object, schedule};
 use farshore_runtime::frame::Frame;
@@ -33,7 +32,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::context::Context;
 
-type Mirror = Arc<Extended<ProtectionGroup>>;
+type Mirror = Arc<ProtectionGroup>;
 
 /// Least time between two rounds.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -115,7 +114,7 @@ fn warn(error: &ReconcileError) {
 impl Site<'_> {
     /// Returns when the next round is due.
     async fn round(&mut self, frame: &Frame) -> Result<Duration, ReconcileError> {
-        let mirrors = frame.cached().own::<Extended<ProtectionGroup>>("").shared();
+        let mirrors = frame.cached().own::<ProtectionGroup>("").shared();
         let mirrors = mirrors.wake_on(&["/metadata/annotations", "/metadata/generation"]);
         let resources = frame.cached().own::<DRBDResource>("").unwatched().shared();
         if !(mirrors.is_cached() && resources.is_cached()) {
@@ -241,8 +240,11 @@ impl Site<'_> {
             // A pool's free space changes with each snapshot, so its limit is reported when the group is at rest.
             if !decision.work.is_empty()
                 && let (Some(new), Some(old)) = (
-                    &mut decision.later.point_costs,
-                    &seen.mirror.extension.status.point_costs,
+                    &mut decision.costs,
+                    seen.mirror
+                        .status
+                        .as_ref()
+                        .and_then(|it| it.point_costs.as_ref()),
                 )
             {
                 new.clone_from(old);

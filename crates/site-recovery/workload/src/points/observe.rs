@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::kind::{CONFIG_MAP, NODE};
 use farshore_common::meta;
 use farshore_common::object::{annotation, label, name, resource_version, uid};
@@ -103,7 +102,7 @@ impl Reader {
         &mut self,
         frame: &Frame,
         cluster: &str,
-        mirror: Arc<Extended<ProtectionGroup>>,
+        mirror: Arc<ProtectionGroup>,
         resources: Resources,
     ) -> Result<Observed> {
         let points = self.points(frame, &mirror.name_any()).await?;

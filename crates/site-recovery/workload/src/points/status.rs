@@ -1,13 +1,14 @@
 //! Writes what a mirror's status shows of its points.
 
 use farshore_common::CauseKind;
-use farshore_common::extension::{Extended, merged};
 use farshore_common::meta;
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::conditions::group::{POINT_FAILED, POINTS_NOT_PERMITTED};
-use farshore_site_recovery_api::protection_group::{PointFailure, PointsOnSite};
+use farshore_site_recovery_api::protection_group::{
+    PointFailure, PointsOnSite, ProtectionGroupStatus,
+};
 use farshore_site_recovery_api::recovery_points::{REQUEST, RequestPhase, RequestedPoint};
 use farshore_site_recovery_core::points::settings::Settings;
 use farshore_site_recovery_core::points::work::Decision;
@@ -19,19 +20,20 @@ use serde_json::{Value, json};
 pub(super) async fn write(
     frame: &Frame,
     cluster: &str,
-    mirror: &Extended<ProtectionGroup>,
+    mirror: &ProtectionGroup,
     decision: Option<Decision>,
     error: Option<ReconcileError>,
 ) -> Result<(), ReconcileError> {
-    let status = mirror.status.as_ref();
-    let stored = Decision {
-        points: status
-            .map(|it| it.recovery_points.clone())
-            .unwrap_or_default(),
-        report: status.and_then(|it| it.points_on_site.clone()),
-        later: mirror.extension.status.clone(),
+    let stored = mirror.status.as_ref().map(|status| Decision {
+        points: status.recovery_points.clone(),
+        report: status.points_on_site.clone(),
+        details: status.point_details.clone(),
+        requested: status.requested_point.clone(),
+        costs: status.point_costs.clone(),
+        not_retained_on: status.points_not_retained_on.clone(),
         ..Decision::default()
-    };
+    });
+    let stored = stored.unwrap_or_default();
     let (old, is_read) = (fields(&stored), decision.is_some());
     let mut new = decision.unwrap_or(stored);
     if let Some(error) = error.filter(|it| !it.is_conflict()) {
@@ -40,14 +42,13 @@ pub(super) async fn write(
             meta::annotation(&mirror.metadata, REQUEST),
         );
         if requested.is_empty() {
-            new.later.requested_point = None;
+            new.requested = None;
         } else if !is_read && failure.reason == POINTS_NOT_PERMITTED {
             let since = new
-                .later
-                .requested_point
+                .requested
                 .take()
                 .map_or(meta::time(frame.now()), |it| it.since);
-            new.later.requested_point = Some(RequestedPoint::new(
+            new.requested = Some(RequestedPoint::new(
                 requested,
                 RequestPhase::Failed,
                 since,
@@ -66,7 +67,7 @@ pub(super) async fn write(
     match vm::difference(&old, &fields(&new)) {
         Some(patch) => {
             frame
-                .beside(&mirror.object)
+                .beside(mirror)
                 .merge_status(&mirror.name_any(), &json!({"status": patch}))
                 .await
         }
@@ -75,11 +76,15 @@ pub(super) async fn write(
 }
 
 fn fields(of: &Decision) -> Value {
-    let points = (!of.points.is_empty()).then_some(&of.points);
-    merged(
-        &json!({"recoveryPoints": points, "pointsOnSite": of.report}),
-        &of.later,
-    )
+    json!(ProtectionGroupStatus {
+        recovery_points: of.points.clone(),
+        points_on_site: of.report.clone(),
+        point_details: of.details.clone(),
+        requested_point: of.requested.clone(),
+        point_costs: of.costs.clone(),
+        points_not_retained_on: of.not_retained_on.clone(),
+        ..ProtectionGroupStatus::default()
+    })
 }
 
 fn failure(cluster: &str, error: &ReconcileError) -> PointFailure {

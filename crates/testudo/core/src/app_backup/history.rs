@@ -6,7 +6,6 @@ use farshore_common::meta::time_or;
 use farshore_common::progress::{Progress, Timeout};
 use farshore_common::{Cause, Note, Problem, Seen, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupStatus, BackupRecord, BackupState};
-use farshore_testudo_api::extension::BackupStatusExtension;
 use farshore_testudo_api::velero;
 use farshore_velero::errors;
 use jiff::Timestamp;
@@ -39,20 +38,20 @@ fn oldest_running(status: &AppBackupStatus) -> Option<&BackupRecord> {
         .rfind(|r| r.managed_status == BackupState::InProgress)
 }
 
-/// The progress of the oldest running backup, for which the others wait, and whether that needs the backlog.
-pub(super) fn progress(
-    status: &AppBackupStatus,
+/// Records the progress of the oldest running backup, for which the others wait. Returns whether that needs the backlog.
+pub(super) fn record_progress(
+    status: &mut AppBackupStatus,
     seen: &Observed,
     now: Timestamp,
-) -> (BackupStatusExtension, bool) {
+) -> bool {
     let before = seen.app.status.as_ref().and_then(oldest_running);
-    let Some((before, record)) = before.zip(oldest_running(status)) else {
-        return Default::default();
+    let Some((before, record)) = before.zip(oldest_running(status).cloned()) else {
+        (status.progress, status.bytes_ahead) = (None, None);
+        return false;
     };
-    let mut out = seen.extension.clone();
-    if before.name != record.name && out.progress.is_some() {
+    if before.name != record.name && status.progress.is_some() {
         // The queue has moved, and the bytes start again.
-        out.progress = Some(Progress::observe(None, 0, 0, now));
+        status.progress = Some(Progress::observe(None, 0, 0, now));
     }
     let own = [&seen.volumes, &seen.uploads]
         .map(|all| volumes::of(all, &record.name))
@@ -65,8 +64,7 @@ pub(super) fn progress(
         is_queued: is_queued(&record.phase) || own.iter().copied().any(copies::waits_for_agent),
         backlog: seen.backlog,
     };
-    let needs_backlog = work.record(&mut out.progress, &mut out.bytes_ahead, now);
-    (out, needs_backlog)
+    work.record(&mut status.progress, &mut status.bytes_ahead, now)
 }
 
 pub(super) fn requested(name: &str, app: &AppBackup, at: Timestamp) -> BackupRecord {
@@ -243,7 +241,6 @@ pub(super) fn expire(
     status: &mut AppBackupStatus,
     seen: &Observed,
     obstacle: Option<&Cause>,
-    progress: Option<&Progress>,
     now: Timestamp,
 ) -> Option<Timestamp> {
     let obstacle = obstacle.map(Cause::to_string);
@@ -253,23 +250,15 @@ pub(super) fn expire(
         .map(|at| at.0)
         .zip(obstacle.as_deref());
     let Observed { settings, .. } = seen;
-    // An old CRD drops the record, and each observation would then be the first.
-    let last_progress = seen
-        .extension
-        .progress
-        .as_ref()
-        .and(progress)
-        .map(Progress::last_progress);
+    let last_progress = status.progress.as_ref().map(Progress::last_progress);
     let extended = |since, timeout: Timeout, why| {
         let limit = timeout.limit().unsigned_abs();
         (timeout.deadline(since, last_progress) - limit, limit, why)
     };
-    let unfinished = match (progress, last_progress) {
-        _ if timeout(seen).is_chosen() => {
-            "it did not finish. If the volumes need longer, raise or remove the timeout"
-        }
-        (Some(_), None) => copies::OLD_CRD,
-        _ => "it made no progress",
+    let unfinished = if timeout(seen).is_chosen() {
+        "it did not finish. If the volumes need longer, raise or remove the timeout"
+    } else {
+        "it made no progress"
     };
     let mut deadlines = Vec::new();
     for record in running(status) {

@@ -19,7 +19,6 @@ use farshore_testudo_api::app_backup::{
     AppBackup, AppBackupPhase, AppBackupStatus, BackupAction, BackupActionType, BackupRecord,
     BackupState, PODS_MAY_BE_FROZEN,
 };
-use farshore_testudo_api::extension::BackupStatusExtension;
 use farshore_testudo_api::{DisasterPolicy, names, velero};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -80,8 +79,6 @@ impl Backup {
 pub struct Observed {
     /// The AppBackup.
     pub app: AppBackup,
-    /// The later fields of its status.
-    pub extension: BackupStatusExtension,
     /// Read only if [`Decision::asks_for_backlog`].
     pub backlog: Option<Backlog>,
     /// The policy that it names, if that exists.
@@ -150,8 +147,6 @@ pub enum Step {
 pub struct Decision {
     /// The status.
     pub status: AppBackupStatus,
-    /// Its later fields.
-    pub extension: BackupStatusExtension,
     /// Whether to decide again, with [`Observed::backlog`].
     pub asks_for_backlog: bool,
     /// The steps.
@@ -242,9 +237,8 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         }
     }
     history::trim(status);
-    (decision.extension, decision.asks_for_backlog) = history::progress(status, seen, now);
-    let progress = decision.extension.progress.as_ref();
-    let deadline = history::expire(status, seen, obstacle, progress, now);
+    decision.asks_for_backlog = history::record_progress(status, seen, now);
+    let deadline = history::expire(status, seen, obstacle, now);
     report_hooks(&mut decision, seen);
     let status = &mut decision.status;
     decision.asks_for_queue = history::running(status).any(|record| {

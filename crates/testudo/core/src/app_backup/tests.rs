@@ -12,7 +12,6 @@ fn asked() -> Observed {
     }});
     Observed {
         app: serde_json::from_value(app).unwrap(),
-        extension: Default::default(),
         backlog: None,
         policy: None,
         backups: Seen::Present(Vec::new()),
@@ -33,7 +32,6 @@ impl Observed {
     fn at(&mut self, n: i64) -> Vec<Step> {
         let decision = decide(self, minute(n));
         self.app.status = serde_json::from_value(json!(decision.status)).unwrap();
-        self.extension = decision.extension;
         decision.steps
     }
 
@@ -310,13 +308,12 @@ fn copied(done: i64) -> Value {
 
 #[test]
 fn a_default_timeout_counts_from_the_last_progress_of_the_backup_or_of_its_queue() {
-    for (timeout, phase, old_crd, ends) in [
-        (None, "InProgress", false, 420),
-        (Some("120m"), "InProgress", false, 420),
-        (Some("3h"), "InProgress", false, 180),
-        (None, "InProgress", true, 120),
-        (None, "Queued", false, 420),
-        (None, "WaitingForPluginOperations", false, 420),
+    for (timeout, phase, ends) in [
+        (None, "InProgress", 420),
+        (Some("120m"), "InProgress", 420),
+        (Some("3h"), "InProgress", 180),
+        (None, "Queued", 420),
+        (None, "WaitingForPluginOperations", 420),
     ] {
         let mut seen = asked();
         seen.app.spec.timeout = timeout.map(Into::into);
@@ -330,14 +327,10 @@ fn a_default_timeout_counts_from_the_last_progress_of_the_backup_or_of_its_queue
             } else if phase != "Queued" {
                 seen.uploads = vec![copy];
             }
-            if old_crd {
-                seen.extension = Default::default();
-            }
             seen.at(n);
             seen.phase() == TIMED_OUT
         });
         assert_eq!(ended, Some(ends), "{timeout:?} {phase}");
-        assert_eq!(seen.message().contains("Apply the CRDs"), old_crd);
     }
 }
 

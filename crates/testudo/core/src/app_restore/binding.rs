@@ -117,7 +117,7 @@ pub(super) struct Claims {
 pub(super) fn judge(observed: &Observed, plan: &Plan, target: &Target) -> Result<Claims, Fault> {
     by_hand::check_data_mover(observed, plan, target)?;
     // Velero takes one ConfigMap of modifiers.
-    let may_modify = observed.resource_modifier.is_none();
+    let may_modify = observed.restore.spec.template.resource_modifier.is_none();
     let mut claims = Claims {
         rules: Vec::new(),
         steps: Vec::new(),

@@ -87,7 +87,7 @@ pub(super) fn check_binder(observed: &Observed, plan: &Plan, target: &Target) ->
     let spec = &observed.restore.spec;
     let refuse = |why: String| Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
     // Velero takes one ConfigMap of modifiers, and the binder needs its own.
-    if observed.resource_modifier.is_some() {
+    if observed.restore.spec.template.resource_modifier.is_some() {
         return refuse("new PVCs must be bound and checked before they get files, which template.resourceModifier prevents. Move its rules to spec.resourceModifierRules".into());
     }
     // The backup's PVCs do not show which of them have a snapshot of a Velero plugin.

@@ -46,7 +46,6 @@ use farshore_common::progress::Timeout;
 use farshore_common::projection::{Claim, Node, Pod};
 use farshore_common::storage::Volume;
 use farshore_common::{meta, words};
-use farshore_testudo_api::extension::RestoreStatusExtension;
 use farshore_velero::errors;
 
 pub(crate) use batch::is_earlier;
@@ -81,8 +80,6 @@ const LATER: Duration = Duration::from_secs(15);
 pub struct Observed {
     /// The AppRestore.
     pub restore: AppRestore,
-    /// The later fields of its status.
-    pub extension: RestoreStatusExtension,
     /// The operator's limits.
     pub settings: Settings,
     /// Read only before the Velero Restore exists, and None until the target knows of the backup.
@@ -91,8 +88,6 @@ pub struct Observed {
     pub target: Result<Target, Cause>,
     /// Velero's namespace there.
     pub velero_namespace: String,
-    /// `spec.template.resourceModifier`. Read with the plan.
-    pub resource_modifier: Option<Value>,
     /// What its DataSync has recorded, if it has one. Read with the plan.
     pub record: Option<Record>,
 }
@@ -238,8 +233,6 @@ pub enum Step {
 pub struct Decision {
     /// The new status.
     pub status: AppRestoreStatus,
-    /// Its later fields.
-    pub extension: RestoreStatusExtension,
     /// Whether to decide again, with [`Target::backlog`].
     pub asks_for_backlog: bool,
     /// In order.
@@ -313,7 +306,6 @@ pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
         now: meta::time(now).0,
         out: Decision {
             status,
-            extension: observed.extension.clone(),
             requeue: Some(LATER),
             ..Decision::default()
         },
@@ -437,8 +429,8 @@ impl<'a> Pass<'a> {
     }
 
     fn conclude(&mut self, outcome: RestorePhase, reason: Option<&str>, message: String) {
-        self.out.extension = RestoreStatusExtension::default();
         let status = &mut self.out.status;
+        (status.progress, status.bytes_ahead) = (None, None);
         (status.outcome, status.reason, status.message) =
             (Some(outcome), reason.map(Into::into), Some(message));
         status.since = Some(Time(self.now));

@@ -135,14 +135,12 @@ impl Pass<'_> {
             is_queued: is_queued(restore) || all.any(copies::waits_for_agent),
             backlog: target.backlog,
         };
-        let out = &mut self.out.extension;
+        let out = &mut self.out.status;
+        let before = out.progress.clone();
         self.out.asks_for_backlog = work.record(&mut out.progress, &mut out.bytes_ahead, self.now);
-        let has_advanced = match (
-            &self.observed.extension.progress,
-            &self.out.extension.progress,
-        ) {
+        let has_advanced = match (&before, &self.out.status.progress) {
             (Some(old), Some(new)) if !old.is_complete() => new.bytes_done > old.bytes_done,
-            // Short work has no record, and an old CRD drops it.
+            // Short work has no record.
             _ => self.bytes_done() > copied,
         };
         if has_advanced {
@@ -152,18 +150,15 @@ impl Pass<'_> {
 
     /// The clause for a restore whose deadline has passed.
     fn timed_out(&self) -> Option<String> {
-        let (timeout, progress) = (self.timeout(), self.out.extension.progress.as_ref());
-        // An old CRD drops the record, and each observation would then be the first.
-        let stored = self.observed.extension.progress.as_ref().and(progress);
-        if self.now < timeout.deadline(self.since(), stored.map(Progress::last_progress)) {
+        let (timeout, progress) = (self.timeout(), self.out.status.progress.as_ref());
+        if self.now < timeout.deadline(self.since(), progress.map(Progress::last_progress)) {
             return None;
         }
         let fact = format!("timed out after {} s", timeout.limit().as_secs());
-        Some(match (progress, stored) {
-            _ if timeout.is_chosen() => fact,
-            (Some(_), None) => format!("{fact} ({})", copies::OLD_CRD),
-            _ => format!("{fact} without progress"),
-        })
+        if timeout.is_chosen() {
+            return Some(fact);
+        }
+        Some(format!("{fact} without progress"))
     }
 
     fn record(&mut self, velero: &velero::Status, target: &Target, over: bool) {

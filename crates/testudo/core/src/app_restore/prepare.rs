@@ -169,7 +169,7 @@ impl Pass<'_> {
         let modifiers = self
             .modifiers(held.as_ref(), first_rules, last_rules, plan, target)
             .map_err(|refusal| Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, refusal.message))?;
-        if modifiers.is_some() && observed.resource_modifier.is_some() {
+        if modifiers.is_some() && observed.restore.spec.template.resource_modifier.is_some() {
             let why = "Velero takes one ConfigMap of modifiers. Remove either template.resourceModifier, or resourceModifierRules and imageRewrites";
             return Err(Fault::new(reason::BUILD_RESTORE_SPEC_FAILED, why));
         }
@@ -325,9 +325,6 @@ impl Pass<'_> {
         let uid = restore.metadata.uid.as_deref().unwrap_or_default();
         template.backup_name = Some(restore.spec.backup_source.clone());
         let mut spec = velero_durations::converted(json!(template));
-        if let Some(given) = &self.observed.resource_modifier {
-            spec["resourceModifier"] = given.clone();
-        }
         if let Some((name, modifiers)) = modifiers {
             spec["resourceModifier"] = json!({"kind": "ConfigMap", "name": name});
             let labels = json!({labels::MODIFIERS_UID: uid, labels::MANAGED_BY: MANAGER});

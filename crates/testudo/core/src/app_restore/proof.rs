@@ -12,7 +12,6 @@ use farshore_common::projection::Claim;
 use farshore_common::storage::mark::{self, Engine, Mark, Owner, Role};
 use farshore_testudo_api::app_restore::AppRestoreSpec;
 use farshore_testudo_api::config::DisasterConfig;
-use farshore_testudo_api::extension::{Extended, InstanceStatusExtension};
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::sync::{DataSync, Run};
@@ -47,7 +46,7 @@ impl Record {
     /// The record for a restore on `cluster`.
     pub fn new(
         sync: &DataSync,
-        instance: &Extended<DisasterInstance>,
+        instance: &DisasterInstance,
         config: Option<&DisasterConfig>,
         cluster: &str,
     ) -> Self {
@@ -94,7 +93,7 @@ impl Record {
             copied,
             may_demote: is_handed_over || is_of_point,
             synced: synced.map(claim_path).collect(),
-            saved: saved_claims(&instance.extension.status, cluster, synced_until),
+            saved: saved_claims(instance, cluster, synced_until),
             restores_in_outage: is_of_point && config.is_some_and(|it| !it.is_ready()),
         }
     }
@@ -143,11 +142,11 @@ impl Record {
 
 /// The PVCs in the newest undo point of a cluster, if that was taken after this time.
 fn saved_claims(
-    status: &InstanceStatusExtension,
+    instance: &DisasterInstance,
     cluster: &str,
     after: Option<Timestamp>,
 ) -> BTreeSet<String> {
-    let undo_point = status.recovery_points.iter().rfind(|point| {
+    let undo_point = instance.recovery_points().iter().rfind(|point| {
         let reason = &point.summary.reason;
         matches!(
             reason,
@@ -158,7 +157,10 @@ fn saved_claims(
     let Some(point) = undo_point else {
         return BTreeSet::new();
     };
-    (status.recovery_point_claims.iter())
+    instance
+        .status
+        .iter()
+        .flat_map(|status| &status.recovery_point_claims)
         .filter(|claims| claims.points.contains(&point.summary.name))
         .flat_map(|claims| claims.copied.clone())
         .collect()

@@ -211,8 +211,6 @@ mod tests {
             plan: Ok(Some(Plan::of(&restore.spec, contents.clone()))),
             target: Ok(target.clone()),
             velero_namespace: "velero".into(),
-            resource_modifier: None,
-            extension: Default::default(),
         };
         let decision = decide(&observed, jiff::Timestamp::UNIX_EPOCH);
         restore.status = Some(decision.status);

@@ -74,12 +74,10 @@ impl RestoreEnv {
             restore: AppRestore::new("rec", spec),
             settings: Settings::default(),
             velero_namespace: "velero".into(),
-            resource_modifier: None,
             record: Some(Record {
                 instance: "shop".into(),
                 ..Record::default()
             }),
-            extension: Default::default(),
             target: Ok(Target {
                 volume_backups: vec![copy()],
                 claims: typed([standby()]),
@@ -124,7 +122,6 @@ impl RestoreEnv {
     fn at(&mut self, second: i64) -> Vec<Step> {
         let decision = decide(&self.0, Timestamp::from_second(second).unwrap());
         self.0.restore.status = Some(decision.status);
-        self.0.extension = decision.extension;
         decision.steps
     }
 
@@ -278,20 +275,12 @@ fn time_in_the_queue_of_a_busy_velero_is_no_stall() {
 }
 
 #[test]
-fn only_a_chosen_timeout_or_an_old_crd_ends_a_restore_that_makes_progress() {
-    for (timeout, old_crd, ends) in [
-        (None, false, None),
-        (Some("60m"), false, None),
-        (Some("2h"), false, Some(24)),
-        (None, true, Some(12)),
-    ] {
+fn only_a_chosen_timeout_ends_a_restore_that_makes_progress() {
+    for (timeout, ends) in [(None, None), (Some("60m"), None), (Some("2h"), Some(24))] {
         let mut env = RestoreEnv::copying();
         env.0.restore.spec.timeout = timeout.map(Into::into);
         let ended = (0..99).find(|step| {
             env.target().volume_restores[0]["status"]["progress"]["bytesDone"] = json!(step);
-            if old_crd {
-                env.0.extension = Default::default();
-            }
             env.at(step * 300);
             !env.reason().is_empty()
         });
@@ -715,7 +704,7 @@ fn a_volume_without_its_pod_is_reported_with_the_refusal_of_that_pod() {
 fn given_modifiers_are_passed_on_and_never_dropped() {
     let given = json!({"kind": "ConfigMap", "name": "mine"});
     let mut env = RestoreEnv::pending();
-    env.0.resource_modifier = Some(given.clone());
+    env.0.restore.spec.template.resource_modifier = from_value(given.clone()).unwrap();
     let mut with_own = RestoreEnv(env.0.clone());
     assert_eq!(with_own.at(0), []);
     assert_eq!(with_own.reason(), "BuildRestoreSpecFailed");
@@ -1205,7 +1194,8 @@ fn a_restore_by_hand_binds_first_or_is_refused() {
     assert_eq!(first_restore(by_hand(&plain)), binder);
 
     let mut env = by_hand(&plain);
-    env.0.resource_modifier = Some(json!({"kind": "ConfigMap", "name": "mine"}));
+    env.0.restore.spec.template.resource_modifier =
+        from_value(json!({"kind": "ConfigMap", "name": "mine"})).unwrap();
     assert!(first_restore(env).contains("Move its rules"));
 
     let spoiled = "PVC logs without its snapshot";

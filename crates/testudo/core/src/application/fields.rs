@@ -1,7 +1,7 @@
 //! Stops a custom resource by its `holdKinds[].fields`. The write that sets them also notes what they were.
 
 use farshore_common::object::annotation;
-use farshore_testudo_api::hold_settings::HoldField;
+use farshore_testudo_api::hold_kinds::HoldField;
 use farshore_testudo_api::meta::annotations::ORIGINAL_FIELDS;
 use farshore_testudo_api::restore_policy::JsonPatch;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use farshore_common::kind::kind;
 use farshore_common::object::{controller, items, text};
 use farshore_common::text::shell;
-use farshore_testudo_api::hold_settings::HoldEntry;
+use farshore_testudo_api::hold_kinds::HoldKind;
 use serde_json::{Value, json};
 
 use super::fields::HoldFields;
@@ -159,11 +159,11 @@ pub struct ListedKind {
 impl ListedKind {
     /// Reads an entry of `holdKinds` with its CustomResourceDefinition. `keep` makes a name last, as a [`Kind`] needs it.
     pub fn of(
-        entry: &HoldEntry,
+        entry: &HoldKind,
         definition: &Value,
         keep: impl Fn(&str) -> &'static str,
     ) -> Result<Self, Unusable> {
-        let (entry, fields) = (&entry.kind, &entry.fields);
+        let fields = &entry.fields;
         let spec = &definition["spec"];
         let version = items(&spec["versions"])
             .filter(|version| version["served"] == true)

@@ -1,4 +1,4 @@
-use farshore_testudo_api::hold_settings::HoldEntry;
+use farshore_testudo_api::hold_kinds::HoldKind;
 use serde_json::{Value, from_value, json};
 
 use super::WorkloadKind::*;
@@ -34,7 +34,7 @@ fn listed(path: Option<&str>, scale: Value) -> Result<WorkloadKind, Unusable> {
 
 fn listed_as(mut entry: Value, scale: Value) -> Result<WorkloadKind, Unusable> {
     entry["resource"] = "statefulsets.example.com".into();
-    let entry: HoldEntry = from_value(entry).unwrap();
+    let entry: HoldKind = from_value(entry).unwrap();
     let definition = json!({"spec": {
         "group": "example.com", "scope": "Namespaced", "names": {"kind": "StatefulSet", "plural": "statefulsets"},
         "versions": [{"name": "v2", "served": true, "storage": true, "subresources": {"scale": scale}}, {"name": "v1", "served": true}],

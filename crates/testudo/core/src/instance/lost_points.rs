@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{Note, words};
-use farshore_testudo_api::extension::InstanceStatusExtension;
+use farshore_testudo_api::instance::DisasterInstanceStatus;
 use farshore_testudo_api::points::KeptPoint;
 use farshore_velero::stored::{BACKUP_OBJECT, backup_file};
 
@@ -36,7 +36,7 @@ fn place(point: &KeptPoint, backup: &str) -> Place {
 }
 
 /// The listed and the lost points together, oldest first.
-pub(super) fn all_points(status: &InstanceStatusExtension) -> Vec<KeptPoint> {
+pub(super) fn all_points(status: &DisasterInstanceStatus) -> Vec<KeptPoint> {
     let mut all = [
         &status.recovery_points[..],
         &status.lost_recovery_points[..],
@@ -47,7 +47,7 @@ pub(super) fn all_points(status: &InstanceStatusExtension) -> Vec<KeptPoint> {
 }
 
 /// What must be listed to check an instance's points.
-pub fn places(status: &InstanceStatusExtension) -> BTreeSet<Place> {
+pub fn places(status: &DisasterInstanceStatus) -> BTreeSet<Place> {
     let all = status
         .recovery_points
         .iter()
@@ -76,7 +76,7 @@ fn is_stored(point: &KeptPoint, listing: &Listing) -> Option<bool> {
 }
 
 /// Moves each point to the list that it belongs in, and returns the event for those that are newly lost.
-pub fn sort_out(status: &mut InstanceStatusExtension, listing: &Listing) -> Option<Note> {
+pub fn sort_out(status: &mut DisasterInstanceStatus, listing: &Listing) -> Option<Note> {
     let was_listed = |point: &KeptPoint| !status.lost_recovery_points.contains(point);
     let (listed, lost): (Vec<_>, Vec<_>) = all_points(status)
         .into_iter()
@@ -107,7 +107,7 @@ mod tests {
             "name": "p", "time": time, "reason": "Scheduled", "site": "west",
             "sourceCluster": "east", "storageRepository": "s", "resourceBackup": "bak-1f", "resourceTime": time,
         });
-        let mut status: InstanceStatusExtension =
+        let mut status: DisasterInstanceStatus =
             serde_json::from_value(json!({ "recoveryPoints": [point] })).unwrap();
         let place = places(&status).pop_first().unwrap();
         assert_eq!(place.prefix, "east/backups/bak-");

@@ -23,7 +23,6 @@ use crate::claim_marks::ClaimPatch;
 use crate::sync::{downtime, last};
 use crate::{queue, readiness};
 use farshore_common::meta::{self, time};
-use farshore_common::progress::Progress;
 use farshore_common::{Note, Seen, conditions};
 use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::app_restore::Part;
@@ -36,7 +35,6 @@ use farshore_testudo_api::operation::condition::LOSSLESS;
 use farshore_testudo_api::operation::{
     DisasterOperation, OperationType, RoleStatus, StepName, StepState,
 };
-use farshore_testudo_api::points::is_restore;
 use farshore_testudo_api::policy::{DisasterPolicy, PolicyType};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -68,8 +66,6 @@ pub struct Observed {
     pub rivals: Option<overlap::EarlierInstances>,
     /// The check of its standby, if it was made this time.
     pub standby: Option<Report>,
-    /// Its `status.restoringPoint`.
-    pub restoring_point: Option<String>,
     /// The roles of a deleted instance whose points it takes over. Read only until it has its own.
     pub former_roles: Option<RoleStatus>,
     /// The version of the Velero that took the last backup of its data. Read only if a volume has a hook.
@@ -93,7 +89,6 @@ pub enum Action {
 #[derive(Clone, Debug)]
 pub struct Decision {
     pub status: DisasterInstanceStatus,
-    pub progress: Option<Progress>,
     pub actions: Vec<Action>,
     pub notes: Vec<Note>,
 }
@@ -185,12 +180,16 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         .syncs
         .both()
         .all(|sync| sync.current_success(&status).is_some());
+    status.progress = if is_synced {
+        None
+    } else {
+        seen.syncs.progress()
+    };
+    (
+        status.expected_backup_seconds,
+        status.expected_restore_seconds,
+    ) = seen.syncs.last_sync_seconds().unzip();
     Decision {
-        progress: if is_synced {
-            None
-        } else {
-            seen.syncs.progress()
-        },
         status,
         actions,
         notes,
@@ -224,10 +223,10 @@ fn follow_former_primary(seen: &Observed, status: &mut DisasterInstanceStatus) {
     if let Some(holder) = queue::holder(&seen.instance, &seen.operations)
         && let Some(done) = &holder.status
     {
-        let has_switched = holder.spec.operation_type == OperationType::Failover
+        let has_switched = holder.spec.operation_type.fails_over()
             && !done.auto_cancel_triggered
             && !seen.instance.lacks_standby();
-        let has_undo_point = is_restore(holder)
+        let has_undo_point = holder.spec.operation_type == OperationType::Restore
             && (done.steps.iter())
                 .any(|it| it.name == StepName::Sync && it.state == StepState::Completed);
         if has_switched {
@@ -237,7 +236,7 @@ fn follow_former_primary(seen: &Observed, status: &mut DisasterInstanceStatus) {
             status.former_primary_is_saved = false;
         }
     }
-    let runs_there = matches!(&seen.applications, Some([_, Seen::Present(it)]) 
+    let runs_there = matches!(&seen.applications, Some([_, Seen::Present(it)])
         if it.runs() || !it.unmanaged_writes.is_empty() || it.other_writer(&seen.syncs.data.status.volumes).is_some());
     if runs_there || status.standby_lock != Some(StandbyLock::FormerPrimary) {
         status.former_primary_is_saved = false;

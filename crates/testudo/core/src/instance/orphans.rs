@@ -2,8 +2,7 @@
 
 use farshore_common::points::{Point, PointReason};
 use farshore_common::{Note, meta, words};
-use farshore_testudo_api::extension::{Extended, InstanceStatusExtension};
-use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::instance::{DisasterInstance, DisasterInstanceStatus};
 use farshore_testudo_api::names;
 use farshore_testudo_api::operation::RoleStatus;
 use farshore_testudo_api::points::{KeptPoint, PointClaims, retention};
@@ -35,12 +34,8 @@ pub struct Orphans {
 
 impl Orphans {
     /// None if the instance has no backup to keep.
-    pub fn of(
-        instance: &Extended<DisasterInstance>,
-        syncs: &Syncs,
-        now: Timestamp,
-    ) -> Option<Self> {
-        let (spec, stored) = (&instance.extension.spec, &instance.extension.status);
+    pub fn of(instance: &DisasterInstance, syncs: &Syncs, now: Timestamp) -> Option<Self> {
+        let (spec, stored) = (&instance.spec, instance.status.as_ref()?);
         let (primary, secondary) = instance.roles()?;
         let mut points = stored.recovery_points.clone();
         let mut claims = stored.recovery_point_claims.clone();
@@ -54,7 +49,7 @@ impl Orphans {
             point.keep_until = own.max(Some(meta::time(now + length)));
         }
         // The next instance may sync an application that was recreated empty. This backup then has the only data.
-        if let Some(mut last) = last_sync(&instance.object, syncs)
+        if let Some(mut last) = last_sync(instance, syncs)
             && points.iter().all(|it| !has_same_data(it, &last))
         {
             let until = if has_long_ttl {
@@ -104,7 +99,7 @@ impl Orphans {
     }
 
     /// Adds the points to the status of a new instance. One that has expired gets time to be restored.
-    pub fn hand_over(&self, status: &mut InstanceStatusExtension, now: Timestamp) {
+    pub fn hand_over(&self, status: &mut DisasterInstanceStatus, now: Timestamp) {
         if !(status.recovery_points.is_empty() && status.lost_recovery_points.is_empty()) {
             return;
         }
@@ -193,7 +188,7 @@ mod tests {
                 "storageRepository": "s", "resourceBackup": name, "resourceTime": day(n),
             })
         };
-        let instance: Extended<DisasterInstance> = typed(json!({
+        let instance: DisasterInstance = typed(json!({
             "metadata": {"name": "shop"},
             "spec": {"config": "c", "recoveryPoints": {"retention": "30d"}},
             "status": {

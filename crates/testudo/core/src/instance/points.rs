@@ -5,20 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::points::{Point, PointReason};
-use farshore_common::retention::{
-    MOST_POINTS, RECOVERY_POINTS_LIMITED, Retention, Thinning, displaced,
-};
+use farshore_common::retention::{MOST_POINTS, RECOVERY_POINTS_LIMITED, Retention, displaced};
 use farshore_common::verdict::Verdict;
 use farshore_common::{Note, conditions, meta, time};
 use farshore_testudo_api::app_restore::Volume;
 use farshore_testudo_api::drill::{DisasterDrill, DrillState};
-use farshore_testudo_api::extension::InstanceStatusExtension;
-use farshore_testudo_api::instance::{DisasterInstanceStatus, StandbyLock};
+use farshore_testudo_api::instance::{DisasterInstance, DisasterInstanceStatus, StandbyLock};
 use farshore_testudo_api::names;
-use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::points::{
-    InstancePoints, KeepPoint, KeptPoint, PointClaims, PointsStatus, RECOVERY_POINTS_CURRENT,
-    is_restore, reason,
+    KeepPoint, KeptPoint, PointClaims, RECOVERY_POINTS_CURRENT, reason,
 };
 use farshore_testudo_api::sync::{Cause, Run};
 use jiff::{SignedDuration, Timestamp};
@@ -52,25 +48,23 @@ pub struct Requests {
     pub drills: Vec<(String, DisasterDrill)>,
 }
 
-/// Adds the points to the status that [`super::decide`] has made, and to its stored `later` fields.
-pub fn with_points(
+/// Brings the points up to date in the status that [`super::decide`] has made.
+pub fn update(
     seen: &Observed,
-    before: &InstancePoints,
-    thinning: Option<&Thinning>,
     requests: &Requests,
-    mut status: DisasterInstanceStatus,
-    later: &mut InstanceStatusExtension,
+    status: &mut DisasterInstanceStatus,
     now: Timestamp,
-) -> DisasterInstanceStatus {
-    let (mut all, mut since) = (all_points(later), None);
+) {
+    let instance = &seen.instance;
+    let (mut all, mut since) = (all_points(status), None);
     let lost = BTreeSet::from_iter(
-        later
+        status
             .lost_recovery_points
             .iter()
             .map(|it| it.summary.name.clone()),
     );
     let is_lost = |point: &KeptPoint| lost.contains(&point.summary.name);
-    add_undo_point(seen, &mut all, &mut later.recovery_point_claims);
+    add_undo_point(seen, &mut all, &mut status.recovery_point_claims);
     verify(&mut all, &requests.drills);
     let mut kept = BTreeSet::from_iter(requests.operations.iter().cloned());
     let unexpired = (all.iter()).filter(|it| it.keep_until.as_ref().is_some_and(|at| now < at.0));
@@ -80,29 +74,29 @@ pub fn with_points(
     let discarded = Vec::from_iter(discarded);
     // The lock outlasts a restore that has failed, was deleted or was lost with its hub.
     if requests.restoring.is_some() || status.standby_lock != Some(StandbyLock::Failover) {
-        later.restoring_point.clone_from(&requests.restoring);
+        status.restoring_point.clone_from(&requests.restoring);
     }
-    kept.extend(later.restoring_point.clone());
+    kept.extend(status.restoring_point.clone());
     let drilled =
         (requests.drills.iter()).filter(|(_, it)| state(it) != Some(DrillState::CleanedUp));
     kept.extend(drilled.map(|(point, _)| point.clone()));
-    if let Some(settings) = &before.spec.recovery_points {
+    if let Some(settings) = &instance.spec.recovery_points {
         conditions::remove(&mut status.conditions, POINTS_TURNED_OFF);
-        since = before
-            .status
+        since = status
             .recovery_points_since
             .clone()
             .or(Some(meta::time(now)));
-        if let Some(new) = latest(seen, &before.status)
+        if let Some(new) = latest(seen)
             && all.last().is_none_or(|newest| is_after(&new, newest))
         {
             record_claims(
-                &mut later.recovery_point_claims,
+                &mut status.recovery_point_claims,
                 &new.summary.name,
                 volumes_in(seen, &new),
             );
             all.push(new);
         }
+        let thinning = instance.spec.recovery_point_thinning.as_ref();
         let rule = farshore_testudo_api::points::retention(settings, thinning).ok();
         let retention = settings.retention.as_deref();
         // A retention that cannot be read expires nothing.
@@ -110,21 +104,21 @@ pub fn with_points(
         let mut summaries = Vec::from_iter(all.iter().map(|it| it.summary.clone()));
         for point in &summaries {
             if let Some(until) = wanted_until(point, &requests.on_demand, in_force) {
-                let on_demand = &mut later.on_demand_points;
+                let on_demand = &mut status.on_demand_points;
                 on_demand.entry(point.name.clone()).or_insert(until);
             }
         }
-        kept.extend(retained(&summaries, in_force, &later.on_demand_points));
+        kept.extend(retained(&summaries, in_force, &status.on_demand_points));
         // A lost point must not take the place of one that can be restored.
         summaries.retain(|it| !lost.contains(&it.name));
-        kept.extend(retained(&summaries, in_force, &later.on_demand_points));
+        kept.extend(retained(&summaries, in_force, &status.on_demand_points));
         let (why, message) = health(
             seen,
-            &status,
+            status,
             all.is_empty(),
             all.last().is_some_and(is_lost),
         );
-        let mut report = readiness::Report::new(&mut status.conditions, &before.metadata, now);
+        let mut report = readiness::Report::new(&mut status.conditions, &instance.metadata, now);
         report.set(
             RECOVERY_POINTS_CURRENT,
             why == reason::POINT_TAKEN,
@@ -143,7 +137,7 @@ pub fn with_points(
         conditions::remove(&mut status.conditions, RECOVERY_POINTS_LIMITED);
         conditions::remove(&mut status.conditions, RETENTION_TOO_SHORT);
         conditions::remove(&mut status.conditions, RECOVERY_POINTS_CURRENT);
-        let was_on = before.status.recovery_points_since.is_some();
+        let was_on = status.recovery_points_since.is_some();
         let stored = conditions::get(&status.conditions, POINTS_TURNED_OFF);
         let off_since = stored
             .map(|it| it.last_transition_time.0)
@@ -155,14 +149,14 @@ pub fn with_points(
         let message = still_keeps.then(|| {
             "spec.recoveryPoints was removed. The recovery points are discarded 24h after that, unless you set it again.".into()
         });
-        readiness::Report::new(&mut status.conditions, &before.metadata, now)
+        readiness::Report::new(&mut status.conditions, &instance.metadata, now)
             .warn(POINTS_TURNED_OFF, message);
     }
     all.extend(discarded);
     all.sort_by_key(|it| it.summary.time.0);
     all.retain(|it| kept.contains(&it.summary.name));
     let is_listed = |name: &String| all.iter().any(|it| it.summary.name == *name);
-    later.on_demand_points.retain(|name, _| is_listed(name));
+    status.on_demand_points.retain(|name, _| is_listed(name));
     let site = match status.standby_lock {
         Some(StandbyLock::FormerPrimary) => &status.primary_cluster,
         _ => &status.secondary_cluster,
@@ -171,13 +165,12 @@ pub fn with_points(
         point.summary.site = site.clone().unwrap_or_default();
     }
     follow_claims(
-        &mut later.recovery_point_claims,
+        &mut status.recovery_point_claims,
         &mut all,
         &seen.syncs.data.status.volumes,
     );
-    (later.lost_recovery_points, later.recovery_points) = all.into_iter().partition(is_lost);
-    later.recovery_points_since = since;
-    status
+    (status.lost_recovery_points, status.recovery_points) = all.into_iter().partition(is_lost);
+    status.recovery_points_since = since;
 }
 
 /// Takes over the point of the reprotect that is running.
@@ -191,11 +184,11 @@ fn add_undo_point(seen: &Observed, all: &mut Vec<KeptPoint>, claims: &mut Vec<Po
         return;
     }
     all.push(undo.point.clone());
-    let mut own = PointClaims::default();
-    own.points.push(name.clone());
-    own.copied.clone_from(&undo.copied);
-    own.skipped.clone_from(&undo.skipped);
-    claims.push(own);
+    claims.push(PointClaims {
+        points: vec![name.clone()],
+        copied: undo.copied.clone(),
+        skipped: undo.skipped.clone(),
+    });
 }
 
 /// The name of a point from this time.
@@ -223,8 +216,10 @@ fn short_retention(seen: &Observed, retention: &str) -> Option<String> {
 }
 
 /// The event for an instance that stops keeping points. Velero expires none of the backups that Testudo cannot delete.
-pub fn discarded(before: &InstancePoints) -> Option<Note> {
-    if before.status.recovery_points_since.is_none() || before.spec.recovery_points.is_some() {
+pub fn discarded(before: &DisasterInstance) -> Option<Note> {
+    if before.status.as_ref()?.recovery_points_since.is_none()
+        || before.spec.recovery_points.is_some()
+    {
         return None;
     }
     let instance = meta::name(&before.metadata);
@@ -259,7 +254,7 @@ fn is_after(new: &KeptPoint, newest: &KeptPoint) -> bool {
 fn volumes_in<'a>(seen: &'a Observed, point: &KeptPoint) -> &'a [Volume] {
     let data = &seen.syncs.data;
     match data.status.history.last() {
-        _ if point.summary.reason == PointReason::BeforeRestore => &data.extension.undo_volumes,
+        _ if point.summary.reason == PointReason::BeforeRestore => &data.status.undo_volumes,
         Some(run) if run.backup_name == point.data_backup => &data.status.volumes,
         _ => &[],
     }
@@ -316,13 +311,15 @@ fn follow_claims(all: &mut Vec<PointClaims>, points: &mut [KeptPoint], standby: 
 }
 
 /// The point that the last successes of both syncs make, or their backups of the source that a restore has stopped.
-fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
+fn latest(seen: &Observed) -> Option<KeptPoint> {
+    let status = seen.instance.status.as_ref()?;
     let (syncs, since) = (&seen.syncs, status.recovery_points_since.as_ref()?);
-    let restore = queue::holder(&seen.instance, &seen.operations).filter(|it| is_restore(it));
+    let restore = queue::holder(&seen.instance, &seen.operations)
+        .filter(|it| it.spec.operation_type == OperationType::Restore);
     let undo = restore.and_then(queue::last_sync_trigger);
     let [data, resources] = [&syncs.data, &syncs.resources].map(|sync| match &undo {
         Some(trigger) => sync.status.answer_to(trigger).filter(|run| run.succeeded()),
-        None => sync.current_success(&status.released),
+        None => sync.current_success(status),
     });
     let (data, resources) = (data?, resources?);
     let leading = data.backup_name.as_ref().map_or(resources, |_| data);
@@ -348,7 +345,7 @@ fn latest(seen: &Observed, status: &PointsStatus) -> Option<KeptPoint> {
         data_backup: data.backup_name.clone(),
         resource_backup: resources.backup_name.clone()?,
         resource_time: resources.backup_time.clone(),
-        scope_hash: status.released.scope_hash.clone(),
+        scope_hash: status.scope_hash.clone(),
         keep_until: None,
     })
 }

@@ -68,9 +68,9 @@ pub fn inventory_since(syncs: &Syncs) -> Option<Timestamp> {
 
 /// Whether an operation that moves the application runs or waits. It needs the instance's answers at once.
 pub fn is_urgent(operations: &[DisasterOperation]) -> bool {
-    use OperationType::{Cancel, Failover, Undo};
+    use OperationType::{Cancel, Failover, Restore, Undo};
     let mut open = operations.iter().filter(|op| !op.has_ended());
-    open.any(|op| matches!(op.spec.operation_type, Failover | Undo | Cancel))
+    open.any(|op| matches!(op.spec.operation_type, Failover | Restore | Undo | Cancel))
 }
 
 /// Whether a data sync has handed its backup to Velero, which overwrites the standby's files in place.

@@ -56,9 +56,8 @@ fn moving(seen: &Observed, status: &DisasterInstanceStatus) -> Option<Verdict> {
     let operation = queue::holder(&seen.instance, &seen.operations)
         .filter(|op| op.state() == OperationState::Running)?;
     let state = match (operation.spec.operation_type, status.standby_lock) {
-        (OperationType::Failover, _) | (OperationType::Cancel, Some(StandbyLock::Failover)) => {
-            FsmState::FailingOver
-        }
+        (OperationType::Failover | OperationType::Restore, _)
+        | (OperationType::Cancel, Some(StandbyLock::Failover)) => FsmState::FailingOver,
         (OperationType::Reprotect | OperationType::Undo, _)
         | (OperationType::Cancel, Some(StandbyLock::Undo)) => FsmState::FailingBack,
         _ => return None,
@@ -92,7 +91,7 @@ fn stopped_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<V
         (failed, "stopped")
     };
     let [primary, secondary] = roles(status);
-    if let Some(point) = &seen.restoring_point {
+    if let Some(point) = &status.restoring_point {
         let message =
             points::unfinished_restore(name(&seen.instance.metadata), point, (primary, secondary));
         return Some(wrong(FsmState::Failed, reason, message));

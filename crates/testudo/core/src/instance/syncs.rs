@@ -3,7 +3,6 @@
 use farshore_common::ObjectRef;
 use farshore_common::progress::Progress;
 use farshore_testudo_api::app_restore::Part;
-use farshore_testudo_api::extension::{Extended, SyncStatusExtension};
 use farshore_testudo_api::instance::DisasterInstanceStatus;
 use farshore_testudo_api::points::KeptPoint;
 use farshore_testudo_api::sync::{
@@ -22,7 +21,6 @@ pub struct SyncView {
     pub paused: bool,
     pub trigger: Trigger,
     pub status: SyncStatus,
-    pub extension: SyncStatusExtension,
 }
 
 impl SyncView {
@@ -79,45 +77,25 @@ pub struct Syncs {
 
 impl Syncs {
     /// The syncs of the instance of this name.
-    pub fn of(
-        instance: &str,
-        data: Option<Extended<DataSync>>,
-        resources: Option<Extended<ResourceSync>>,
-    ) -> Self {
-        let view =
-            |part, found: Option<(bool, Trigger, Option<SyncStatus>, SyncStatusExtension)>| {
-                let exists = found.is_some();
-                let (paused, trigger, status, extension) = found.unwrap_or_default();
-                SyncView {
-                    part,
-                    name: kinds::sync_name(part, instance),
-                    exists,
-                    paused,
-                    trigger,
-                    extension,
-                    status: status.unwrap_or_default(),
-                }
-            };
+    pub fn of(instance: &str, data: Option<DataSync>, resources: Option<ResourceSync>) -> Self {
+        let view = |part, found: Option<(bool, Trigger, Option<SyncStatus>)>| {
+            let exists = found.is_some();
+            let (paused, trigger, status) = found.unwrap_or_default();
+            SyncView {
+                part,
+                name: kinds::sync_name(part, instance),
+                exists,
+                paused,
+                trigger,
+                status: status.unwrap_or_default(),
+            }
+        };
         let trafficless = data
             .as_ref()
             .and_then(|s| s.spec.trafficless_config.clone());
         let excluded = resources.as_ref().map(|s| s.spec.exclude_resources.clone());
-        let data = data.map(|s| {
-            (
-                s.spec.paused,
-                s.object.spec.trigger,
-                s.object.status,
-                s.extension.status,
-            )
-        });
-        let resources = resources.map(|s| {
-            (
-                s.spec.paused,
-                s.object.spec.trigger,
-                s.object.status,
-                s.extension.status,
-            )
-        });
+        let data = data.map(|s| (s.spec.paused, s.spec.trigger, s.status));
+        let resources = resources.map(|s| (s.spec.paused, s.spec.trigger, s.status));
         Self {
             data: view(Part::Data, data),
             resources: view(Part::Resources, resources),
@@ -140,16 +118,13 @@ impl Syncs {
 
     /// The progress of their runs.
     pub fn progress(&self) -> Option<Progress> {
-        Progress::sum(
-            self.both()
-                .filter_map(|sync| sync.extension.progress.as_ref()),
-        )
+        Progress::sum(self.both().filter_map(|sync| sync.status.progress.as_ref()))
     }
 
     /// [`downtime::alone`] of the slower one: they run side by side.
     pub fn last_sync_seconds(&self) -> Option<(i64, i64)> {
         self.both()
-            .filter_map(|sync| downtime::alone(&sync.status, sync.extension.timing.as_ref()))
+            .filter_map(|sync| downtime::alone(&sync.status))
             .max_by_key(|(backup, restore)| backup + restore)
     }
 

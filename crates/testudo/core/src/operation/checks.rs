@@ -25,7 +25,7 @@ pub fn needs_standby(seen: &Observed) -> bool {
         return false;
     };
     let is_before_stop = match step_at_work(status).map(|step| step.name) {
-        Some(StepName::PreCheck) => seen.point.is_none(),
+        Some(StepName::PreCheck) => seen.operation.spec.point.is_none(),
         Some(StepName::ScaleDownSource) => {
             seen.instance
                 .as_ref()
@@ -35,7 +35,7 @@ pub fn needs_standby(seen: &Observed) -> bool {
         _ => false,
     };
     is_before_stop
-        && seen.operation.spec.operation_type == OperationType::Failover
+        && seen.operation.spec.operation_type.fails_over()
         && seen.target.present().is_some()
 }
 
@@ -51,7 +51,7 @@ pub fn needs_member(operation: &DisasterOperation, member: &DisasterInstance) ->
 fn is_planned(operation: &DisasterOperation) -> bool {
     let spec = &operation.spec;
     let is_disaster = spec.force || (spec.skip_final_sync && skips_scale_down(operation));
-    spec.operation_type == OperationType::Failover && !is_disaster && !spec.allow_incomplete_standby
+    spec.operation_type.fails_over() && !is_disaster && !spec.allow_incomplete_standby
 }
 
 /// Why a group's failover does not begin: a reason and a message. Members that have moved are not moved back.
@@ -153,7 +153,7 @@ impl Step<'_> {
         let (Some(report), target) = (&self.seen.standby, self.target.cluster) else {
             return Ok(());
         };
-        let report = match self.seen.lossless.wanted && self.seen.point.is_none() {
+        let report = match self.seen.lossless.wanted && self.spec.point.is_none() {
             true => without_hooks(report),
             false => report.clone(),
         };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use farshore_common::meta;
 use farshore_common::progress::{Progress, Timeout};
 use farshore_testudo_api::operation::{DisasterOperationStatus, OperationType, StepName};
 use jiff::{SignedDuration, Timestamp};
@@ -32,14 +33,18 @@ pub(super) fn awaited(
                 .data_restore_name
                 .iter()
                 .chain(&status.resource_restore_name);
-            Progress::sum(names.filter_map(|name| seen.drill.progress.get(name)))
+            let restores = names.filter_map(|name| meta::named(&seen.drill.restores, name));
+            Progress::sum(restores.filter_map(|it| it.status.as_ref()?.progress.as_ref()))
         }
-        (OperationType::SyncData, _) => seen.syncs.data.extension.progress.clone(),
-        (OperationType::SyncResource, _) => seen.syncs.resources.extension.progress.clone(),
+        (OperationType::SyncData, _) => seen.syncs.data.status.progress.clone(),
+        (OperationType::SyncResource, _) => seen.syncs.resources.status.progress.clone(),
         (_, FinalSync | Sync | ScaleDownSource | RestoreResource | RestoreData) => {
             seen.syncs.progress()
         }
-        (_, UndoPoint) => Progress::sum(&seen.undo.progress),
+        (_, UndoPoint) => {
+            let backups = seen.undo.backups.iter();
+            Progress::sum(backups.filter_map(|it| it.status.as_ref()?.progress.as_ref()))
+        }
         _ => None,
     }
 }
@@ -60,11 +65,16 @@ pub(super) fn record(before: Option<&Progress>, current: Option<Progress>) -> Op
 pub(super) fn while_stopped(seen: &Observed, step: StepName) -> Duration {
     // An old CRD drops the prediction.
     let alone = || Some(downtime::predict(seen.syncs.last_sync_seconds()?, 0));
+    let status = seen.operation.status.as_ref();
     let copy = match step {
-        StepName::Sync => seen.extension.predicted_sync_seconds.or_else(alone),
+        StepName::Sync => status
+            .and_then(|it| it.predicted_sync_seconds)
+            .or_else(alone),
         _ => None,
     };
-    let previewed = seen.extension.longest_sync_seconds.unwrap_or(i64::MAX);
+    let previewed = status
+        .and_then(|it| it.longest_sync_seconds)
+        .unwrap_or(i64::MAX);
     timeout(seen)
         .while_stopped(SignedDuration::from_secs(copy.unwrap_or(0).min(previewed)))
         .unsigned_abs()

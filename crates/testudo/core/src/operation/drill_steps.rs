@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use farshore_common::isolation::{LEFT_OUT, POLICY, confine};
 use farshore_common::meta::{entry, name, named};
-use farshore_common::progress::Progress;
 use farshore_common::{ObjectRef, Seen};
 use farshore_testudo_api::app_restore::{
     AppRestore, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part, RestorePhase,
@@ -64,8 +63,6 @@ pub struct Observed {
     pub namespaces: BTreeMap<String, Seen<Vec<ObjectMeta>>>,
     /// The AppRestores with the drill's label.
     pub restores: Vec<AppRestore>,
-    /// Their progress, by name.
-    pub progress: BTreeMap<String, Progress>,
     /// Its namespaces that have their NetworkPolicy.
     pub isolated: BTreeSet<String>,
     /// Velero's namespace there, for the command that updates the credential's permissions.

@@ -32,8 +32,6 @@ pub struct Observed {
     pub standbys: Vec<(String, Report)>,
     /// All operations of the namespace.
     pub operations: Vec<DisasterOperation>,
-    /// Their progress, by name.
-    pub progress: BTreeMap<String, Progress>,
 }
 
 /// Takes an operation on a group at most one level further.
@@ -44,10 +42,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         return out;
     }
     repeat_warnings(seen, &mut out, now);
-    let progress_of = |op: &DisasterOperation| seen.progress.get(name(&op.metadata));
     let children = seen.operations.iter().filter(|op| is_child(op, operation));
-    let current = Progress::sum(children.filter_map(progress_of));
-    out.extension.progress = deadline::record(progress_of(operation), current);
+    let current = Progress::sum(children.filter_map(|op| op.status.as_ref()?.progress.as_ref()));
+    out.status.progress = deadline::record(out.status.progress.as_ref(), current);
     if let Some(new) = seen
         .operations
         .iter()
@@ -124,7 +121,7 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     if let Some(why) = group::spec_error(group).or_else(|| crossing(seen)) {
         return out.fail(reason::INVALID_STATE, why, now);
     }
-    let is_lossless = lossless::is_wanted(&seen.operation, false);
+    let is_lossless = lossless::is_wanted(&seen.operation);
     if let Some((reason, why)) = checks::refuse_group(&seen.operation, is_lossless, &seen.standbys)
     {
         return out.fail(reason, why, now);

@@ -78,12 +78,12 @@ pub struct Observed {
 
 /// Whether an operation is to have a last sync. The default is decided once, with the steps: a `force` that is added later
 /// still tries that sync, and a failover that began without one keeps its steps.
-pub fn is_wanted(operation: &DisasterOperation, has_point: bool) -> bool {
+pub fn is_wanted(operation: &DisasterOperation) -> bool {
     let spec = &operation.spec;
     if let Some(chosen) = spec.lossless {
         return chosen;
     }
-    if has_point || spec.operation_type != OperationType::Failover || skips_scale_down(operation) {
+    if spec.operation_type != OperationType::Failover || skips_scale_down(operation) {
         return false;
     }
     match operation.status.as_ref().map_or(&[][..], |it| &it.steps) {
@@ -247,7 +247,7 @@ impl<'a> Step<'a> {
         };
         let others = self.seen.lossless.contention;
         let worst = downtime::predict(alone, others.worst);
-        let longest = *self.out.extension.longest_sync_seconds.get_or_insert(worst);
+        let longest = *self.out.status.longest_sync_seconds.get_or_insert(worst);
         // An unusually long queue is better waited for while the application runs.
         let previewed =
             SignedDuration::from_secs(downtime::predict(alone, others.usual).min(longest));
@@ -275,8 +275,8 @@ impl<'a> Step<'a> {
             _ => others.current,
         };
         let predicted = downtime::predict(self.seen.syncs.last_sync_seconds()?, queue);
-        self.out.extension.predicted_sync_seconds = Some(predicted);
-        let longest = self.out.extension.longest_sync_seconds?;
+        self.out.status.predicted_sync_seconds = Some(predicted);
+        let longest = self.out.status.longest_sync_seconds?;
         let allowed = if stage == Stage::Check {
             longest
         } else {
@@ -618,7 +618,7 @@ impl<'a> Step<'a> {
         let final_sync = queue::final_sync_trigger(&self.seen.operation).unwrap_or_default();
         let objects = self.seen.syncs.resources.status.answer_to(&final_sync);
         let seconds = |sync: &SyncView| {
-            let alone = downtime::alone(&sync.status, sync.extension.timing.as_ref());
+            let alone = downtime::alone(&sync.status);
             alone.map_or(0, |(backup, _)| backup).max(1)
         };
         let syncs = &self.seen.syncs;

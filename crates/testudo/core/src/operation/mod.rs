@@ -54,12 +54,10 @@ use farshore_common::{Note, Seen};
 use farshore_testudo_api::app_backup::AppBackup;
 use farshore_testudo_api::app_restore::{AppRestore, Part};
 use farshore_testudo_api::config::DisasterConfig;
-use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
 };
-use farshore_testudo_api::points::InstancePoints;
 use jiff::Timestamp;
 pub use progress::{decide, poll_interval, step_at_work};
 pub use restore::{has_begun_to_restore, takes_undo_point, wants_undo_point};
@@ -85,6 +83,7 @@ pub fn plan(operation: OperationType) -> &'static [StepName] {
             CheckReplicas,
             SwitchRoles,
         ],
+        OperationType::Restore => &restore::STEPS,
         OperationType::Reprotect => &[
             PreCheck,
             PauseSchedules,
@@ -120,7 +119,7 @@ pub fn lossless_plan() -> Vec<StepName> {
 pub fn looks_at(operation: OperationType, step: StepName) -> (bool, bool) {
     use StepName::*;
     match step {
-        Sync if operation == OperationType::Failover => (true, true),
+        Sync if operation.fails_over() => (true, true),
         PreCheck | ScaleDownSource | ScaleDownTarget | ObserveRoles => (true, true),
         FinalSync | ScaleUpSource => (true, false),
         ScaleUpTarget | CheckReplicas | ScaleUp | UndoPoint => (false, true),
@@ -144,8 +143,6 @@ pub fn expiry(operation: &DisasterOperation, settings: &Settings) -> Option<Time
 #[derive(Clone, Debug)]
 pub struct Observed {
     pub operation: DisasterOperation,
-    /// The later fields of its status.
-    pub extension: OperationStatusExtension,
     /// Read before the syncs: a sync that is idle after the lock was seen stays idle.
     pub instance: Option<DisasterInstance>,
     /// All operations on the instance.
@@ -153,9 +150,6 @@ pub struct Observed {
     pub config: Option<DisasterConfig>,
     /// In a drill of a point, after [`Syncs::rewind`].
     pub syncs: Syncs,
-    /// Its `spec.point`.
-    pub point: Option<String>,
-    pub points: InstancePoints,
     /// The replicas of the workloads in the last resource sync, by [`Workload::key`].
     pub record: Option<BTreeMap<String, i32>>,
     /// The application on the source, as far as the step [`looks_at`] it.
@@ -232,6 +226,5 @@ pub enum Action {
 pub struct Decision {
     pub actions: Vec<Action>,
     pub status: DisasterOperationStatus,
-    pub extension: OperationStatusExtension,
     pub notes: Vec<Note>,
 }

@@ -13,7 +13,6 @@ use farshore_testudo_api::operation::{
     AutoCancelMode, DisasterOperation, DisasterOperationStatus, OperationState, OperationType,
     RoleStatus, StepName, StepState, StepStatus, condition, reason,
 };
-use farshore_testudo_api::points::RESTORE;
 use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
@@ -60,7 +59,6 @@ pub fn poll_interval(
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let operation = &seen.operation;
     let mut out = Decision::about(operation);
-    out.extension = seen.extension.clone();
     if operation.has_ended() {
         return out;
     }
@@ -135,16 +133,15 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         if !holds_instance(seen) {
             return wait_in_queue(seen, instance, out, now);
         }
-        let point = seen
+        let point = spec
             .point
             .as_ref()
-            .map(|point| seen.points.usable(point, restore::purpose(spec)));
+            .map(|point| instance.usable(point, restore::purpose(spec)));
         if let Some(Err(refusal)) = point {
             return out.fail(refusal.reason, refusal.message, now);
         }
         let status = instance.status.clone().unwrap_or_default();
-        let in_place =
-            kind == OperationType::Failover && seen.point.is_some() && instance.lacks_standby();
+        let in_place = kind == OperationType::Restore && instance.lacks_standby();
         let is_allowed = in_place || queue::allows(&status, kind);
         let Some((primary, secondary)) = instance.roles().filter(|_| is_allowed) else {
             let message = format!(
@@ -177,19 +174,15 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         out.status.source_cluster = Some(source.into());
         out.status.target_cluster = Some(target.into());
         out.status.schedules_were_paused = seen.syncs.paused();
-        out.status.resumed = kind == OperationType::Failover && instance.standby_locked();
+        out.status.resumed = kind.fails_over() && instance.standby_locked();
         out.status.role_status = Some(RoleStatus {
             primary_cluster: primary.into(),
             secondary_cluster: secondary.into(),
             standby_lock: status.standby_lock,
         });
     }
-    out.status.steps = match kind {
-        OperationType::Failover if seen.point.is_some() => pending(&restore::STEPS),
-        _ => pending(plan(kind)),
-    };
-    out.extension.restore_hooks_by_default =
-        matches!(kind, OperationType::Failover | OperationType::Drill);
+    out.status.steps = pending(plan(kind));
+    out.status.restore_hooks_by_default = kind.fails_over() || kind == OperationType::Drill;
     out.start(kind, now);
     if !seen.unheld_owners.is_empty() {
         warnings::of_unheld_owners(seen, out, now);
@@ -308,7 +301,7 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     let age = now.duration_since(since).try_into().unwrap_or_default();
     let awaited = deadline::awaited(seen, &before, name);
     let copied = copies::clause(awaited.as_ref());
-    out.extension.progress = deadline::record(seen.extension.progress.as_ref(), awaited);
+    out.status.progress = deadline::record(before.progress.as_ref(), awaited);
     let (timeout, limit) = time_limit(seen, out, name, since);
     let source = Side {
         cluster: before.source_cluster.as_deref().unwrap_or_default(),
@@ -380,12 +373,12 @@ fn time_limit(
     step: StepName,
     since: Timestamp,
 ) -> (Duration, String) {
-    if seen.operation.spec.operation_type == OperationType::Failover
+    if seen.operation.spec.operation_type.fails_over()
         && scaling::source_was_stopped(&out.status)
         && can_roll_back(&out.status, step)
     {
         let limit = deadline::while_stopped(seen, step);
-        out.extension.rollback_deadline = Some(time(since + limit));
+        out.status.rollback_deadline = Some(time(since + limit));
         return (limit, format!("{} min", limit.as_secs() / 60));
     }
     let timeout = deadline::timeout(seen);
@@ -395,7 +388,7 @@ fn time_limit(
         " without progress"
     };
     (
-        deadline::with_progress(seen, since, out.extension.progress.as_ref()),
+        deadline::with_progress(seen, since, out.status.progress.as_ref()),
         format!("{} min{counted}", timeout.limit().as_mins()),
     )
 }
@@ -403,7 +396,7 @@ fn time_limit(
 /// Returns whether a hold keeps the step from running in this round. Only a failover that can roll back is held.
 fn follow_hold(seen: &Observed, out: &mut Decision, step: StepName, now: Timestamp) -> bool {
     let (operation, status) = (&seen.operation, &out.status);
-    let can_be_held = operation.spec.operation_type == OperationType::Failover
+    let can_be_held = operation.spec.operation_type.fails_over()
         && !operation.spec.force
         && !matches!(step, StepName::CheckReplicas)
         && can_roll_back(status, step);
@@ -435,16 +428,7 @@ fn follow_hold(seen: &Observed, out: &mut Decision, step: StepName, now: Timesta
     true
 }
 
-/// What messages call an operation.
-fn noun(kind: OperationType, status: &DisasterOperationStatus) -> &'static str {
-    match kind {
-        OperationType::Failover if status.restores_backups() => RESTORE,
-        _ => kind.as_str(),
-    }
-}
-
 fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
-    let what = noun(kind, &out.status);
     let status = &mut out.status;
     if let Some(why) = &status.auto_cancel_reason {
         let last = status
@@ -452,7 +436,7 @@ fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
             .last()
             .and_then(|step| step.message.as_deref());
         let message = format!(
-            "The {what} was rolled back. {} {why}",
+            "The {kind} was rolled back. {} {why}",
             last.unwrap_or("Nothing was changed.")
         );
         let reason = status.reason.clone().unwrap_or_default();
@@ -460,13 +444,13 @@ fn finish(kind: OperationType, out: &mut Decision, now: Timestamp) {
         status.auto_cancel_completion_time = Some(time(now));
         return out.fail(&reason, message, now);
     }
-    let mut sentences = vec![format!("The {what} completed.")];
+    let mut sentences = vec![format!("The {kind} completed.")];
     sentences.extend(status.steps.last().and_then(|step| step.message.clone()));
     if let Some(point) = &status.recovery_point {
         if !conditions::is_true(&status.conditions, condition::MIXED_RECOVERY_POINTS) {
             sentences.push(format!("Recovery point: {}.", words::moment(point.0)));
         }
-    } else if kind == OperationType::Failover {
+    } else if kind.fails_over() {
         sentences.push("The volumes may not hold a complete backup. Check the data.".into());
     }
     sentences.extend(warnings::of(status).map(|warning| warning.message.clone()));
@@ -502,15 +486,13 @@ fn step_failed(
     out.end_step(StepState::Failed, why, now);
     // A stop that fails may have stopped some of the pods. The check of the standby comes before that.
     let was_stopping = step == StepName::ScaleDownSource && reason != reason::STANDBY_INCOMPLETE;
-    let stays_stopped = seen.point.is_some()
+    let kind = seen.operation.spec.operation_type;
+    let stays_stopped = kind == OperationType::Restore
         && hold::forbids_rollback(&seen.operation.metadata)
         && (was_stopping || scaling::source_was_stopped(&out.status))
         && reason != hold::HOLD_EXPIRED;
-    if seen.operation.spec.operation_type == OperationType::Failover
-        && can_roll_back(&out.status, step)
-        && !stays_stopped
-    {
-        return roll_back(out, step, reason, message, now);
+    if kind.fails_over() && can_roll_back(&out.status, step) && !stays_stopped {
+        return roll_back(kind, out, step, reason, message, now);
     }
     let lock = out
         .status
@@ -544,7 +526,14 @@ fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
         }
 }
 
-fn roll_back(out: &mut Decision, failed: StepName, reason: &str, message: String, now: Timestamp) {
+fn roll_back(
+    kind: OperationType,
+    out: &mut Decision,
+    failed: StepName,
+    reason: &str,
+    message: String,
+    now: Timestamp,
+) {
     let (mode, steps) = match failed {
         StepName::PreCheck => (AutoCancelMode::DirectRollback, Vec::new()),
         _ => (
@@ -563,7 +552,7 @@ fn roll_back(out: &mut Decision, failed: StepName, reason: &str, message: String
     status.auto_cancel_status = Some(OperationState::Running);
     status.auto_cancel_steps = steps;
     if !out.start_next_step(now) {
-        finish(OperationType::Failover, out, now);
+        finish(kind, out, now);
     }
 }
 
@@ -573,7 +562,6 @@ impl Decision {
         Self {
             actions: Vec::new(),
             status: operation.status.clone().unwrap_or_default(),
-            extension: Default::default(),
             notes: Vec::new(),
         }
     }
@@ -587,7 +575,7 @@ impl Decision {
     pub(super) fn start(&mut self, kind: OperationType, now: Timestamp) {
         self.status.state = Some(OperationState::Running);
         self.status.start_time = Some(time(now));
-        let message = format!("The {} started.", noun(kind, &self.status));
+        let message = format!("The {kind} started.");
         self.notes.push(Note::normal("Started", message));
     }
 
@@ -618,7 +606,7 @@ impl Decision {
     }
 
     fn end_step(&mut self, state: StepState, message: String, now: Timestamp) {
-        self.extension.rollback_deadline = None;
+        self.status.rollback_deadline = None;
         if let Some(step) = self.step_in(StepState::Running) {
             step.state = state;
             step.completion_time = Some(time(now));
@@ -661,7 +649,7 @@ impl Decision {
             _ => condition::FAILED,
         };
         self.set(condition, Truth::True, &note.reason, &note.message, now);
-        self.extension.progress = None;
+        self.status.progress = None;
         self.status.state = Some(state);
         self.status.message = Some(note.message.clone());
         self.status.completion_time = Some(time(now));

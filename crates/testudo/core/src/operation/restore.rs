@@ -17,7 +17,7 @@ use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, OperationType, StepName, StepState, reason,
 };
-use farshore_testudo_api::points::{InstancePoints, KeptPoint, Purpose, is_restore};
+use farshore_testudo_api::points::{KeptPoint, Purpose};
 use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
 
 use super::step::{Halt, Outcome, Step, fail, refuse, skip, wait_on};
@@ -43,7 +43,9 @@ pub(super) const STEPS: [StepName; 9] = [
 /// Whether it is a restore that will back up its source, if it can stop that.
 pub fn wants_undo_point(operation: &DisasterOperation) -> bool {
     let is_resumed = operation.status.as_ref().is_some_and(|it| it.resumed);
-    is_restore(operation) && !operation.spec.skip_final_sync && !is_resumed
+    operation.spec.operation_type == OperationType::Restore
+        && !operation.spec.skip_final_sync
+        && !is_resumed
 }
 
 /// Whether such a restore has stopped its source.
@@ -58,14 +60,14 @@ pub fn takes_undo_point(operation: &DisasterOperation) -> bool {
 /// Whether it is a restore that has passed its checks, and may have changed the standby.
 pub fn has_begun_to_restore(operation: &DisasterOperation) -> bool {
     let mut steps = operation.status.iter().flat_map(|status| &status.steps);
-    is_restore(operation)
+    operation.spec.operation_type == OperationType::Restore
         && steps.any(|step| step.name == StepName::RestoreResource && step.start_time.is_some())
 }
 
 /// What an operation wants its point for.
 pub(super) fn purpose(spec: &DisasterOperationSpec) -> Purpose {
     match spec.operation_type {
-        OperationType::Failover => Purpose::Restore {
+        OperationType::Restore => Purpose::Restore {
             force: spec.force,
             allow_incomplete: spec.allow_incomplete_standby,
         },
@@ -76,11 +78,10 @@ pub(super) fn purpose(spec: &DisasterOperationSpec) -> Purpose {
 impl<'a> Step<'a> {
     /// The outcome of a step that a restore does in its own way.
     pub(super) fn run_for_restore(&mut self, step: StepName) -> Option<Outcome> {
-        let seen = self.seen;
-        let name = seen
-            .point
-            .as_ref()
-            .filter(|_| self.is(OperationType::Failover))?;
+        if !self.is(OperationType::Restore) {
+            return None;
+        }
+        let (seen, name) = (self.seen, self.spec.point.as_ref()?);
         Some(match step {
             StepName::PreCheck => self.check_restore(name),
             // Only a restore that release 0.2.0 began has this step.
@@ -99,8 +100,8 @@ impl<'a> Step<'a> {
     }
 
     fn point(&self, name: &str) -> Outcome<&'a KeptPoint> {
-        let all: &'a InstancePoints = &self.seen.points;
-        all.usable(name, purpose(self.spec))
+        self.instance()?
+            .usable(name, purpose(self.spec))
             .or_else(|why| fail(why.reason, why.message))
     }
 
@@ -154,11 +155,11 @@ impl<'a> Step<'a> {
         let (seen, trigger) = (self.seen, self.trigger());
         let run = seen.syncs.resources.status.answer_to(&trigger);
         let backup = run.and_then(|run| run.backup_name.as_ref());
-        let mut points = seen.points.status.recovery_points.iter();
+        let mut points = self.instance()?.recovery_points().iter();
         if let Some(point) = points.find(|it| Some(&it.resource_backup) == backup) {
             return Ok(point);
         }
-        let instance = meta::name(&seen.points.metadata);
+        let instance = meta::name(&self.instance()?.metadata);
         let instance = ObjectRef::new("DisasterInstance", self.namespace(), instance);
         wait_on(instance, "is keeping the backups as a point")
     }
@@ -189,7 +190,7 @@ impl<'a> Step<'a> {
             );
         }
         // The field can be removed during the restore. No new point would then ever be listed.
-        if self.seen.points.spec.recovery_points.is_none() {
+        if self.instance()?.spec.recovery_points.is_none() {
             return skip("The instance has no spec.recoveryPoints.");
         }
         self.await_last_runs()?;
@@ -200,7 +201,7 @@ impl<'a> Step<'a> {
             let claims = words::list(&lacking);
             return skip(format!("Point {point} may lack PVC {claims}."));
         }
-        let volumes = &self.seen.syncs.data.extension.undo_volumes;
+        let volumes = &self.seen.syncs.data.status.undo_volumes;
         if kept.data_backup.is_some() && volumes.is_empty() {
             return skip(format!(
                 "Cannot tell which PVCs point {point} has. Check that Testudo's CRDs are up to date."

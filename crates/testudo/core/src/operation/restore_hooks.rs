@@ -12,8 +12,8 @@ use farshore_common::projection::Pod;
 use farshore_common::{Cause, meta, time, words};
 use farshore_testudo_api::AppBackup;
 use farshore_testudo_api::app_restore::{Volume, VolumeState};
-use farshore_testudo_api::extension::{HookState, RestoreHook};
 use farshore_testudo_api::operation::condition::RESTORE_HOOKS;
+use farshore_testudo_api::operation::{HookState, RestoreHook};
 use farshore_testudo_api::operation::{OperationType, reason};
 use serde_json::Value;
 
@@ -96,7 +96,7 @@ impl<'a> Step<'a> {
         for hooked in &application.hooked_pods {
             self.start_hook(hooked);
         }
-        let all = self.out.extension.restore_hooks.clone();
+        let all = self.out.status.restore_hooks.clone();
         let named = |wanted: &[HookState]| {
             let found = all.iter().filter(|it| wanted.contains(&it.state));
             Vec::from_iter(found.map(|it| match &it.message {
@@ -159,7 +159,7 @@ impl<'a> Step<'a> {
     }
 
     fn take_hook_results(&mut self) {
-        let all = self.out.extension.restore_hooks.iter_mut();
+        let all = self.out.status.restore_hooks.iter_mut();
         for hook in all.filter(|it| it.state == HookState::Running) {
             (hook.state, hook.message) = match self.seen.hooks.results.get(&hook.pod) {
                 Some(None) => continue,
@@ -174,7 +174,7 @@ impl<'a> Step<'a> {
     }
 
     fn start_hook(&mut self, hooked: &HookedPod) {
-        let (pod, all) = (&hooked.pod, &self.out.extension.restore_hooks);
+        let (pod, all) = (&hooked.pod, &self.out.status.restore_hooks);
         // A pod that replaces another has another name, and the same data.
         let earlier = all
             .iter()
@@ -195,7 +195,7 @@ impl<'a> Step<'a> {
         } else {
             return;
         }
-        self.out.extension.restore_hooks.push(hook);
+        self.out.status.restore_hooks.push(hook);
     }
 
     /// The backup that the target's volumes hold, and those volumes.
@@ -218,11 +218,11 @@ impl<'a> Step<'a> {
     fn why_skipped(&self, pod: &Pod) -> Option<String> {
         let (seen, status) = (self.seen, &self.out.status);
         // Its pods may have served clients for long, while it waited for others.
-        if !(seen.hooks.is_chosen || self.out.extension.restore_hooks_by_default) {
+        if !(seen.hooks.is_chosen || self.out.status.restore_hooks_by_default) {
             return Some("this operation began before restore hooks ran by default".into());
         }
         let started = meta::time_or(&status.start_time, self.now);
-        if (status.resumed && seen.point.is_none())
+        if (status.resumed && self.spec.point.is_none())
             || creation_time(pod).is_some_and(|at| at + SKEW < started)
         {
             return Some("the application may have run here before this operation".into());

@@ -246,7 +246,7 @@ impl Step<'_> {
 
     /// Whether this is a failover that may give up. The way back must not keep production down.
     fn is_planned_stop(&self) -> bool {
-        self.is(OperationType::Failover)
+        self.spec.operation_type.fails_over()
             && !(self.is_rollback() || self.spec.force || self.leaves_source_running())
     }
 

@@ -161,7 +161,7 @@ impl<'a> Planner<'a> {
                 plan.pods.push(pod.clone());
             }
         }
-        let left_behind = &self.syncs.data.extension.claims_left_behind;
+        let left_behind = &self.syncs.data.status.claims_left_behind;
         for claim in &claims {
             if self.is_restored && source_pod::is_spared(claim, left_behind) {
                 open.remove(&path(claim));

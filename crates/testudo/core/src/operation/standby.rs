@@ -85,7 +85,7 @@ impl Step<'_> {
         let torn = syncs.data.is_torn_on(target);
         if !self.spec.allow_incomplete_standby {
             // In a restore, that backup would replace the point.
-            if torn && self.seen.point.is_none() {
+            if torn && self.spec.point.is_none() {
                 self.repair()?;
             }
             if let Some(lack) = self.lack_of_standby(standby) {
@@ -128,7 +128,7 @@ impl Step<'_> {
                 syncs.data
             ));
         }
-        if self.seen.point.is_none() && syncs.both().any(|sync| sync.status.has_gone_back()) {
+        if self.spec.point.is_none() && syncs.both().any(|sync| sync.status.has_gone_back()) {
             return Some(format!(
                 "An unfinished restore has left an earlier recovery point on cluster {target}. If the source is lost, restore the newest point instead"
             ));

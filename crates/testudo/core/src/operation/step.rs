@@ -109,7 +109,7 @@ pub(super) struct Step<'a> {
 impl<'a> Step<'a> {
     pub fn run(&mut self, name: StepName) -> Outcome {
         let done = self.work(name)?;
-        if name == StepName::Sync && self.is(OperationType::Failover) {
+        if name == StepName::Sync && self.spec.operation_type.fails_over() {
             self.note_source_stopped();
         }
         Ok(done)
@@ -218,7 +218,7 @@ impl<'a> Step<'a> {
     pub fn forced_past(&self, step: StepName) -> Option<String> {
         let since = self.out.status.unreachable_since.get(self.source.cluster)?;
         let is_near = self.spec.force
-            && self.is(OperationType::Failover)
+            && self.spec.operation_type.fails_over()
             && !self.is_rollback()
             && matches!(
                 step,

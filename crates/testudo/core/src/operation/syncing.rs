@@ -111,7 +111,7 @@ impl Step<'_> {
         if self.out.status.resumed {
             return skip("An earlier failover has locked the standby.");
         }
-        if !(self.spec.force && self.is(OperationType::Failover)) {
+        if !(self.spec.force && self.spec.operation_type.fails_over()) {
             return self.sync();
         }
         let why = match self.source.application().and_then(|_| self.sync()) {

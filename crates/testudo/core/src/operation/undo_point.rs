@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use farshore_common::last_copy::{Discard, LastCopy, OtherCopy, may_discard};
 use farshore_common::points::{Point, PointReason};
-use farshore_common::progress::Progress;
 use farshore_common::{ObjectRef, Seen, meta, words};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec, BackupRecord, BackupState};
 use farshore_testudo_api::app_restore::reason::STORAGE_UNAVAILABLE;
@@ -39,7 +38,6 @@ const LIFETIME: SignedDuration = SignedDuration::from_hours(30 * 24);
 pub struct Observed {
     /// The operation's AppBackups.
     pub backups: Vec<AppBackup>,
-    pub progress: Vec<Progress>,
     /// The [`data_backup`], as the bucket has it.
     pub contents: Option<Result<Contents, Fault>>,
 }
@@ -186,7 +184,7 @@ impl<'a> Step<'a> {
             return self.await_listing();
         };
         self.delete_source_pods(|_| true);
-        if self.seen.points.testable(&undo.point.summary.name).is_err() {
+        if self.instance()?.testable(&undo.point.summary.name).is_err() {
             return self.await_listing();
         }
         Ok(undo)
@@ -245,7 +243,11 @@ impl<'a> Step<'a> {
             data_backup: records.get(1).map(|it| it.name.clone()),
             resource_backup: records[0].name.clone(),
             resource_time: meta::time(requested(records[0])),
-            scope_hash: self.seen.points.status.released.scope_hash.clone(),
+            scope_hash: self
+                .instance()?
+                .status
+                .as_ref()
+                .and_then(|it| it.scope_hash.clone()),
             keep_until: Some(meta::time(time + self.lifetime())),
         };
         Ok(UndoPoint {
@@ -256,7 +258,11 @@ impl<'a> Step<'a> {
     }
 
     fn lifetime(&self) -> SignedDuration {
-        let settings = self.seen.points.spec.recovery_points.as_ref();
+        let settings = self
+            .seen
+            .instance
+            .as_ref()
+            .and_then(|it| it.spec.recovery_points.as_ref());
         let own = settings.and_then(|it| retention(it, None).ok());
         own.map_or(LIFETIME, |it| it.length().max(LIFETIME))
     }

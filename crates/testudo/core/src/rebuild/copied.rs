@@ -5,7 +5,7 @@ use farshore_common::kind::Kind;
 use farshore_common::meta;
 use farshore_common::object::name;
 use farshore_testudo_api::hub_copy::{InstanceCopy, name_of};
-use farshore_testudo_api::points::{InstancePoints, KeptPoint};
+use farshore_testudo_api::points::KeptPoint;
 use farshore_testudo_api::{DataSync, DisasterConfig, DisasterInstance};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -111,13 +111,12 @@ impl Instance {
 
     /// The point of the restore that the hub had not finished.
     pub fn restoring_point(&self) -> Option<KeptPoint> {
-        let point = self.object.manifest["status"]["restoringPoint"].as_str()?;
-        let all: InstancePoints = typed(&self.object)?;
+        let point = self.typed.status.as_ref()?.restoring_point.as_ref()?;
         // Once the roles have changed, the point is production.
-        if all.restores_in_place() {
+        if self.typed.restores_in_place() {
             return None;
         }
-        all.testable(point).ok().cloned()
+        self.typed.testable(point).ok().cloned()
     }
 
     fn distrust_unconfirmed_restore(&mut self, backups: &[Backups], plan: &mut Rebuild) {

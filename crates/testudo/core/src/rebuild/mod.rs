@@ -16,7 +16,6 @@ use farshore_common::object::name;
 use farshore_common::{meta, words};
 use farshore_testudo_api::hub_copy::{CLAIM, EPOCH, LABEL, RECOVERING, name_of};
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::{Cluster, DisasterInstance, crds, names};
 use serde_json::json;
 
@@ -140,7 +139,6 @@ fn hold(
     steps.push(Step::Create("Testudo's settings", shared));
     let all = Place::Hub.all(INSTANCE, &copied.namespace);
     let existing: Vec<DisasterInstance> = facts.list(&all, "")?;
-    let settings: Vec<InstancePoints> = facts.list(&all, "")?;
     for instance in &copied.instances {
         let own = name(&instance.object.manifest);
         if let Some(known) = meta::named(&existing, own)
@@ -156,9 +154,7 @@ fn hold(
                 continue;
             }
             let kept = &instance.object.manifest["spec"]["recoveryPoints"];
-            if kept.is_object()
-                && meta::named(&settings, own).is_some_and(|it| it.spec.recovery_points.is_none())
-            {
+            if kept.is_object() && known.spec.recovery_points.is_none() {
                 plan.refuse(format!(
                     "instance {own} has no spec.recoveryPoints on this hub, so its points would be deleted. Run: kubectl -n {} patch disasterinstance {own} --type merge -p '{}'",
                     copied.namespace,

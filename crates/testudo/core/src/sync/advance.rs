@@ -58,7 +58,7 @@ impl Pass<'_> {
     fn end_undo_backup(&mut self, run: Run) {
         match &self.observed.points.undo_volumes {
             Some(Ok(volumes)) => {
-                self.out.extension.undo_volumes.clone_from(volumes);
+                self.out.status.undo_volumes.clone_from(volumes);
                 self.succeed(run, RunResult::Completed);
             }
             Some(Err(fault)) if fault.reason != STORAGE_UNAVAILABLE => {
@@ -186,7 +186,7 @@ impl Pass<'_> {
                 && restore.phase() == RestorePhase::Succeeded
                 && run.trigger != Cause::Repair
             {
-                self.out.extension.timing =
+                self.out.status.timing =
                     Some(downtime::measure(self.observed, &run, record, &restored));
             }
             run.backup_resource_count = backup
@@ -230,11 +230,11 @@ impl Pass<'_> {
         let awaits_clones = self.awaits_clones(&run);
         let cloning = self
             .out
-            .extension
+            .status
             .progress
             .take()
             .or_else(|| self.clone_progress(&run).cloned());
-        self.out.extension.progress = cloning.or_else(|| self.observed.progress.clone());
+        self.out.status.progress = cloning.or_else(|| self.observed.progress.clone());
         let progress = copies::clause(self.observed.progress.as_ref());
         let status = &mut self.out.status;
         status.message = Some(match &run.restore_name {

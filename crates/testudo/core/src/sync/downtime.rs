@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use farshore_common::progress::{Timeout, rounded};
 use farshore_testudo_api::app_backup::BackupRecord;
-use farshore_testudo_api::extension::{Extended, SyncTiming};
+use farshore_testudo_api::sync::SyncTiming;
 use farshore_testudo_api::sync::{DataSync, Run, SyncStatus};
 use farshore_testudo_api::{DisasterInstance, velero};
 use jiff::{SignedDuration, Timestamp};
@@ -44,12 +44,15 @@ pub(super) fn measure(
         backup.completion_timestamp.as_ref(),
     );
     let rest = seen.now.duration_since(run.start_time.0).as_secs() - backup;
-    let mut timing = SyncTiming::default();
-    timing.restore_seconds = match &restore.completion_timestamp {
+    let restore_seconds = match &restore.completion_timestamp {
         Some(end) => rest.min(seconds(restore.start_timestamp.as_ref(), Some(end)) + OVERHEAD),
         None => rest,
     };
-    match (&seen.extension.timing, &seen.sync.status.last_success) {
+    let mut timing = SyncTiming {
+        restore_seconds,
+        ..SyncTiming::default()
+    };
+    match (&seen.sync.status.timing, &seen.sync.status.last_success) {
         (Some(before), Some(last)) if last.source_cluster == run.source_cluster => {
             timing.first_backup_seconds = before.first_backup_seconds;
             timing.backup_seconds = backup;
@@ -65,9 +68,9 @@ pub(super) fn measure(
 }
 
 /// The seconds that the backup and the restore of a last sync would take alone. None before the first success.
-pub fn alone(status: &SyncStatus, timing: Option<&SyncTiming>) -> Option<(i64, i64)> {
+pub fn alone(status: &SyncStatus) -> Option<(i64, i64)> {
     let last = status.last_success.as_ref()?;
-    Some(match timing {
+    Some(match &status.timing {
         Some(timing) if last.backup_name.is_some() => {
             // Kopia finds no parent snapshot for another pod. It reads every file as the first backup did, but uploads few.
             let reread = (timing.first_backup_seconds / 2).min(timing.restore_seconds);
@@ -92,12 +95,7 @@ pub struct Contention {
 
 impl Contention {
     /// Counts a DataSync, if it is in the instance's way.
-    pub fn count(
-        &mut self,
-        instance: &DisasterInstance,
-        other: &Extended<DataSync>,
-        now: Timestamp,
-    ) {
+    pub fn count(&mut self, instance: &DisasterInstance, other: &DataSync, now: Timestamp) {
         let (Some((_, standby)), Some(status)) = (instance.roles(), &other.status) else {
             return;
         };
@@ -107,14 +105,11 @@ impl Contention {
         {
             return;
         }
-        let later = &other.extension.status;
         let first_sync = || {
-            let progress = later.progress.as_ref()?;
+            let progress = status.progress.as_ref()?;
             Some((0, progress.bytes_total / progress.bytes_per_second?.max(1)))
         };
-        let (backup, restore) = alone(status, later.timing.as_ref())
-            .or_else(first_sync)
-            .unwrap_or_default();
+        let (backup, restore) = alone(status).or_else(first_sync).unwrap_or_default();
         let usual = match status.history.as_slice() {
             _ if other.spec.paused || other.spec.trigger.schedule.is_none() => 0,
             [] => 0,
@@ -127,7 +122,7 @@ impl Contention {
             }
             _ => restore,
         };
-        let left = later.progress.as_ref().and_then(|it| it.seconds_left);
+        let left = status.progress.as_ref().and_then(|it| it.seconds_left);
         let is_recent = status
             .last_sync_time
             .as_ref()

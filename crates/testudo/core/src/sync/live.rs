@@ -133,7 +133,7 @@ impl Observed {
         let Some(run) = self.sync.status.run.as_ref().filter(|it| self.is_live(it)) else {
             return false;
         };
-        let may_retry = !self.extension.idle_claims.is_empty() && !self.is_about_to_restore(run);
+        let may_retry = !self.sync.status.idle_claims.is_empty() && !self.is_about_to_restore(run);
         run.restore_name.is_none()
             && self.restore.is_none()
             && !self.is_locked()
@@ -204,7 +204,7 @@ impl Pass<'_> {
         let policy = volume_policy::apply(&mut template, instance, pods, claims, version, is_first)
             .map_err(|why| Fault::new(reason::DEPENDENCY_FAILED, why))?;
         let idle = observed.idle_claims(source);
-        self.out.extension.idle_claims = idle.iter().map(|it| path(*it)).collect();
+        self.out.status.idle_claims = idle.iter().map(|it| path(*it)).collect();
         let pods = Vec::from_iter(
             idle.iter()
                 .filter_map(|it| self.idle_pod(run, instance, source, it)),
@@ -226,7 +226,7 @@ impl Pass<'_> {
 
     /// Pods wake nobody.
     pub(super) fn watch_idle_claims(&mut self) {
-        if !self.out.extension.idle_claims.is_empty() {
+        if !self.out.status.idle_claims.is_empty() {
             self.out.requeue = Some(POLL.1);
         }
     }
@@ -243,8 +243,8 @@ impl Pass<'_> {
             Some(BackupState::InProgress) => source.is_blocked(claim, &observed.sync.instance),
             Some(_) => source.has_ended_since(claim, run.backup_time.0),
         };
-        let mut idle =
-            (source.claims.iter()).filter(|it| observed.extension.idle_claims.contains(&path(*it)));
+        let mut idle = (source.claims.iter())
+            .filter(|it| observed.sync.status.idle_claims.contains(&path(*it)));
         if retries >= MOST_RETRIES || !idle.any(is_in_the_way) {
             return false;
         }
@@ -257,13 +257,13 @@ impl Pass<'_> {
             .status
             .last_backup_name
             .clone_from(&run.backup_name);
-        self.out.extension.backup_retries = Some(retries + 1);
+        self.out.status.backup_retries = Some(retries + 1);
         self.out.requeue = Some(Duration::ZERO);
         true
     }
 
     fn retries(&self) -> i32 {
-        self.observed.extension.backup_retries.unwrap_or(0)
+        self.observed.sync.status.backup_retries.unwrap_or(0)
     }
 
     /// The pod for an idle PVC, if it needs one.
@@ -278,7 +278,7 @@ impl Pass<'_> {
         let known = entry(&sync.status.volumes, namespace(claim), name(claim));
         if !self.observed.copies_unmounted
             || self.retries() >= MOST_RETRIES
-            || source_pod::is_spared(claim, &self.out.extension.claims_left_behind)
+            || source_pod::is_spared(claim, &self.out.status.claims_left_behind)
             || source.users(claim).any(|pod| !has_finished(pod))
             || !source_pod::can_copy(claim, known, &source.volumes)
         {

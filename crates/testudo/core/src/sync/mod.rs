@@ -33,7 +33,6 @@ use farshore_common::{Note, conditions};
 use farshore_testudo_api::app_backup::{AppBackup, AppBackupSpec, PODS_MAY_BE_FROZEN};
 use farshore_testudo_api::app_restore::{AppRestore, AppRestoreSpec, Part};
 use farshore_testudo_api::config::DisasterConfigSpec;
-use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
@@ -148,8 +147,6 @@ impl AnySync {
 pub struct Observed {
     /// The sync.
     pub sync: AnySync,
-    /// The later fields of its status.
-    pub extension: SyncStatusExtension,
     /// The progress of [`Self::restore`] if that exists, else of [`Self::backup`].
     pub progress: Option<Progress>,
     /// When it was looked at. What is read depends on what is due, so the decision goes by the same moment.
@@ -257,8 +254,6 @@ pub struct Decision {
     pub asks_for_source: bool,
     /// The new status.
     pub status: SyncStatus,
-    /// Its later fields.
-    pub extension: SyncStatusExtension,
     /// Events.
     pub notes: Vec<Note>,
     /// When to look again at the latest.
@@ -276,11 +271,7 @@ pub fn decide(observed: &Observed) -> Decision {
             ..Decision::default()
         },
     };
-    pass.out
-        .extension
-        .timing
-        .clone_from(&observed.extension.timing);
-    (pass.out.extension.claims_left_behind).clone_from(&observed.extension.claims_left_behind);
+    pass.out.status.progress = None;
     match sync.invalid_trigger() {
         Some(message) => {
             let reason = condition::INVALID_TRIGGER;
@@ -297,20 +288,14 @@ pub fn decide(observed: &Observed) -> Decision {
     pass.warn(PODS_MAY_BE_FROZEN, frozen.map(Into::into));
     match (sync.status.run.clone(), observed.due()) {
         (Some(run), _) => {
-            let later = &mut pass.out.extension;
-            later
-                .idle_claims
-                .clone_from(&observed.extension.idle_claims);
-            later.backup_retries = observed.extension.backup_retries;
-            later.from_snapshots = observed.extension.from_snapshots;
+            pass.out.status.undo_volumes.clear();
             pass.advance(run)
         }
-        (None, Some(cause)) => pass.start(cause),
+        (None, Some(cause)) => {
+            pass.out.status.undo_volumes.clear();
+            pass.start(cause)
+        }
         (None, None) => {
-            pass.out
-                .extension
-                .undo_volumes
-                .clone_from(&observed.extension.undo_volumes);
             pass.out.requeue = observed
                 .next_run()
                 .map(|(at, _)| super::schedule::until(at, now))

@@ -96,8 +96,8 @@ impl Pass<'_> {
         let is_copied = |claim: &String| {
             (volumes.iter()).any(|it| it.state.is_carried() && claim_path(it) == *claim)
         };
-        (self.out.extension.claims_left_behind).retain(|claim| !is_copied(claim));
-        let mut left = self.out.extension.claims_left_behind.clone();
+        (self.out.status.claims_left_behind).retain(|claim| !is_copied(claim));
+        let mut left = self.out.status.claims_left_behind.clone();
         left.retain(|claim| skipped.iter().any(|it| claim_path(it) == *claim));
         let is_spared =
             |v: &Volume| v.state == VolumeState::NotMounted && left.contains(&claim_path(v));
@@ -165,7 +165,7 @@ impl Pass<'_> {
                 return false;
             }
             // Its Job started or ended at the wrong moment, or its source pod did not run.
-            let idle = &self.observed.extension.idle_claims;
+            let idle = &self.observed.sync.status.idle_claims;
             let has_copy =
                 entry(before, &v.namespace, &v.pvc).is_some_and(|it| it.backup_time.is_some());
             if matches!(
@@ -298,9 +298,9 @@ impl Pass<'_> {
 
     fn end(&mut self, mut run: Run, result: RunResult, failure: Option<(&str, &str)>) {
         let (why, message) = failure.unwrap_or_default();
-        self.out.extension.idle_claims.clear();
-        self.out.extension.backup_retries = None;
-        self.out.extension.from_snapshots = false;
+        self.out.status.idle_claims.clear();
+        self.out.status.backup_retries = None;
+        self.out.status.from_snapshots = false;
         let in_backup = [reason::BACKUP_FAILED, reason::VOLUMES_NOT_BACKED_UP].contains(&why);
         self.set(condition::SYNC_FAILED, failure.is_some(), why, message);
         self.set(condition::BACKUP_FAILED, in_backup, why, message);

@@ -4,8 +4,8 @@
 
 use farshore_testudo_api::app_backup::BackupState;
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, Volume, VolumeState};
-use farshore_testudo_api::operation::DisasterOperation;
-use farshore_testudo_api::points::{InstancePoints, KeptPoint};
+use farshore_testudo_api::instance::DisasterInstance;
+use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::sync::{Cause, Run, SyncStatus};
 
 use super::{Decision, Observed, Pass};
@@ -35,23 +35,24 @@ pub struct Points {
 }
 
 impl Points {
-    /// `restore` is the operation that has locked the standby, with its point.
-    pub fn of(
-        part: Part,
-        all: &InstancePoints,
-        lost: &[KeptPoint],
-        restore: Option<(&DisasterOperation, &str)>,
-    ) -> Self {
-        let wanted = restore.and_then(|(operation, point)| {
+    /// `holder` is the operation that has locked the standby.
+    pub fn of(part: Part, instance: &DisasterInstance, holder: Option<&DisasterOperation>) -> Self {
+        let restore = holder.filter(|it| it.spec.operation_type == OperationType::Restore);
+        let wanted = restore.and_then(|operation| {
             let target = operation.status.as_ref()?.target_cluster.as_ref()?;
+            let point = instance.testable(operation.spec.point.as_ref()?).ok()?;
             Some(Run {
                 manual: Some(queue::point_trigger(operation, part)?),
-                ..all.testable(point).ok()?.run(part, target)
+                ..point.run(part, target)
             })
         });
-        let points = all.status.recovery_points.iter().chain(lost);
+        let lost = instance
+            .status
+            .iter()
+            .flat_map(|it| &it.lost_recovery_points);
+        let points = instance.recovery_points().iter().chain(lost);
         Self {
-            are_kept: all.spec.recovery_points.is_some(),
+            are_kept: instance.spec.recovery_points.is_some(),
             backups: points
                 .filter_map(|it| it.run(part, "").backup_name)
                 .collect(),
@@ -68,12 +69,11 @@ impl Points {
 }
 
 /// The run of a DataSync that has yet to become a point.
-pub fn next_point(all: &InstancePoints, data: SyncStatus) -> Option<Run> {
+pub fn next_point(instance: &DisasterInstance, data: SyncStatus) -> Option<Run> {
     let run = data.run.or(data.last_success)?;
-    let since = all.status.recovery_points_since.as_ref()?;
-    let is_listed = all
-        .status
-        .recovery_points
+    let since = instance.status.as_ref()?.recovery_points_since.as_ref()?;
+    let is_listed = instance
+        .recovery_points()
         .iter()
         .any(|it| it.data_backup == run.backup_name);
     let backs_up = run.backup_name.is_some() && run.trigger != Cause::Repair;

@@ -193,9 +193,9 @@ impl<'a> Pass<'a> {
         let was_standby =
             (status.last_success.as_ref()).is_some_and(|it| it.target_cluster == *source);
         // The data of those from the turn before is on this source.
-        let earlier = &self.observed.extension.claims_left_behind;
+        let earlier = &self.observed.sync.status.claims_left_behind;
         let left = crate::volumes::left_behind(&status.volumes).into_iter();
-        self.out.extension.claims_left_behind = left
+        self.out.status.claims_left_behind = left
             .map(crate::volumes::claim_path)
             .filter(|it| was_standby && !earlier.contains(it))
             .collect();
@@ -226,7 +226,7 @@ impl<'a> Pass<'a> {
     }
 
     fn begin(&mut self, run: Run) {
-        self.out.extension.from_snapshots = self.observed.takes_snapshots(&run);
+        self.out.status.from_snapshots = self.observed.takes_snapshots(&run);
         let status = &mut self.out.status;
         (status.state, status.reason, status.next_retry_time) =
             (Some(SyncState::InProgress), None, None);

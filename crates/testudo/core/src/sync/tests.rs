@@ -27,7 +27,6 @@ impl SyncEnv {
             settings: Settings::default(),
             instance: Some(DisasterInstance::new("shop", from_value(json!({"config": "c", "namespaces": ["shop"]})).unwrap())),
             config: from_value(json!({"sourceCluster": "east", "targetCluster": "west", "storageRepository": "s3"})).unwrap(),
-extension: Default::default(),
 progress: None,
 backup: None,
             restore: None,
@@ -56,9 +55,6 @@ backup: None,
     fn look(&mut self) -> Option<Step> {
         let decision = decide(&self.0);
         self.0.sync.status = decision.status;
-        self.0.extension.idle_claims = decision.extension.idle_claims;
-        self.0.extension.backup_retries = decision.extension.backup_retries;
-        self.0.extension.claims_left_behind = decision.extension.claims_left_behind;
         decision.step
     }
 
@@ -588,7 +584,7 @@ fn snapshots_have_time_by_their_size_unless_they_fail_or_the_timeout_was_chosen(
                 snapshot["status"] = status.clone();
                 source.snapshots.push(typed(snapshot));
             }
-            (env.0.sync.status, env.0.extension) = (decision.status, decision.extension);
+            env.0.sync.status = decision.status;
             env.status().run.is_none()
         });
         assert_eq!(ended, Some(ends), "{:?}", env.status().message);
@@ -600,7 +596,7 @@ fn snapshots_are_not_preferred_after_they_have_failed_a_run() {
     let mut env = SyncEnv::new();
     (env.0.copies_unmounted, env.0.from_snapshots) = (true, true);
     assert!(env.0.prefers_snapshots());
-    assert!(decide(&env.0).extension.from_snapshots);
+    assert!(decide(&env.0).status.from_snapshots);
     env.look();
     let refused = farshore_common::Cause::new(farshore_common::CauseKind::Forbidden, "a quota");
     env.0.source = Some(Err(refused));
@@ -765,7 +761,7 @@ fn a_reprotect_does_not_overwrite_a_pvc_that_the_failover_left_behind() {
         &["Verified", "NotMounted"],
     ] {
         env.again(succeeded(states));
-        assert_eq!(env.0.extension.claims_left_behind, ["shop/v1"]);
+        assert_eq!(env.0.sync.status.claims_left_behind, ["shop/v1"]);
     }
     // After a failback, the source has the data again.
     turn(&mut env, "east", "west");
@@ -784,7 +780,7 @@ fn a_missed_pvc_of_a_job_fails_a_final_sync_and_one_that_mounts_nothing() {
         (env.0.copies_unmounted, env.0.sync.paused) = (copies_unmounted, is_final);
         env.ask();
         env.look();
-        env.0.extension.idle_claims = vec!["shop/v1".into()];
+        env.0.sync.status.idle_claims = vec!["shop/v1".into()];
         env.run(succeeded(&["Verified", "NotMounted"]));
         assert_eq!(env.status().consecutive_failures, failures);
     }

@@ -6,7 +6,6 @@ pub(crate) mod stored;
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppRestore, names};
 use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
@@ -19,8 +18,7 @@ use crate::{Context, Requeue, Result, Velero, claim_marks, copies, in_use};
 /// How long a deletion waits for an unreachable cluster.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
 
-pub(crate) async fn reconcile(cx: &Context, read: Extended<AppRestore>) -> Result<Requeue> {
-    let (mut restore, stored) = (read.object, read.extension.status);
+pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<Requeue> {
     cx.add_finalizer(&mut restore, finalizers::COMMON).await?;
     if let Some(deleted) = &restore.metadata.deletion_timestamp {
         let forced = in_use::is_forced(&restore.metadata);
@@ -46,7 +44,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<AppRestore>) -> Resul
     } else if is_at_rest(&restore) {
         return Ok(Requeue::Change);
     }
-    let mut observed = Box::pin(observe::observe(cx, restore.clone(), stored)).await;
+    let mut observed = Box::pin(observe::observe(cx, restore.clone())).await;
     let mut decision = decide(&observed, cx.now());
     if decision.asks_for_backlog
         && let Ok(target) = &mut observed.target
@@ -54,13 +52,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<AppRestore>) -> Resul
         target.backlog = copies::backlog(&cx.cluster(&restore.spec.cluster).await).await;
         decision = decide(&observed, cx.now());
     }
-    cx.write_extended_status(
-        &mut restore,
-        &decision.status,
-        &observed.extension,
-        &decision.extension,
-    )
-    .await?;
+    cx.write_status(&mut restore, &decision.status).await?;
     cx.publish(&restore, &decision.notes).await;
     if let Err(error) = act(cx, &observed.restore, &decision.steps).await {
         cx.warn(&restore, "ReconcileError", error.to_string()).await;

@@ -2,16 +2,13 @@
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::object::{find, items, label, name as name_of, phase, text};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::storage::Volume;
 use farshore_common::text::given;
 use farshore_common::{CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Part, reason};
-use farshore_testudo_api::extension::RestoreStatusExtension;
 use farshore_testudo_api::meta::labels;
-use farshore_testudo_api::upstream_fields::RestoreTemplateFields;
 use farshore_testudo_api::{
     AppRestore, Cluster, DataSync, DisasterConfig, DisasterInstance, names, velero,
 };
@@ -35,20 +32,20 @@ use crate::{ClusterClient, Context, Result, Velero, application, restored_object
 /// The first Velero that can cancel the copy of a volume.
 const CANCELS_SINCE: [u32; 3] = [1, 17, 0];
 
-pub(super) async fn observe(
-    cx: &Context,
-    mut restore: AppRestore,
-    extension: RestoreStatusExtension,
-) -> Observed {
+pub(super) async fn observe(cx: &Context, mut restore: AppRestore) -> Observed {
     let cluster = cx.cluster(&restore.spec.cluster).await;
-    let (mut plan, mut resource_modifier, mut record) = (Ok(None), None, None);
+    let (mut plan, mut record) = (Ok(None), None);
+    // Velero gets the name of the backup instead.
+    let mut schedule = restore.spec.template.schedule_name.take();
+    // The checks of a standby rely on its own backup and rules.
+    if restore.spec.standby.is_some() {
+        (schedule, restore.spec.template.resource_modifier) = (None, None);
+    }
     let read = async {
-        let added = added_fields(cx, &restore).await?;
-        resource_modifier = added.resource_modifier.map(|given| json!(given));
-        if let Some(schedule) = added.schedule_name.filter(|name| !name.is_empty())
+        if let Some(schedule) = given(&schedule)
             && given(&restore.spec.template.backup_name).is_none()
         {
-            match backup_of_schedule(cx, &cluster, &restore, &schedule).await? {
+            match backup_of_schedule(cx, &cluster, &restore, schedule).await? {
                 Some(backup) => restore.spec.backup_source = backup,
                 None if wants_to_start(&restore) => {
                     let why = format!("Velero has no completed backup of Schedule {schedule}");
@@ -66,29 +63,13 @@ pub(super) async fn observe(
         clones::adapt(&mut restore.spec, plan);
     }
     Observed {
-        extension,
         restore,
         settings: cx.settings(),
         plan,
         target,
         velero_namespace: cluster.namespace,
-        resource_modifier,
         record,
     }
-}
-
-/// Syncs and drills set none of these fields.
-async fn added_fields(cx: &Context, restore: &AppRestore) -> Result<RestoreTemplateFields> {
-    if restore.spec.standby.is_some() {
-        return Ok(RestoreTemplateFields::default());
-    }
-    let settings = cx
-        .hub::<Extended<AppRestore>>()
-        .get(&restore.name_any())
-        .await?;
-    Ok(settings
-        .map(|it| it.extension.spec.template)
-        .unwrap_or_default())
 }
 
 /// The backup that Velero already restores, else the newest completed one of a Schedule.
@@ -332,7 +313,7 @@ async fn read_sync(cx: &Context, restore: &AppRestore) -> Result<Option<Record>>
     let Some(sync) = cx.hub::<DataSync>().get(&owner.name).await? else {
         return Ok(None);
     };
-    let instances = cx.hub::<Extended<DisasterInstance>>();
+    let instances = cx.hub::<DisasterInstance>();
     let Some(instance) = instances.get(&sync.spec.instance).await? else {
         return Ok(None);
     };

@@ -77,7 +77,7 @@ pub(crate) async fn check(
     let clusters = cx.unwatched().cached().own::<Cluster>("");
     let clusters = clusters.filter_map("", |it| Some(it.metadata)).await?;
     let uid = cx.hub_identity().await?;
-    let access = Access::to(cluster, uid.as_deref(), &clusters, EPOCH);
+    let access = Access::to(cluster, Some(&uid), &clusters, EPOCH);
     let wrote_it = match index.as_ref().filter(|it| it.writer.uid.is_none()) {
         Some(index) => {
             let own = clusters.iter().find(|it| meta::name(it) == cluster);

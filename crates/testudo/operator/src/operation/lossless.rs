@@ -159,18 +159,14 @@ pub(super) async fn record(
 }
 
 /// Holds an operation that may create source pods until [`clean_up`] has deleted them.
-pub(super) async fn hold(
-    cx: &Context,
-    operation: &mut DisasterOperation,
-    has_point: bool,
-) -> Result<()> {
+pub(super) async fn hold(cx: &Context, operation: &mut DisasterOperation) -> Result<()> {
     if operation.spec.instance_name.is_none() || operation.metadata.deletion_timestamp.is_some() {
         return Ok(());
     }
     let is_failover = operation.spec.operation_type == OperationType::Failover;
     if undo_point::has_begun(operation)
-        || (is_failover
-            && (takes_undo_point(operation) || lossless::is_wanted(operation, has_point)))
+        || takes_undo_point(operation)
+        || (is_failover && lossless::is_wanted(operation))
     {
         cx.add_finalizer(operation, finalizers::COMMON).await?;
     }

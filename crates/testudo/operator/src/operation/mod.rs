@@ -8,7 +8,6 @@ mod undo_point;
 
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::{DisasterInstance, names};
@@ -21,12 +20,7 @@ use serde_json::json;
 
 use crate::{Context, Requeue, Result};
 
-pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -> Result<Requeue> {
-    let Extended {
-        object: mut operation,
-        extension,
-        ..
-    } = read;
+pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) -> Result<Requeue> {
     if Box::pin(lossless::clean_up(cx, &mut operation)).await? {
         return Ok(Requeue::Change);
     }
@@ -48,7 +42,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
         return Ok(Requeue::Change);
     }
 
-    lossless::hold(cx, &mut operation, extension.spec.point.is_some()).await?;
+    lossless::hold(cx, &mut operation).await?;
 
     // All that a DisasterDrill has made has one label, whichever member it is of.
     let by_label = operation.spec.operation_type == OperationType::DrillCleanup
@@ -59,13 +53,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
             cx.now(),
         ),
         _ => decide(
-            &Box::pin(observe::instance(
-                cx,
-                &operation,
-                extension.spec.point,
-                &extension.status,
-            ))
-            .await?,
+            &Box::pin(observe::instance(cx, &operation)).await?,
             cx.now(),
         ),
     };
@@ -76,13 +64,7 @@ pub(crate) async fn reconcile(cx: &Context, read: Extended<DisasterOperation>) -
         let message = decision.status.message.unwrap_or_default();
         decision.status.message = Some(format!("The last attempt failed: {error}. {message}"));
     }
-    cx.write_extended_status(
-        &mut operation,
-        &decision.status,
-        &extension.status,
-        &decision.extension,
-    )
-    .await?;
+    cx.write_status(&mut operation, &decision.status).await?;
     act::all(cx, &operation, hooks).await?;
     cx.publish(&operation, &decision.notes).await;
     Ok(Requeue::After(poll_interval(

@@ -1,10 +1,8 @@
 //! Reads what an operation goes by.
 
-use farshore_common::extension::Extended;
 use farshore_common::{Seen, isolation};
 use farshore_testudo_api::AppRestore;
 use farshore_testudo_api::drill::DisasterDrill;
-use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType, StepName};
@@ -19,7 +17,7 @@ use kube::ResourceExt;
 use super::{lossless, restore_hooks, undo_point};
 use crate::application::{self, Depth};
 use crate::restored_objects::read_record;
-use crate::{Context, Result, group, instance, instance_syncs, points, recoverable, served, sync};
+use crate::{Context, Result, group, instance, instance_syncs, recoverable, served, sync};
 
 pub(super) async fn group(
     cx: &Context,
@@ -38,39 +36,23 @@ pub(super) async fn group(
     {
         members.push((member, instance_syncs::read(&cx.unwatched(), member).await?));
     }
-    let mut seen = levels::Observed {
+    Ok(levels::Observed {
         standbys: recoverable::for_members(cx, &members).await?,
         operation: operation.clone(),
         group,
         instances,
-        operations: Vec::new(),
-        progress: Default::default(),
-    };
-    for other in cx.hub::<Extended<DisasterOperation>>().list("").await? {
-        if let Some(progress) = other.extension.status.progress {
-            seen.progress.insert(other.object.name_any(), progress);
-        }
-        seen.operations.push(other.object);
-    }
-    Ok(seen)
+        operations: cx.hub().list("").await?,
+    })
 }
 
-pub(super) async fn instance(
-    cx: &Context,
-    operation: &DisasterOperation,
-    point: Option<String>,
-    extension: &OperationStatusExtension,
-) -> Result<Observed> {
+pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Result<Observed> {
     let name = operation.spec.instance_name.as_deref();
-    let (instance, points) = points::instance(cx, name).await?;
+    let instance = cx.named::<DisasterInstance>(name).await?;
     let mut seen = Observed {
         operation: operation.clone(),
         operations: Vec::new(),
-        extension: extension.clone(),
         config: None,
         syncs: Syncs::of("", None, None),
-        point,
-        points,
         record: None,
         source: Seen::Unknown("not looked at".into()),
         target: Seen::Unknown("not looked at".into()),
@@ -84,14 +66,18 @@ pub(super) async fn instance(
         settings: cx.settings(),
         instance,
     };
-    seen.lossless.wanted = is_wanted(operation, seen.point.is_some());
+    seen.lossless.wanted = is_wanted(operation);
     let Some(instance) = &seen.instance else {
         return Ok(seen);
     };
     seen.operations = instance::operations(cx, instance).await?;
     seen.config = cx.hub().get(&instance.spec.config).await?;
     seen.syncs = instance_syncs::read(cx, instance).await?;
-    let starts_standby = [OperationType::Failover, OperationType::Drill];
+    let starts_standby = [
+        OperationType::Failover,
+        OperationType::Restore,
+        OperationType::Drill,
+    ];
     if operation.state() == OperationState::Pending
         && starts_standby.contains(&operation.spec.operation_type)
     {
@@ -115,8 +101,8 @@ pub(super) async fn instance(
     if let (Some(cluster), OperationType::Drill) =
         (&status.target_cluster, operation.spec.operation_type)
     {
-        if let Some(point) = &seen.point {
-            seen.syncs.rewind(seen.points.testable(point).ok(), cluster);
+        if let Some(point) = &operation.spec.point {
+            seen.syncs.rewind(instance.testable(point).ok(), cluster);
         }
         let remote = cx.cluster(cluster).await;
         for namespace in &namespaces {
@@ -160,8 +146,7 @@ pub(super) async fn instance(
         Some(StepName::CheckReplicas | StepName::ScaleUp) => {
             let (name, target) = (instance.name_any(), seen.target.present());
             seen.hooks =
-                restore_hooks::observe(cx, operation, &name, target, &extension.restore_hooks)
-                    .await?;
+                restore_hooks::observe(cx, operation, &name, target, &status.restore_hooks).await?;
         }
         _ => {}
     }
@@ -187,12 +172,7 @@ async fn drill(
     };
     seen.table = served::table(cx).await;
     let own = format!("{}={}", labels::DRILL, drill_steps::mark(operation));
-    for restore in cx.hub::<Extended<AppRestore>>().list(&own).await? {
-        if let Some(progress) = restore.extension.status.progress {
-            seen.progress.insert(restore.object.name_any(), progress);
-        }
-        seen.restores.push(restore.object);
-    }
+    seen.restores = cx.hub::<AppRestore>().list(&own).await?;
     for cluster in clusters {
         let namespaces = application::namespaces(cx, &cluster).await;
         seen.namespaces.insert(cluster, namespaces);

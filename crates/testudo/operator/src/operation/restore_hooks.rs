@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::extension::Extended;
 use farshore_common::object::{namespace, path};
 use farshore_runtime::exec::Exec;
 use farshore_runtime::frame::lock;
-use farshore_testudo_api::extension::RestoreHook;
 use farshore_testudo_api::operation::DisasterOperation;
+use farshore_testudo_api::operation::RestoreHook;
 use farshore_testudo_api::{DisasterInstance, names};
 use farshore_testudo_core::application::Application;
 use farshore_testudo_core::operation::restore_hooks::{Command, Observed};
@@ -27,8 +26,8 @@ pub(super) async fn observe(
     target: Option<&Application>,
     recorded: &[RestoreHook],
 ) -> Result<Observed> {
-    let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
-    let chosen = settings.and_then(|it| it.extension.spec.run_restore_hooks);
+    let settings = cx.hub::<DisasterInstance>().get(instance).await?;
+    let chosen = settings.and_then(|it| it.spec.run_restore_hooks);
     if chosen == Some(false) {
         return Ok(Observed::default());
     }

@@ -1,6 +1,5 @@
 //! Reads and deletes the AppBackups of a reprotect's undo point.
 
-use farshore_common::extension::Extended;
 use farshore_testudo_api::AppBackup;
 use farshore_testudo_api::operation::{DisasterOperation, StepName};
 use farshore_testudo_core::operation::source_pods::OPERATION;
@@ -11,9 +10,9 @@ use kube::ResourceExt;
 use crate::app_restore::stored::Stored;
 use crate::{Context, Result};
 
-async fn backups(cx: &Context, operation: &DisasterOperation) -> Result<Vec<Extended<AppBackup>>> {
+async fn backups(cx: &Context, operation: &DisasterOperation) -> Result<Vec<AppBackup>> {
     let own = format!("{OPERATION}={}", operation.uid().unwrap_or_default());
-    cx.hub::<Extended<AppBackup>>().list(&own).await
+    cx.hub::<AppBackup>().list(&own).await
 }
 
 pub(super) async fn observe(cx: &Context, operation: &DisasterOperation) -> Result<Observed> {
@@ -25,10 +24,7 @@ pub(super) async fn observe(cx: &Context, operation: &DisasterOperation) -> Resu
     if !is_due {
         return Ok(seen);
     }
-    for backup in backups(cx, operation).await? {
-        seen.progress.extend(backup.extension.status.progress);
-        seen.backups.push(backup.object);
-    }
+    seen.backups = backups(cx, operation).await?;
     if let Some(run) = data_backup(operation, &seen.backups) {
         seen.contents = Some(Stored::of_run(cx, &run).contents().await);
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::extension::Extended;
 use farshore_common::kind::Kind;
 use farshore_common::object::{name, namespace, phase};
 use farshore_common::{Cause, CauseKind};
@@ -94,10 +93,10 @@ async fn lacks_exec(
         return Ok(None);
     }
     let settings = cx
-        .hub::<Extended<DisasterInstance>>()
+        .hub::<DisasterInstance>()
         .get(name(&instance.metadata))
         .await?;
-    let chosen = settings.and_then(|it| it.extension.spec.run_restore_hooks);
+    let chosen = settings.and_then(|it| it.spec.run_restore_hooks);
     if chosen == Some(false) || served::may_exec(cluster, namespaces).await? {
         return Ok(None);
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::extension::Extended;
 use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Note, Seen, conditions};
 use farshore_testudo_api::DisasterInstance;
@@ -129,10 +128,7 @@ async fn follow(
             .await
             .map(|()| Followed::NotRestored);
     }
-    let settings = cx
-        .hub::<Extended<DisasterInstance>>()
-        .get(&sync.instance)
-        .await?;
+    let settings = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
     let mut seen = Observed {
         restore: spec.clone(),
         contents,
@@ -141,7 +137,7 @@ async fn follow(
         selector: sync::templates::own_selector(&backup.spec.template).cloned(),
         is_point,
         instance: (settings.as_ref().map(|it| it.meta().clone())).unwrap_or_default(),
-        deletes: settings.is_some_and(|settings| settings.extension.spec.propagates_deletions()),
+        deletes: settings.is_some_and(|settings| settings.spec.propagates_deletions()),
         ..Observed::default()
     };
     let (primary, standby) = (cx.cluster(source).await, cx.cluster(&spec.cluster).await);

@@ -11,10 +11,8 @@ mod unchanged;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use farshore_common::extension::{Extended, Extensible};
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::app_restore::Part;
-use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::hub_copy::RECOVERING;
 use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
@@ -31,14 +29,10 @@ use crate::{Context, Requeue, Result, claim_marks, orphans};
 /// How long a deleted sync waits for its snapshots to go. A lost cluster must not hold it for ever.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
 
-pub(crate) async fn reconcile<K>(cx: &Context, read: Extended<K>) -> Result<Requeue>
+pub(crate) async fn reconcile<K>(cx: &Context, mut object: K) -> Result<Requeue>
 where
-    K: Own
-        + Extensible<StatusExtension = SyncStatusExtension>
-        + HasStatus<Status = SyncStatus>
-        + Into<AnySync>,
+    K: Own + HasStatus<Status = SyncStatus> + Into<AnySync>,
 {
-    let (mut object, stored) = (read.object, read.extension.status);
     let sync: AnySync = object.clone().into();
     let finalizer = match sync.part {
         Part::Data => finalizers::DATA_SYNC,
@@ -46,7 +40,7 @@ where
     };
     if let Some(deleted) = &sync.metadata.deletion_timestamp {
         if stop(cx, &sync).await? {
-            if let Some(again) = Box::pin(delete_snapshots(cx, &mut object, &stored)).await? {
+            if let Some(again) = Box::pin(delete_snapshots(cx, &mut object)).await? {
                 if cx.now() < deleted.0 + DELETION_LIMIT {
                     return Ok(Requeue::After(again));
                 }
@@ -68,7 +62,7 @@ where
         return Ok(Requeue::Change);
     }
     cx.add_finalizer(&mut object, finalizer).await?;
-    let mut observed = Box::pin(observe::observe(cx, sync, stored)).await?;
+    let mut observed = Box::pin(observe::observe(cx, sync)).await?;
     observed.sync.metadata.clone_from(object.meta());
     Box::pin(later::before_restore(cx, &observed)).await;
     observed.points.left = Box::pin(later::after_restore(cx, &mut observed)).await?;
@@ -94,13 +88,7 @@ where
         cx.warn(&object, "ReconcileError", error.to_string()).await;
         return Err(error);
     }
-    cx.write_extended_status(
-        &mut object,
-        &decision.status,
-        &observed.extension,
-        &decision.extension,
-    )
-    .await?;
+    cx.write_status(&mut object, &decision.status).await?;
     cx.publish(&object, &decision.notes).await;
     let has_ended = observed.sync.status.run.is_some() && decision.status.run.is_none();
     // Without the instance's list, the backups of its points would count as surplus.
@@ -118,29 +106,21 @@ where
             cx.warn(&object, "RetentionFailed", error.to_string()).await;
         }
     }
-    let again = Box::pin(delete_snapshots(cx, &mut object, &decision.extension)).await?;
+    let again = Box::pin(delete_snapshots(cx, &mut object)).await?;
     Ok(decision.requeue.into_iter().chain(again).min().into())
 }
 
 /// Returns when to look again, if any are left.
-async fn delete_snapshots<K>(
-    cx: &Context,
-    object: &mut K,
-    extension: &SyncStatusExtension,
-) -> Result<Option<Duration>>
+async fn delete_snapshots<K>(cx: &Context, object: &mut K) -> Result<Option<Duration>>
 where
-    K: Own
-        + Extensible<StatusExtension = SyncStatusExtension>
-        + HasStatus<Status = SyncStatus>
-        + Into<AnySync>,
+    K: Own + HasStatus<Status = SyncStatus> + Into<AnySync>,
 {
     let mut sync: AnySync = object.clone().into();
     let before = sync.status.conditions.clone();
     let (notes, again) = snapshots::delete_unused(cx, &mut sync).await?;
     object.meta_mut().clone_from(&sync.metadata);
     if sync.status.conditions != before {
-        cx.write_extended_status(object, &sync.status, extension, extension)
-            .await?;
+        cx.write_status(object, &sync.status).await?;
     }
     cx.publish(&*object, &notes).await;
     Ok(again)

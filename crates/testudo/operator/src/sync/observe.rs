@@ -1,18 +1,14 @@
 //! Reads what the decision about a sync needs.
 
 use farshore_common::Problem;
-use farshore_common::extension::Extended;
 use farshore_common::object::name;
 use farshore_common::projection::{Claim, Pod};
 use farshore_testudo_api::app_restore::Part;
 use farshore_testudo_api::app_restore::reason::{CLUSTER_UNREACHABLE, STORAGE_UNAVAILABLE};
-use farshore_testudo_api::extension::SyncStatusExtension;
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::points::InstancePoints;
 use farshore_testudo_api::sync::{Cause, DataSync, reason};
 use farshore_testudo_api::{
-    AppBackup, AppRestore, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
-    StorageRepository,
+    AppRestore, Cluster, DisasterConfig, DisasterInstance, DisasterOperation, StorageRepository,
 };
 use farshore_testudo_core::app_restore::skeleton::WORKLOADS;
 use farshore_testudo_core::modifiers::ClassKind;
@@ -27,35 +23,23 @@ use serde_json::Value;
 use super::snapshots;
 use crate::{Context, Result, Velero};
 
-pub(super) async fn observe(
-    cx: &Context,
-    sync: AnySync,
-    extension: SyncStatusExtension,
-) -> Result<Observed> {
-    let found = cx
-        .hub::<Extended<DisasterInstance>>()
-        .get(&sync.instance)
-        .await?;
-    let kept = found.as_ref().map(InstancePoints::from).unwrap_or_default();
-    let copies_unmounted =
-        (found.as_ref()).is_some_and(|it| it.extension.spec.copies_unmounted_volumes());
-    let runs_restore_hooks =
-        (found.as_ref()).is_some_and(|it| it.extension.spec.run_restore_hooks != Some(false));
-    let chosen = (found.as_ref()).and_then(|it| it.extension.spec.sync_from_snapshots);
-    let (instance, lost) = found
-        .map(|it| (it.object, it.extension.status.lost_recovery_points))
-        .unzip();
+pub(super) async fn observe(cx: &Context, sync: AnySync) -> Result<Observed> {
+    let instance = cx.hub::<DisasterInstance>().get(&sync.instance).await?;
+    let spec = instance.as_ref().map(|it| &it.spec);
+    let copies_unmounted = spec.is_some_and(|it| it.copies_unmounted_volumes());
+    let runs_restore_hooks = spec.is_some_and(|it| it.run_restore_hooks != Some(false));
+    let chosen = spec.and_then(|it| it.sync_from_snapshots);
     let holder = lock_holder(cx, instance.as_ref()).await?;
-    let restore =
-        (holder.as_ref()).and_then(|it| Some((&it.object, it.extension.spec.point.as_deref()?)));
+    let points = instance
+        .as_ref()
+        .map(|it| Points::of(sync.part, it, holder.as_ref()));
     let mut observed = Observed {
-        points: Points::of(sync.part, &kept, &lost.unwrap_or_default(), restore),
+        points: points.unwrap_or_default(),
         sync,
-        extension,
         progress: None,
-        last_sync: (holder.as_ref()).and_then(|it| queue::last_sync_trigger(&it.object)),
+        last_sync: holder.as_ref().and_then(queue::last_sync_trigger),
         failover: Failover {
-            final_sync: (holder.as_ref()).and_then(|it| queue::final_sync_trigger(&it.object)),
+            final_sync: holder.as_ref().and_then(queue::final_sync_trigger),
             is_unchanged: false,
         },
         settings: cx.settings(),
@@ -73,15 +57,16 @@ pub(super) async fn observe(
         live: None,
         now: cx.now(),
     };
-    let backups = cx.hub::<Extended<AppBackup>>();
-    if let Some(backup) = backups.get(&observed.sync.app_backup()).await? {
-        observed.backup = Some(backup.object);
-        observed.progress = backup.extension.status.progress;
-    }
+    observed.backup = cx.hub().get(&observed.sync.app_backup()).await?;
+    observed.progress = observed
+        .backup
+        .as_ref()
+        .and_then(|it| it.status.as_ref()?.progress.clone());
     if observed.points.are_kept && observed.sync.part == Part::Resources {
         let name = kinds::sync_name(Part::Data, &observed.sync.instance);
-        let data = cx.hub::<Extended<DataSync>>().get(&name).await?;
-        observed.points.data_run = data.and_then(|it| next_point(&kept, it.object.status?));
+        let data = cx.hub::<DataSync>().get(&name).await?;
+        observed.points.data_run =
+            data.and_then(|it| next_point(observed.instance.as_ref()?, it.status?));
     }
     let due = observed.due();
     if due.is_none() && observed.sync.status.run.is_none() {
@@ -95,17 +80,17 @@ pub(super) async fn observe(
         observed.config = config.map(|config| config.spec);
     }
     let is_data = observed.sync.part == Part::Data;
-    observed.from_snapshots = is_data && chosen.unwrap_or(observed.extension.from_snapshots);
+    observed.from_snapshots = is_data && chosen.unwrap_or(observed.sync.status.from_snapshots);
     if let Some(run) = &observed.sync.status.run {
-        let restores = cx.hub::<Extended<AppRestore>>();
+        let restores = cx.hub::<AppRestore>();
         if let Some(restore) = restores.get(&observed.sync.app_restore(run)).await? {
-            observed.restore = Some(restore.object);
-            observed.progress = restore.extension.status.progress;
+            observed.progress = restore.status.as_ref().and_then(|it| it.progress.clone());
+            observed.restore = Some(restore);
         }
         let has_ended = (observed.restore.as_ref()).is_some_and(|it| it.phase().has_ended());
         if has_ended && observed.sync.part == Part::Resources {
             let name = observed.sync.second_restore(run);
-            observed.second_restore = restores.get(&name).await?.map(|it| it.object);
+            observed.second_restore = restores.get(&name).await?;
         }
     } else if due != Some(Cause::Repair)
         && let (Some(instance), Some(config), Some(direction)) =
@@ -143,15 +128,12 @@ pub(super) async fn observe(
 async fn lock_holder(
     cx: &Context,
     instance: Option<&DisasterInstance>,
-) -> Result<Option<Extended<DisasterOperation>>> {
+) -> Result<Option<DisasterOperation>> {
     let locked = instance.filter(|instance| instance.standby_lock() == Some(StandbyLock::Failover));
     let Some(current) = locked.and_then(DisasterInstance::current_operation) else {
         return Ok(None);
     };
-    let holder = cx
-        .hub::<Extended<DisasterOperation>>()
-        .get(&current.name)
-        .await?;
+    let holder = cx.hub::<DisasterOperation>().get(&current.name).await?;
     Ok(holder.filter(|holder| holder.metadata.uid.as_ref() == Some(&current.uid)))
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use farshore_common::extension::Extended;
 use farshore_common::object::{name, namespace, uid};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
 use farshore_common::storage::Snapshot;
@@ -140,8 +139,8 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
         return Err(Cause::of(cluster_ref(cluster), "is not Ready"));
     }
     let (remote, own) = (cx.cluster(cluster).await, labelled(SNAPSHOT_OF, instance));
-    let settings = cx.hub::<Extended<DisasterInstance>>().get(instance).await?;
-    let had_clones = settings.is_some_and(|it| it.extension.spec.sync_from_snapshots == Some(true));
+    let settings = cx.hub::<DisasterInstance>().get(instance).await?;
+    let had_clones = settings.is_some_and(|it| it.spec.sync_from_snapshots == Some(true));
     let mut left = Vec::new();
     // In all namespaces: those of the instance may have changed.
     for kind in clean_up::KINDS {

@@ -1,7 +1,6 @@
 //! Compares the objects of a last sync with those of the final sync. See [`farshore_testudo_core::sync::unchanged`].
 
 use farshore_common::Cause;
-use farshore_common::extension::Extended;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::{AppRestore, DisasterInstance};
 use farshore_testudo_core::sync::Observed;
@@ -29,7 +28,7 @@ async fn compare(cx: &Context, seen: &Observed, before: &Run, run: &Run) -> Resu
     if !restore.is_some_and(|it| seen.has_brought_all(before, &it)) {
         return Ok(false);
     }
-    let instances = cx.hub::<Extended<DisasterInstance>>();
+    let instances = cx.hub::<DisasterInstance>();
     let instance = instances.get(&seen.sync.instance).await?;
     let source = cx.cluster(&run.source_cluster).await;
     let kinds = application::further_kinds(&source, instance.as_ref()).await?;

@@ -107,8 +107,6 @@ impl Case {
             restore: AppRestore::new("rec", spec),
             settings: Default::default(),
             velero_namespace: "velero".into(),
-            resource_modifier: None,
-            extension: Default::default(),
         };
         let handed = Handed::by(&observed);
         if handed.restore["metadata"]["name"] != "bind-rec" {

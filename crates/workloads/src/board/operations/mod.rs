@@ -9,9 +9,9 @@ mod testudo;
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::{DRPlacementControl, DRTest};
-use farshore_api::testudo::{DisasterDrill, DisasterOperation};
-use farshore_api::{FailoverRequest, RestoreRequest, TestFailover};
+use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::{FailoverRequest, RestoreRequest, TestFailover};
+use farshore_testudo_api::{DisasterDrill, DisasterOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{Resource, ResourceExt};
 use serde_json::Value;

@@ -1,13 +1,13 @@
 //! The last action of a DRPlacementControl: it keeps no record of earlier ones.
 
-use farshore_api::ramen::conditions::{
-    AVAILABLE, CANCELLED, DATA_LOSS_ACCEPTED, PEER_READY, PVCS_LEFT_OUT, ROLLED_BACK,
-};
-use farshore_api::ramen::drpc::{Phase, Progression, Stage};
-use farshore_api::ramen::{Action, DRPlacementControl};
 use farshore_common::conditions;
 use farshore_common::meta::{annotation, path};
 use farshore_common::words::moment;
+use farshore_ramen_api::conditions::{
+    AVAILABLE, CANCELLED, DATA_LOSS_ACCEPTED, PEER_READY, PVCS_LEFT_OUT, ROLLED_BACK,
+};
+use farshore_ramen_api::drpc::{Phase, Progression, Stage};
+use farshore_ramen_api::{Action, DRPlacementControl};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

@@ -1,8 +1,8 @@
 //! DRTests.
 
-use farshore_api::ramen::test::TestPhase;
-use farshore_api::ramen::{DRPlacementControl, DRTest};
 use farshore_common::words::{list, moment};
+use farshore_ramen_api::test::TestPhase;
+use farshore_ramen_api::{DRPlacementControl, DRTest};
 
 use super::{
     Details, Operation, OperationRecord, Sort, StepState, Workload, facts, seconds, untimed,

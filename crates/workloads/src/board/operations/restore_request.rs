@@ -1,10 +1,10 @@
 //! RestoreRequests, which recreate deleted VMs or create a copy.
 
-use farshore_api::restore_request::RestorePhase::{
+use farshore_common::words;
+use farshore_site_recovery_api::restore_request::RestorePhase::{
     self, Cloning, Completed, Failed, Pending, Restoring, Starting,
 };
-use farshore_api::{ProtectionGroup, RestoreRequest};
-use farshore_common::words;
+use farshore_site_recovery_api::{ProtectionGroup, RestoreRequest};
 use kube::ResourceExt;
 
 use super::{CHANGE_CAUSE, Details, Operation, OperationRecord, Sort, StepState, facts, untimed};

@@ -1,14 +1,14 @@
 //! FailoverRequests and TestFailovers.
 
-use farshore_api::conditions::{failover, test};
-use farshore_api::failover_request::{
-    self, FailoverState, FailoverType, FailoverVmStatus, VmFailoverPhase,
-};
-use farshore_api::meta::annotations::FAILBACK;
-use farshore_api::test_failover::TestPhase;
-use farshore_api::{FailoverRequest, ProtectionGroup, TestFailover};
 use farshore_common::conditions;
 use farshore_common::words::{list, moment};
+use farshore_site_recovery_api::conditions::{failover, test};
+use farshore_site_recovery_api::failover_request::{
+    self, FailoverState, FailoverType, FailoverVmStatus, VmFailoverPhase,
+};
+use farshore_site_recovery_api::meta::annotations::FAILBACK;
+use farshore_site_recovery_api::test_failover::TestPhase;
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, TestFailover};
 use kube::ResourceExt;
 
 use super::{

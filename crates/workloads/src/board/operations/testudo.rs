@@ -1,12 +1,11 @@
 //! DisasterOperations and DisasterDrills.
 
-use farshore_api::testudo::drill::DrillState;
-use farshore_api::testudo::meta::annotations::RESTART_TIMESTAMP;
-use farshore_api::testudo::operation::{self, OperationState, OperationType, StepName, StepStatus};
-use farshore_api::testudo::points::{POINT, is_restore};
-use farshore_api::testudo::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
 use farshore_common::conditions;
 use farshore_common::words::{list, moment};
+use farshore_testudo_api::drill::DrillState;
+use farshore_testudo_api::meta::annotations::RESTART_TIMESTAMP;
+use farshore_testudo_api::operation::{self, OperationState, OperationType, StepName, StepStatus};
+use farshore_testudo_api::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
 use kube::ResourceExt;
 
 use super::{Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds};
@@ -20,15 +19,12 @@ impl OperationRecord for DisasterOperation {
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
         let lossless = conditions::get(&status.conditions, operation::condition::LOSSLESS)
             .is_some_and(|result| result.status != "False");
-        // Until it has steps, only the annotation distinguishes a restore from a failover.
-        let from_point =
-            is_restore(self) || (status.steps.is_empty() && self.annotations().contains_key(POINT));
         let (sort, title) = match spec.operation_type {
             // A drill tells of these itself.
             Drill | DrillCleanup if self.metadata.owner_references.is_some() => return None,
             Drill => (Sort::Test, "Drill"),
             DrillCleanup => (Sort::Other, "Drill cleanup"),
-            Failover if from_point => (Sort::Failover, "Restore"),
+            Restore => (Sort::Failover, "Restore"),
             Failover if spec.force => (Sort::Failover, "Forced failover"),
             Failover if lossless => (Sort::Failover, "Lossless failover"),
             Failover => (Sort::Failover, "Failover"),
@@ -94,7 +90,7 @@ impl OperationRecord for DisasterOperation {
                 ("Rollback reason", status.auto_cancel_reason),
             ]),
             operation: Operation {
-                from_point,
+                from_point: spec.operation_type == Restore,
                 unplanned: sort == Sort::Failover && spec.force,
                 source_cluster: status.source_cluster,
                 target_cluster: status.target_cluster,
@@ -127,7 +123,7 @@ impl OperationRecord for DisasterDrill {
             _ => Health::Busy,
         };
         let checked = status.validation_results.as_ref();
-        let point = self.annotations().get(POINT);
+        let point = spec.point.as_ref();
         let synced = checked.and_then(|checked| checked.last_data_sync_time.as_ref());
         let copy = spec.instance_name.iter().map(|name| Workload {
             name: name.clone(),

@@ -295,7 +295,7 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
             }
             // A plan takes more requests than fit into an admission webhook's timeout.
             command(
-                "pgctl failover shop --to west --skip-plan --budget 30m --timeout 35m --yes --wait",
+                "pgctl failover shop --to west --skip-preview --budget 30m --timeout 35m --yes --wait",
             )
             .await?;
             checks::vms(&["db01"], West, BOTH, BOTH).await?;

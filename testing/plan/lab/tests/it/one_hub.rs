@@ -5,9 +5,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
-use farshore_api::ramen::hub_copy::HubCopy;
-use farshore_api::zone_settings::annotations::{CLAIM_EPOCH, HUB_COPY};
-use farshore_api::{ramen, testudo};
 use farshore_common::hub::{EPOCH, NOT_RECOVERED, portable};
 use farshore_lab::lab::namespace;
 use farshore_lab::objects::{annotation, condition, label, name_of, namespace_of, text, uid_of};
@@ -21,6 +18,10 @@ use farshore_plan_lab::plans::Planner;
 use farshore_plan_lab::released::{self, each_state, hub_of};
 use farshore_plan_lab::workloads::places;
 use farshore_plan_lab::{CombinedLab, hub};
+use farshore_ramen_api as ramen;
+use farshore_ramen_api::hub_copy::HubCopy;
+use farshore_site_recovery_api::zone_settings::annotations::{CLAIM_EPOCH, HUB_COPY};
+use farshore_testudo_api as testudo;
 use serde_json::{Value, json};
 
 /// The hub's objects that report on a copy.

@@ -4,13 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use farshore_api::ramen::hub_copy::{COPY, HubCopy};
-use farshore_api::testudo::hub_copy::{EPOCH, INDEX, SAVED_AT};
-use farshore_api::zone_settings::annotations::HUB_COPY;
 use farshore_common::Seen;
 use farshore_common::hub::rebuild::{Facts, Place, Planner, Query, Rebuild, Site, Situation, Step};
 use farshore_lab::objects::{items, label, name_of, namespace_of, text};
 use farshore_plan_lab::released::each_state;
+use farshore_ramen_api::hub_copy::{COPY, HubCopy};
+use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
+use farshore_testudo_api::hub_copy::{EPOCH, INDEX, SAVED_AT};
 use serde_json::{Value, json};
 
 const ZONE: Planner = farshore_site_recovery_core::rebuild::plan;
@@ -196,7 +196,7 @@ fn nothing_that_a_namespaces_user_creates_changes_what_is_written() {
         other.get("west", "Deployment", "velero").clone(),
         other.get("west", "Deployment", "ramen-dr-cluster").clone(),
         other
-            .get("west", "ConfigMap", farshore_api::ramen::config::CLUSTER)
+            .get("west", "ConfigMap", farshore_ramen_api::config::CLUSTER)
             .clone(),
     ];
     for object in lookalikes {

@@ -2,7 +2,6 @@
 
 use farshore_plan_api::plan::{CheckResult, ObjectRef, Step};
 use farshore_plan_api::run::{Action, Task};
-use farshore_ramen_api::extension::Extended;
 use farshore_ramen_api::test::{TestPhase, refusal, unsupported};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
 use serde_json::json;
@@ -14,7 +13,7 @@ use crate::timeout;
 fn drpcs<'a>(
     step: &'a Step,
     facts: &'a Facts,
-) -> impl Iterator<Item = (Key, Extended<DRPlacementControl>)> + 'a {
+) -> impl Iterator<Item = (Key, DRPlacementControl)> + 'a {
     let keys = step
         .dr_placement_controls
         .iter()
@@ -45,7 +44,7 @@ pub(super) fn checks(scope: &Scope, step: &Step) -> Vec<Finding> {
     }
     let check = |at: &ObjectRef| {
         let key = Key::of(DRPC, at);
-        let drpc = match scope.find::<Extended<DRPlacementControl>>(&key) {
+        let drpc = match scope.find::<DRPlacementControl>(&key) {
             Ok(drpc) => drpc,
             Err(finding) => return finding,
         };

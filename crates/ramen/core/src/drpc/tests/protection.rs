@@ -118,7 +118,7 @@ fn a_suspected_or_unchecked_need_is_named_and_is_no_gap() {
     for reason in ["PartlyProtected", "CheckFailed", "Checking"] {
         let mut env = DrpcEnv::deployed();
         match reason {
-            "Checking" => env.site("east").needs = Some(Default::default()),
+            "Checking" => env.details("east").needs = Some(Default::default()),
             _ => env.reports("east", [RECOVERABLE, "Unknown", reason, "Secret tls"]),
         }
         env.run();
@@ -132,14 +132,15 @@ fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing
     let mut env = DrpcEnv::deployed();
     let role = json!([{"kind": "ClusterRole", "name": "reader"}]);
     let epoch = env.status().primary.as_ref().unwrap().epoch;
-    env.site("east").inventory = Some(of(json!({"epoch": epoch, "objects": {"required": role}})));
+    env.details("east").inventory =
+        Some(of(json!({"epoch": epoch, "objects": {"required": role}})));
     env.run();
     env.assert_says(RECOVERABLE, "Unknown Checking", "");
     let sent = &env.site("west").vrg().unwrap().metadata;
     assert!(annotation(sent, annotations::INVENTORY).contains("reader"));
 
     let checksum = env.site("east").objects().unwrap().checksum();
-    env.site("west").comparison = Some(of(json!({"checksum": checksum, "missing": role})));
+    env.details("west").comparison = Some(of(json!({"checksum": checksum, "missing": role})));
     env.run();
     env.assert_says(
         RECOVERABLE,
@@ -155,11 +156,11 @@ fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing
 #[test]
 fn a_doubt_is_named_until_it_is_accepted_and_holds_nothing() {
     let mut env = DrpcEnv::deployed();
-    env.site("east").link_reported = None;
+    env.details("east").link_reported = None;
     env.run();
     env.assert_says(RECOVERABLE, "Unknown Checking", "upgrade");
-    env.site("east").link_reported = Some(false);
-    env.site("east").unselected_pvcs = vec!["ns/cache".into()];
+    env.details("east").link_reported = Some(false);
+    env.details("east").unselected_pvcs = vec!["ns/cache".into()];
     env.run();
     let both = "UnselectedPVC/ns/cache,UnseenLink";
     env.assert_says(RECOVERABLE, "Unknown UnselectedPVC", both);
@@ -179,11 +180,11 @@ fn a_doubt_is_named_until_it_is_accepted_and_holds_nothing() {
 #[test]
 fn a_ceph_pool_is_a_doubt_until_the_standby_maps_it() {
     let mut env = DrpcEnv::deployed();
-    env.site("east").ceph_pools = vec!["east/1".into()];
-    env.site("west").ceph_pools = vec!["east/2".into()];
+    env.details("east").ceph_pools = vec!["east/1".into()];
+    env.details("west").ceph_pools = vec!["east/2".into()];
     env.run();
     env.assert_says(RECOVERABLE, "Unknown UnmappedPool", "UnmappedPool/east/1");
-    env.site("west").ceph_pools.push("east/1".into());
+    env.details("west").ceph_pools.push("east/1".into());
     env.run();
     assert_eq!(env.says(RECOVERABLE), "");
 }
@@ -191,7 +192,7 @@ fn a_ceph_pool_is_a_doubt_until_the_standby_maps_it() {
 #[test]
 fn another_finding_hides_no_doubt() {
     let mut env = DrpcEnv::deployed();
-    env.site("east").unselected_pvcs = vec!["ns/cache".into()];
+    env.details("east").unselected_pvcs = vec!["ns/cache".into()];
     env.reports("east", [RECOVERABLE, "Unknown", "CheckFailed", "forbidden"]);
     env.run();
     env.assert_says(RECOVERABLE, "Unknown CheckFailed", "");

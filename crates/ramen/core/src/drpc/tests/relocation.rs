@@ -345,13 +345,13 @@ fn a_stopped_application_returns_at_a_deadline_that_allows_for_its_last_sync() {
         env.answer();
         env.shown("east").state = None;
         env.run();
-        assert_eq!(env.o.added.stop_time.is_none(), by_hand);
+        assert_eq!(env.status().stop_time.is_none(), by_hand);
         env.reports("east", [FINAL_SYNC_RUNNING, "True", "Demoting", ""]);
         env.step();
 
         let deadline =
-            env.o.added.stop_time.clone().unwrap().0 + SignedDuration::from_mins(minutes);
-        assert_eq!(env.o.added.rollback_time, Some(Time(deadline)));
+            env.status().stop_time.clone().unwrap().0 + SignedDuration::from_mins(minutes);
+        assert_eq!(env.status().rollback_time, Some(Time(deadline)));
         env.now = deadline - SignedDuration::from_secs(2);
         env.step();
         assert_eq!(env.says(ROLLED_BACK), "");
@@ -359,7 +359,7 @@ fn a_stopped_application_returns_at_a_deadline_that_allows_for_its_last_sync() {
         env.deaf.clear();
         env.run();
         env.assert_says(AVAILABLE, "False RolledBack", "timed out after");
-        assert_eq!(env.o.added.rollback_time, None);
+        assert_eq!(env.status().rollback_time, None);
     }
 }
 
@@ -395,7 +395,7 @@ fn a_first_sync_of_hours_is_waited_for_while_the_application_runs() {
         assert_eq!(env.o.placement.active(), ["east"]);
         env.assert_says(AVAILABLE, "False", "first sync of PVC /archive");
         env.assert_says(SYNCING, "True FirstSync", "archive");
-        let progress = env.o.added.progress.clone().unwrap();
+        let progress = env.status().progress.clone().unwrap();
         assert_eq!(
             (progress.bytes_done, progress.seconds_left),
             (8 << 30, Some(40_960))
@@ -410,7 +410,7 @@ fn a_first_sync_of_hours_is_waited_for_while_the_application_runs() {
         }
         assert_eq!(env.o.placement.active(), ["west"]);
         assert_eq!(
-            (env.says(SYNCING), &env.o.added.progress),
+            (env.says(SYNCING), &env.status().progress),
             (String::new(), &None)
         );
     }

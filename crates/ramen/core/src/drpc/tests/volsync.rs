@@ -20,11 +20,11 @@ pub(super) fn replicating(published: Option<u8>) -> DrpcEnv {
     let mut env = DrpcEnv::deployed();
     let syncs = [(0, 1), (5, 6)].map(|(a, b)| json!({"startTime": at(a), "endTime": at(b)}));
     let key = json!({"keyNamespace": "ramen-system", "keyID": "1"});
-    env.site("west").volsync = Some(of(key.clone()));
+    env.details("west").vol_sync = Some(of(key.clone()));
     let mut status = key;
     status["sources"] = json!([{"protectedPVC": data(), "syncs": syncs}]);
-    env.site("east").volsync = Some(of(status));
-    env.site("west").destinations = vec![of(
+    env.details("east").vol_sync = Some(of(status));
+    env.details("west").rd_info = vec![of(
         json!({"protectedPVC": data(), "rsyncTLS": {"address": "192.0.2.1"}, "lastSnapshotTime": published.map(at)}),
     )];
     env
@@ -66,8 +66,8 @@ fn a_former_primary_receives_only_once_the_application_runs_on_the_other_cluster
         "192.0.2.1"
     );
 
-    env.site("west").volsync = env.site("east").volsync.clone();
-    env.site("west").destinations[0].last_transfer_time = Some(of(json!(at(1))));
+    env.details("west").vol_sync = env.details("east").vol_sync.clone();
+    env.details("west").rd_info[0].last_transfer_time = Some(of(json!(at(1))));
     env.ask(RELOCATE, "west");
     assert_eq!(env.run(), ["place", "east secondary"]);
     env.assert_says(
@@ -75,7 +75,7 @@ fn a_former_primary_receives_only_once_the_application_runs_on_the_other_cluster
         "False",
         "has not taken a snapshot of the last writes",
     );
-    env.site("west").destinations[0].last_transfer_time = Some(of(json!(at(6))));
+    env.details("west").rd_info[0].last_transfer_time = Some(of(json!(at(6))));
     while env.status().primary.as_ref().unwrap().cluster == "east" {
         assert_eq!(list(&mut env, "east", "rdSpec"), Value::Null);
         env.answer();
@@ -97,8 +97,8 @@ fn a_former_primary_receives_only_once_the_application_runs_on_the_other_cluster
 fn the_key_is_sent_only_while_the_sites_do_not_share_one() {
     for (ids, expected) in [(["1", "1"], 0), (["1", "2"], 2), (["", ""], 2)] {
         let mut env = replicating(None);
-        for (site, id) in env.o.sites.iter_mut().zip(ids) {
-            site.volsync.as_mut().unwrap().key_id = id.into();
+        for (site, id) in ["east", "west"].into_iter().zip(ids) {
+            env.details(site).vol_sync.as_mut().unwrap().key_id = id.into();
         }
         let steps = decide(&env.o, env.now).steps;
         let sends = steps.iter().filter(|it| matches!(it, Step::SendKey { .. }));
@@ -146,10 +146,11 @@ fn a_pvc_that_has_synced_and_lacks_a_snapshot_is_not_said_to_wait_for_its_first_
         (true, "has no ready snapshot", "a ready snapshot of"),
     ] {
         let mut env = replicating(None);
-        let east = env.site("east");
         if !has_synced {
-            east.volsync.as_mut().unwrap().sources[0].syncs.clear();
+            let east = env.details("east");
+            east.vol_sync.as_mut().unwrap().sources[0].syncs.clear();
         }
+        let east = env.site("east");
         let Seen::Present(vrg) = &mut east.view else {
             unreachable!()
         };
@@ -173,7 +174,8 @@ fn a_replica_outlasts_its_pvc_until_the_primary_releases_it_or_a_consent_names_i
         let mut env = replicating(Some(6));
         let send = |env: &mut DrpcEnv, volume: Option<&str>| {
             let source = |it| of(json!({"protectedPVC": {"name": "data", "volumeName": it}}));
-            env.site("east").volsync.as_mut().unwrap().sources = Vec::from_iter(volume.map(source));
+            env.details("east").vol_sync.as_mut().unwrap().sources =
+                Vec::from_iter(volume.map(source));
         };
         let received = |env: &mut DrpcEnv| {
             sent(env, "west")["spec"]["volSync"]["rdSpec"][0]["protectedPVC"]["volumeName"].clone()

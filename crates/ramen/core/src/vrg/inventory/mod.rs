@@ -106,7 +106,7 @@ impl Observed {
     }
 
     fn has_inventory(&self) -> bool {
-        (self.added.inventory.as_ref()).is_some_and(|it| it.epoch == epoch(&self.vrg.metadata))
+        (self.recorded().inventory.as_ref()).is_some_and(|it| it.epoch == epoch(&self.vrg.metadata))
     }
 
     /// The inventory, unless it is too old.
@@ -180,7 +180,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Probl
         }
         None => {}
     }
-    if is_known && o.is_home() && (pass.added.inventory.iter()).any(|it| it.objects.truncated) {
+    if is_known && o.is_home() && (pass.status.inventory.iter()).any(|it| it.objects.truncated) {
         let problem = Problem::new(
             "Not all of the application's objects are compared",
             "they are too many",

@@ -24,7 +24,7 @@ const ORDINARY_SCALER: &str = "is scaled by HorizontalPodAutoscaler ";
 /// Returns whether the status has an inventory of this epoch.
 pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
     let o = pass.o;
-    pass.added.comparison = None;
+    pass.status.comparison = None;
     let contents = o.needs.captured.as_ref().map(|it| &it.contents);
     let Some(here) = o.current_objects() else {
         return o.has_inventory();
@@ -32,8 +32,10 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
     if o.is_captured() && contents.is_none() {
         return o.has_inventory();
     }
-    let mut status = InventoryStatus::default();
-    status.epoch = epoch(&o.vrg.metadata);
+    let mut status = InventoryStatus {
+        epoch: epoch(&o.vrg.metadata),
+        ..Default::default()
+    };
     let mut required = required(o, here, contents);
     required.retain(|it| !named.contains(&it.id().to_string()));
     let size = |entry: &Entry| json!(entry).to_string().len();
@@ -55,7 +57,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> bool {
             truncate(&mut status.awaited, size);
         }
     }
-    pass.added.inventory = Some(status);
+    pass.status.inventory = Some(status);
     true
 }
 
@@ -76,7 +78,7 @@ fn required(o: &Observed, here: &Inventory, contents: Option<&Contents>) -> Vec<
     let is_captured = |id: &Id| contents.is_some_and(|it| it.has(id));
     let is_deployed = |by: &Id| is_captured(by) || (!is_discovered && deployers.contains(by));
     // A capture lacks a kind until Velero has discovered it. The other cluster's copy is still wanted.
-    let brought = BTreeSet::from_iter(o.added.restored_objects.iter().map(Entry::id));
+    let brought = BTreeSet::from_iter(o.recorded().restored_objects.iter().map(Entry::id));
     let is_carried = |item: &Item| {
         if item.id.kind == PERSISTENT_VOLUME_CLAIM.kind {
             // GitOps would recreate it empty.
@@ -110,7 +112,7 @@ fn list_captured(o: &Observed, contents: &Contents, captured: &Inventory, list: 
 /// A recreated Secret has lost Velero's labels, and so looks like one that each site has for itself. Only an earlier capture
 /// of this epoch shows that it came from the other cluster.
 fn restored_secrets(o: &Observed, contents: &Contents) -> BTreeMap<String, bool> {
-    let known = o.added.inventory.iter().filter(|_| o.has_inventory());
+    let known = o.recorded().inventory.iter().filter(|_| o.has_inventory());
     let known = known.flat_map(|it| it.objects.secrets.keys());
     let mut all = BTreeMap::from_iter(known.map(|id| (id.clone(), false)));
     for item in contents.items().filter(|it| it.resource.is_secret()) {

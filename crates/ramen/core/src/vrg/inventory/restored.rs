@@ -18,7 +18,7 @@ const MOST_DELETED: usize = 100;
 pub(super) fn record(pass: &mut Pass) {
     let o = pass.o;
     if !o.is_primary() || !o.is_captured() {
-        pass.added.restored_objects.clear();
+        pass.status.restored_objects.clear();
         return;
     }
     let Some(restoring) = o.needs.restoring.as_ref().filter(|_| o.stores_inventory()) else {
@@ -32,7 +32,7 @@ pub(super) fn record(pass: &mut Pass) {
     own.sort_by_key(|it| it.class != Class::Workload);
     let mut all = Vec::from_iter(own.iter().map(|it| entry(&it.resource, &it.id)));
     truncate(&mut all, |it| json!(it).to_string().len());
-    pass.added.restored_objects = all;
+    pass.status.restored_objects = all;
 }
 
 impl Observed {
@@ -42,7 +42,8 @@ impl Observed {
             return Vec::new();
         };
         let emptied = emptied(self, &captured.contents);
-        let secrets = (self.added.restored_objects.iter()).filter(|it| it.resource().is_secret());
+        let secrets =
+            (self.recorded().restored_objects.iter()).filter(|it| it.resource().is_secret());
         let lacking = secrets
             .map(Entry::id)
             .filter(|id| !captured.contents.has(id) && !emptied.contains(id.namespace.as_str()));
@@ -63,7 +64,7 @@ pub(super) fn deleted(o: &Observed, here: &Inventory, contents: &Contents) -> Ve
             && here.find(object).is_none()
             && !emptied.contains(object.namespace.as_str())
     };
-    let all = o.added.restored_objects.iter().filter(is_deleted);
+    let all = o.recorded().restored_objects.iter().filter(is_deleted);
     let all = all.take(MOST_DELETED);
     all.map(|it| it.id().to_string()).collect()
 }
@@ -73,7 +74,7 @@ pub(super) fn deleted(o: &Observed, here: &Inventory, contents: &Contents) -> Ve
 fn emptied<'a>(o: &'a Observed, contents: &Contents) -> BTreeSet<&'a str> {
     let (mut all, mut had_workloads, mut has_objects) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    for object in &o.added.restored_objects {
+    for object in &o.recorded().restored_objects {
         let namespace = object.namespace.as_str();
         all.insert(namespace);
         if o.inventory.rules.get(&object.resource().name()).class == Class::Workload {

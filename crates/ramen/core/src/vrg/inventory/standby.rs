@@ -113,7 +113,11 @@ impl Observed {
     fn leftovers(&self, here: &Inventory, asked: &ObjectList) -> Vec<Difference> {
         let (gone, mut removed) = (self.gone_leftovers(), self.unwanted_leftovers());
         removed.retain(|it| self.inventory.permissions.contains(&deletion(it)));
-        let former = self.added.inventory.as_ref().map(|it| &it.objects.captured);
+        let former = self
+            .recorded()
+            .inventory
+            .as_ref()
+            .map(|it| &it.objects.captured);
         let is_leftover = |item: &Item, digest: &str| {
             let id = item.id.to_string();
             let is_active = is_active(self.inventory.rules.get(&item.resource.name()));
@@ -202,16 +206,18 @@ impl Observed {
 pub(super) fn run(pass: &mut Pass) -> bool {
     let o = pass.o;
     let Some(asked) = o.asked_objects().filter(|_| o.is_standby()) else {
-        pass.added.comparison = None;
+        pass.status.comparison = None;
         return true;
     };
-    let is_known = o.added.comparison.is_some();
+    let is_known = o.recorded().comparison.is_some();
     if o.inventory.objects.is_none() || (!is_known && o.current_objects().is_none()) {
         return is_known;
     }
-    let mut found = Comparison::default();
-    found.checksum = asked.checksum();
-    found.undeletable = o.undeletable();
+    let mut found = Comparison {
+        checksum: asked.checksum(),
+        undeletable: o.undeletable(),
+        ..Default::default()
+    };
     if !found.undeletable.is_empty() {
         found.operator_namespace.clone_from(&o.operator_namespace);
     }
@@ -238,7 +244,7 @@ pub(super) fn run(pass: &mut Pass) -> bool {
             _ => found.leftover.push(entry),
         }
     }
-    if let (Some(former), Some(here)) = (&mut pass.added.inventory, &o.inventory.objects) {
+    if let (Some(former), Some(here)) = (&mut pass.status.inventory, &o.inventory.objects) {
         let all = std::mem::take(&mut former.removable);
         former.removable = removable::with_later_dependents(o, here, &o.gone_leftovers(), all);
     }
@@ -246,6 +252,6 @@ pub(super) fn run(pass: &mut Pass) -> bool {
     if !differences.is_empty() || !found.undeletable.is_empty() {
         pass.requeue = pass.requeue.min(POLL);
     }
-    pass.added.comparison = Some(found);
+    pass.status.comparison = Some(found);
     true
 }

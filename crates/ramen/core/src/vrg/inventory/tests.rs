@@ -131,8 +131,7 @@ fn look(o: &mut Observed, objects: &[Value]) {
     o.inventory.differences = o.differences();
     let mut pass = Pass {
         o,
-        status: Default::default(),
-        added: o.added.clone(),
+        status: o.recorded().clone(),
         report: Report::new(&[], None, now),
         steps: Vec::new(),
         notes: Vec::new(),
@@ -143,7 +142,7 @@ fn look(o: &mut Observed, objects: &[Value]) {
         snapshot_sources: Vec::new(),
     };
     run(&mut pass, &[]);
-    o.added = pass.added;
+    o.vrg.status = Some(pass.status);
 }
 
 /// A primary that has these objects, and has captured those in its namespace.
@@ -166,7 +165,7 @@ pub(in crate::vrg) fn after_restore(restored: &[Value], objects: &[Value]) -> Ob
 }
 
 fn status(o: &Observed) -> &InventoryStatus {
-    o.added.inventory.as_ref().unwrap()
+    o.recorded().inventory.as_ref().unwrap()
 }
 
 /// `kind of difference Kind/name` for each.
@@ -180,7 +179,7 @@ pub(in crate::vrg) fn compare(
     let annotations = standby.vrg.metadata.annotations.get_or_insert_default();
     annotations.insert(INVENTORY.into(), asked);
     look(standby, objects);
-    let found: &Comparison = standby.added.comparison.as_ref().unwrap();
+    let found: &Comparison = standby.recorded().comparison.as_ref().unwrap();
     let lists = [
         ("missing", &found.missing),
         ("changed", &found.changed),
@@ -639,7 +638,13 @@ fn only_the_source_of_a_relocation_without_pvcs_waits_for_its_workloads_and_thei
         ["pod shop/p of Deployment shop/web has not stopped"]
     );
     // As on the target, whose action the hub sets to check it.
-    o.added.inventory.as_mut().unwrap().epoch -= 1;
+    o.vrg
+        .status
+        .get_or_insert_default()
+        .inventory
+        .as_mut()
+        .unwrap()
+        .epoch -= 1;
     assert!(waits(&o).is_empty());
 }
 
@@ -650,7 +655,15 @@ fn nothing_in_another_namespace_is_deleted_or_looked_up() {
     let mut east = primary_with(&[foreign]);
     assert_eq!(status(&east).removable.len(), 1);
     let mut west = primary_with(&[map("kept", "x"), binding()]);
-    west.added.inventory.as_mut().unwrap().objects.required[0].namespace = "bank".into();
+    west.vrg
+        .status
+        .get_or_insert_default()
+        .inventory
+        .as_mut()
+        .unwrap()
+        .objects
+        .required[0]
+        .namespace = "bank".into();
     assert!(compare(&mut east, &[], &west).is_empty());
     assert!(east.removable_leftovers().is_empty());
 }
@@ -665,8 +678,7 @@ fn a_slow_inventory_leaves_the_last_verdict_and_is_asked_for_again() {
     };
     let mut pass = Pass {
         o: &o,
-        status: Default::default(),
-        added: o.added.clone(),
+        status: o.recorded().clone(),
         report: Report::new(&[], None, Timestamp::UNIX_EPOCH),
         steps: Vec::new(),
         notes: Vec::new(),
@@ -677,7 +689,7 @@ fn a_slow_inventory_leaves_the_last_verdict_and_is_asked_for_again() {
         snapshot_sources: Vec::new(),
     };
     assert!(run(&mut pass, &[]).is_empty());
-    assert_eq!(pass.added.comparison, o.added.comparison);
+    assert_eq!(pass.status.comparison, o.recorded().comparison);
     assert_eq!(pass.requeue, POLL);
 }
 

@@ -1,7 +1,7 @@
 //! Which objects a capture takes, and where they are stored.
 
 use farshore_common::inventory::Item;
-use farshore_ramen_api::added::Capture;
+use farshore_ramen_api::kube_objects::Capture;
 use farshore_velero::stored::backup_file;
 
 use super::super::Observed;
@@ -12,20 +12,20 @@ impl Observed {
     /// The last capture of a running primary, if this cluster has made it under the present spec.
     pub fn capture_to_check(&self) -> Option<&Capture> {
         let made_by = &self
-            .added
+            .recorded()
             .kube_object_protection
             .as_ref()?
             .progress
             .captured_plan;
         let is_current = *made_by == self.plan_digest(self.valid_plan()?);
         let runs = (self.is_home() || self.is_preparing()) && !self.is_deleted();
-        last_capture(&self.added).filter(|_| is_current && runs)
+        last_capture(self.recorded()).filter(|_| is_current && runs)
     }
 
     /// The capture that is being restored.
     pub fn capture_to_restore(&self) -> Option<&Capture> {
         let run = self.run().filter(|it| it.restores)?;
-        last_capture(&self.added).filter(|it| it.number == run.number)
+        last_capture(self.recorded()).filter(|it| it.number == run.number)
     }
 
     /// Whether `kubeObjectProtection` is in effect.

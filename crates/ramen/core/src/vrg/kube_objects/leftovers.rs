@@ -71,7 +71,7 @@ pub(in crate::vrg) fn has_lost_labels(item: &Item) -> bool {
 impl Observed {
     /// The objects that this cluster has captured as the primary, and that the other neither requires nor accepts.
     pub(in crate::vrg) fn former_objects(&self) -> Vec<&RemovableObject> {
-        let (Some(former), Some(asked)) = (&self.added.inventory, self.asked_objects()) else {
+        let (Some(former), Some(asked)) = (&self.recorded().inventory, self.asked_objects()) else {
             return Vec::new();
         };
         let is_wanted = |id: Id| self.accepts(&id) || asked.required.iter().any(|it| it.id() == id);
@@ -86,7 +86,7 @@ impl Observed {
     /// whole.
     pub(in crate::vrg) fn removable_leftovers(&self) -> Vec<&RemovableObject> {
         let (Some(former), Some(asked), Some(plan)) = (
-            &self.added.inventory,
+            &self.recorded().inventory,
             self.asked_objects(),
             self.valid_plan(),
         ) else {
@@ -150,8 +150,8 @@ fn is_deleted_there(asked: &ObjectList, object: &RemovableObject) -> bool {
 
 /// What to delete before these contents are restored.
 pub(super) fn deletions(o: &Observed, contents: &Contents) -> Vec<Deletion> {
-    let restored = last_capture(&o.added).and_then(|it| it.start_time.as_ref());
-    let former = (o.added.inventory.as_ref()).and_then(|it| it.capture_time.as_ref());
+    let restored = last_capture(o.recorded()).and_then(|it| it.start_time.as_ref());
+    let former = (o.recorded().inventory.as_ref()).and_then(|it| it.capture_time.as_ref());
     // An older capture lacks what was created since.
     if restored <= former {
         return Vec::new();
@@ -212,7 +212,12 @@ mod tests {
         now: &[Value],
     ) -> Vec<Deletion> {
         compare(east, here, &after_restore(restored, now));
-        let status = east.added.kube_object_protection.get_or_insert_default();
+        let status = east
+            .vrg
+            .status
+            .get_or_insert_default()
+            .kube_object_protection
+            .get_or_insert_default();
         let capture = status.capture_to_recover_from.insert(Default::default());
         capture.start_time = typed(json!("2026-01-01T00:00:00Z"));
         deletions(east, &captured(now).contents)

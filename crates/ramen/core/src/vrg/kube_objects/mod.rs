@@ -25,12 +25,12 @@ use std::time::Duration;
 pub use super::accounts::Account;
 use farshore_common::Problem;
 use farshore_common::conditions::{self, whole_second};
-use farshore_ramen_api::added::{Capture, KubeObjectProtectionStatus as Status};
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, HOOKS_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY,
     RECIPE_SUPPORTED,
 };
-use farshore_ramen_api::extension::VrgStatusExtension;
+use farshore_ramen_api::kube_objects::{Capture, KubeObjectProtectionStatus as Status};
+use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use jiff::{SignedDuration, Timestamp};
 pub use jobs::exclude_jobs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -137,7 +137,7 @@ fn unprotected(reason: &'static str, problem: Problem) -> Unprotected {
     (reason, problem.into())
 }
 
-pub(crate) fn last_capture(of: &VrgStatusExtension) -> Option<&Capture> {
+pub(crate) fn last_capture(of: &VolumeReplicationGroupStatus) -> Option<&Capture> {
     of.kube_object_protection
         .as_ref()?
         .capture_to_recover_from
@@ -160,7 +160,7 @@ fn now(pass: &Pass) -> Option<Time> {
 
 impl Pass<'_> {
     fn captures(&mut self) -> &mut Status {
-        self.added.kube_object_protection.get_or_insert_default()
+        self.status.kube_object_protection.get_or_insert_default()
     }
 
     fn kube_step(&mut self, step: Step) {

@@ -116,7 +116,7 @@ impl Observed {
         let awaits_first_capture = self.is_primary()
             && !self.needs_recovery()
             && self.run().is_none()
-            && last_capture(&self.added).is_none();
+            && last_capture(self.recorded()).is_none();
         self.scope().allows(namespace) || !awaits_first_capture
     }
 
@@ -132,7 +132,7 @@ impl Observed {
         if !self.is_beside_operator() || self.recipe_ref().is_none() || !self.may_run_workflow() {
             return None;
         }
-        let key = velero::recipe_key(self, last_capture(&self.added)?.number);
+        let key = velero::recipe_key(self, last_capture(self.recorded())?.number);
         Some((self.store_profiles(), key))
     }
 
@@ -327,7 +327,7 @@ impl Observed {
     }
 
     fn progress(&self) -> Option<&Progress> {
-        Some(&self.added.kube_object_protection.as_ref()?.progress)
+        Some(&self.recorded().kube_object_protection.as_ref()?.progress)
     }
 
     pub(super) fn run(&self) -> Option<&Run> {

@@ -158,7 +158,7 @@ fn recover(
             Ok(planned) => planned,
             Err(why) => return failed(&why),
         };
-        let Some(number) = last_capture(&pass.added).map(|capture| capture.number) else {
+        let Some(number) = last_capture(&pass.status).map(|capture| capture.number) else {
             return failed("no S3 store that can be read has a capture");
         };
         if velero::sources(pass, stores, number).is_empty() {
@@ -295,7 +295,7 @@ fn copy_recipe(pass: &mut Pass) {
     let wanted = o
         .recipe_ref()
         .filter(|_| o.kube_objects.recipe.is_absent() && o.needs_recovery() && o.may_copy_recipe());
-    let Some(((namespace, name), capture)) = wanted.zip(last_capture(&pass.added)) else {
+    let Some(((namespace, name), capture)) = wanted.zip(last_capture(&pass.status)) else {
         return;
     };
     let readable = o.stores.iter().filter(|(_, seen)| seen.present().is_some());

@@ -15,8 +15,8 @@ pub(in crate::vrg) fn adopt(pass: &mut Pass) {
     let o = pass.o;
     let stored = stored::newest(&o.stores)
         .filter(|_| !o.has_restored_volumes() || (o.is_recovering() && o.run().is_none()));
-    if let Some(capture) = stored.and_then(|stored| last_capture(&stored.added))
-        && Some(capture) != last_capture(&o.added)
+    if let Some(capture) = stored.and_then(|stored| last_capture(stored.status()))
+        && Some(capture) != last_capture(o.recorded())
     {
         let status = pass.captures();
         status.capture_to_recover_from = Some(capture.clone());
@@ -41,9 +41,9 @@ pub(super) fn record(pass: &mut Pass) -> Option<String> {
             },
         );
     }
-    let last = last_capture(&pass.added);
+    let last = last_capture(&pass.status);
     let behind = o.stores.iter().filter(
-        |(_, seen)| !matches!(seen, Seen::Present(stored) if last_capture(&stored.added) == last),
+        |(_, seen)| !matches!(seen, Seen::Present(stored) if last_capture(stored.status()) == last),
     );
     let behind: Vec<String> = behind.map(|(profile, _)| profile.clone()).collect();
     if behind.is_empty() {

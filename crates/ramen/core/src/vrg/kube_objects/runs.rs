@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use farshore_common::{Note, conditions};
-use farshore_ramen_api::added::Capture;
 use farshore_ramen_api::conditions::{HOOKS_READY, KUBE_OBJECTS_READY};
+use farshore_ramen_api::kube_objects::Capture;
 use farshore_ramen_api::kube_objects::{Failure, KubeObjectProtection, Run};
 use jiff::SignedDuration;
 

@@ -64,7 +64,7 @@ impl World {
     fn reconcile(&mut self) {
         self.o.plan_kube_objects();
         let decision = decide(&self.o, self.now);
-        (self.o.vrg.status, self.o.added) = (Some(decision.status), decision.added);
+        self.o.vrg.status = Some(decision.status);
         for step in decision.steps {
             match step {
                 vrg::Step::Store(_, stored) if !self.store_lags => {
@@ -135,7 +135,7 @@ impl World {
     }
 
     fn number(&self) -> Option<i64> {
-        last_capture(&self.o.added).map(|capture| capture.number)
+        last_capture(self.o.recorded()).map(|capture| capture.number)
     }
 
     #[track_caller]
@@ -370,7 +370,7 @@ fn nothing_runs_while_the_crd_drops_the_record() {
     let mut world = World::new(recipe("any-error"));
     for _ in 0..20 {
         world.reconcile();
-        world.o.added = Default::default();
+        world.o.vrg.status.as_mut().unwrap().kube_object_protection = None;
     }
     assert!(world.log.is_empty());
     world.reports(
@@ -475,7 +475,7 @@ fn a_backup_times_out_only_without_progress_unless_the_application_is_quiesced()
             world.o.kube_objects.backups[0]["status"] =
                 json!({"phase": "InProgress", "progress": {"itemsBackedUp": minute.min(&180)}});
             if old_crd {
-                world.o.added.capture_progress = None;
+                world.o.vrg.status.get_or_insert_default().capture_progress = None;
             }
             world.now += SignedDuration::from_mins(10);
             world.reconcile();

@@ -301,8 +301,9 @@ pub(super) fn delete_requests(pass: &mut Pass) {
 /// The S3 profiles from which Velero can restore a capture now.
 pub(super) fn sources(pass: &Pass, locations: &Locations, number: i64) -> Vec<String> {
     let o = pass.o;
-    let has =
-        |stored: &crate::stored::Stored| last_capture(&stored.added) == last_capture(&pass.added);
+    let has = |stored: &crate::stored::Stored| {
+        last_capture(stored.status()) == last_capture(&pass.status)
+    };
     let stores = o.stores.iter().filter(|(profile, seen)| {
         seen.present().is_some_and(has) && locations.usable.contains(&location(o, number, profile))
     });

@@ -2,7 +2,7 @@
 
 use farshore_common::object::{find, items, name, namespace};
 use farshore_common::progress::Timeout;
-use farshore_ramen_api::extension::CaptureProgress;
+use farshore_ramen_api::kube_objects::CaptureProgress;
 use farshore_ramen_api::kube_objects::Run;
 use farshore_velero::stored::{BACKUP_OBJECT, backup_file};
 use jiff::{SignedDuration, Timestamp};
@@ -365,7 +365,7 @@ fn prepare(pass: &mut Pass, run: &Run, plan: &Plan) -> Outcome {
     if run.restores || k.attempt(&key(run)) == Some(&Attempt::Done(Ok(None))) {
         return Ok(Ok(None));
     }
-    if last_capture(&pass.added).is_some_and(|last| last.number == run.number) {
+    if last_capture(&pass.status).is_some_and(|last| last.number == run.number) {
         return Ok(Err(format!("folder {} holds the last capture", run.number)));
     }
     record(pass).map_or(Ok(()), Err)?;
@@ -387,7 +387,7 @@ fn prepare(pass: &mut Pass, run: &Run, plan: &Plan) -> Outcome {
 /// Records a new maximum of objects, and returns the last progress of this step. Only a stored record counts, because an
 /// older CRD drops the field.
 fn note_progress(pass: &mut Pass, run: &Run, items_done: i64) -> Option<Timestamp> {
-    let stored = pass.o.added.capture_progress.clone();
+    let stored = pass.o.recorded().capture_progress.clone();
     let stored = stored.filter(|it| it.last_progress_time > run.step_start_time);
     let (most, since) = stored.as_ref().map_or((0, &run.step_start_time), |it| {
         (it.items_done, &it.last_progress_time)
@@ -397,14 +397,14 @@ fn note_progress(pass: &mut Pass, run: &Run, items_done: i64) -> Option<Timestam
         let record = current.insert(CaptureProgress::default());
         (record.items_done, record.last_progress_time) = (items_done, now(pass));
     }
-    pass.added.capture_progress.clone_from(&current);
+    pass.status.capture_progress.clone_from(&current);
     Some(stored.and(current)?.last_progress_time?.0)
 }
 
 fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {
     let o = pass.o;
     let k = &o.kube_objects;
-    pass.added.capture_progress = None;
+    pass.status.capture_progress = None;
     let (mut missing, mut unfinished, mut items_done) = (Vec::new(), None, 0_i64);
     for profile in o.store_profiles() {
         let name = velero::backup_name(o, run.number, &group.backup, &profile);

@@ -20,8 +20,8 @@ use farshore_common::pod::{Need, Reference};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, Problem, words};
-use farshore_ramen_api::added::{NeededObject, Needs};
 use farshore_ramen_api::conditions::RECOVERABLE;
+use farshore_ramen_api::inventory::{NeededObject, Needs};
 use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, NEEDS, PRIMARY_CLUSTER};
 
 use super::{Observed, POLL, Pass, doubts, inventory};
@@ -107,13 +107,13 @@ pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
     let (mut reason, mut all) = ("PartlyProtected", Vec::new());
     if !o.is_primary() {
-        pass.added.needs = o.asked_needs();
+        pass.status.needs = o.asked_needs();
         (reason, all) = ("StandbyIncomplete", lacking(o));
     } else if o.is_home() {
         if let Some(captured) = &o.needs.captured {
-            pass.added.needs = of_cluster(o, captured);
+            pass.status.needs = of_cluster(o, captured);
         } else if o.vrg.spec.kube_object_protection.is_none() {
-            pass.added.needs = None;
+            pass.status.needs = None;
         }
         all.extend(terminating(o).map(Finding::warning));
         all.extend(left_out(o));

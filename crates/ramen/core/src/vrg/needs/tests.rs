@@ -85,7 +85,7 @@ fn a_bound_pvc_that_no_protection_has_is_recorded_until_it_is_accepted() {
     }
     let unselected = |o: &Observed| {
         let decision = crate::vrg::decide(o, jiff::Timestamp::UNIX_EPOCH);
-        decision.added.unselected_pvcs
+        decision.status.unselected_pvcs
     };
     assert_eq!(unselected(&o), ["shop/uploads"]);
     for (accepted, left) in [

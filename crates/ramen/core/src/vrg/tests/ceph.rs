@@ -1,7 +1,7 @@
 //! The answers of ceph-csi, and PVCs that have never synced.
 
 use farshore_ramen_api::conditions::REPLICAS_MISSING;
-use farshore_ramen_api::extension::LeftOutPvc;
+use farshore_ramen_api::vrg::LeftOutPvc;
 
 use super::csi_addons::{assert_says, demoted, failed_over, report, running, upload};
 use super::*;
@@ -29,7 +29,7 @@ fn deletes(decision: &Decision, kind: Kind) -> bool {
 /// Decides, and keeps the status.
 fn step(o: &mut Observed, at: Timestamp) -> Decision {
     let decision = decide(o, at);
-    (o.vrg.status, o.added) = (Some(decision.status.clone()), decision.added.clone());
+    o.vrg.status = Some(decision.status.clone());
     decision
 }
 
@@ -49,7 +49,6 @@ fn syncing(is_new: bool) -> Observed {
 /// The target of a failover from that primary, with consent. Its storage has refused the promotion with this message.
 fn refused(source: &Observed, message: &str) -> Observed {
     let mut o = failed_over(source, "west");
-    o.added = Default::default();
     annotate(&mut o, annotations::AWAITS_APPLICATION, "true");
     annotate(&mut o, annotations::ACCEPT_DATA_LOSS, "west");
     (o.claims, o.volumes) = (source.claims.clone(), source.volumes.clone());
@@ -70,21 +69,21 @@ fn later() -> Timestamp {
 }
 
 fn leaves_out(o: &Observed, at: Timestamp) -> bool {
-    !decide(o, at).added.left_out_pvcs.is_empty()
+    !decide(o, at).status.left_out_pvcs.is_empty()
 }
 
 #[test]
 fn a_new_pvc_is_stored_as_unsynced_until_its_first_sync() {
     let mut o = syncing(true);
     let stored = upload(&o).unwrap();
-    assert_eq!(stored.added.unsynced_pvcs, ["ns/data"]);
+    assert_eq!(stored.status().unsynced_pvcs, ["ns/data"]);
     o.stores[0].1 = Seen::Present(stored);
     assert_eq!(upload(&o), None);
     o.replications[0]["status"]["lastSyncTime"] = json!(now());
-    assert_eq!(upload(&o).unwrap().added.unsynced_pvcs, [""; 0]);
+    assert_eq!(upload(&o).unwrap().status().unsynced_pvcs, [""; 0]);
     step(&mut o, now());
     o.replications[0]["status"]["lastSyncTime"] = Value::Null;
-    assert_eq!(decide(&o, now()).added.unsynced_pvcs, [""; 0]);
+    assert_eq!(decide(&o, now()).status.unsynced_pvcs, [""; 0]);
 }
 
 #[test]
@@ -128,7 +127,7 @@ fn a_pvc_is_removed_only_after_its_record_is_stored_and_not_if_it_was_promoted_m
     o.replications[0]["status"]["state"] = json!("Primary");
     report(&mut o, "Completed", "True");
     let decision = decide(&o, later());
-    assert!(!deletes(&decision, kinds::VR) && decision.added.left_out_pvcs.is_empty());
+    assert!(!deletes(&decision, kinds::VR) && decision.status.left_out_pvcs.is_empty());
 }
 
 #[test]
@@ -136,7 +135,10 @@ fn a_former_primary_that_is_deleted_before_its_demotion_retains_what_was_left_ou
     let mut o = running(false);
     let (mut successor, mut entry) = (stored(&o, 6), LeftOutPvc::default());
     entry.volume_name = "pv".into();
-    successor.added.left_out_pvcs.push(entry);
+    (successor.vrg.as_mut().unwrap().status)
+        .get_or_insert_default()
+        .left_out_pvcs
+        .push(entry);
     o.stores = vec![("west".into(), Seen::Present(successor))];
     o.vrg.metadata.deletion_timestamp = Some(Time(now()));
     o.replications.clear();
@@ -341,6 +343,6 @@ fn a_primary_reports_the_pools_in_the_handles_of_its_images() {
             let handle = "0001-0004-east-0000000000000002-b0285c97-a0ce-11eb-8c66-0242ac110002";
             it["spec"]["csi"] = json!({"driver": driver, "volumeHandle": handle})
         });
-        assert_eq!(decide(&o, now()).added.ceph_pools, expected);
+        assert_eq!(decide(&o, now()).status.ceph_pools, expected);
     }
 }

@@ -98,13 +98,13 @@ pub(super) fn assert_says(decision: &Decision, type_: &str, start: &str, parts: 
 fn without_a_schedule_the_link_is_seen_only_if_the_storage_reports_it_and_a_sync_of_each_pvc() {
     let mut o = member(Role::Primary, None);
     report(&mut o, "Replicating", "True");
-    assert_eq!(decide(&o, now()).added.link_reported, Some(false));
+    assert_eq!(decide(&o, now()).status.link_reported, Some(false));
     o.replications[0]["status"]["lastSyncTime"] = json!(now());
     let mut joined = o.clone();
     edit(&mut joined.claims[0], |claim| {
         claim["metadata"]["creationTimestamp"] = json!(now() + Duration::from_secs(1))
     });
-    assert_eq!(decide(&joined, now()).added.link_reported, Some(false));
+    assert_eq!(decide(&joined, now()).status.link_reported, Some(false));
     for (status, is_reported) in [
         ("Unknown", Some(false)),
         ("True", Some(true)),
@@ -112,7 +112,7 @@ fn without_a_schedule_the_link_is_seen_only_if_the_storage_reports_it_and_a_sync
     ] {
         report(&mut o, "Replicating", status);
         assert_eq!(
-            decide(&o, now()).added.link_reported,
+            decide(&o, now()).status.link_reported,
             is_reported,
             "{status}"
         );

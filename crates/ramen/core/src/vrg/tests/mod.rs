@@ -93,7 +93,6 @@ fn stored(o: &Observed, epoch: i64) -> Stored {
     let mut vrg = o.vrg.clone();
     vrg.metadata.annotations = Some([(annotations::EPOCH.into(), epoch.to_string())].into());
     Stored {
-        added: Default::default(),
         whole: true,
         withheld: Vec::new(),
         vrg: Some(vrg),

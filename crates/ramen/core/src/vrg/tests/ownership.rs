@@ -433,7 +433,7 @@ fn a_deletion_empties_removed_stores_and_waits_for_none_of_them() {
     o.stores[0].1 = Seen::Present(copy.clone());
     o.vrg.spec.s3_profiles = vec!["north".into()];
     o.vrg.metadata.generation = Some(3);
-    o.added = decide(&o, now()).added;
+    o.vrg.status = Some(decide(&o, now()).status);
     (o.claims, o.replications, o.stores) = (Vec::new(), Vec::new(), Vec::new());
     o.vrg.metadata.deletion_timestamp = Some(Time(now()));
     assert_eq!(o.former_profiles(), ["east", "west"]);

@@ -41,7 +41,7 @@ fn site(role: Role, action: Option<Action>, primary: &str, settings: Value) -> O
     o.volumes = vec![typed(
         json!({"metadata": {"name": "pv", "uid": "v1"}, "spec": {"claimRef": bound, "capacity": {"storage": "1Gi"}}}),
     )];
-    o.added.rd_info = vec![typed(json!({"protectedPVC": data()}))];
+    o.vrg.status.get_or_insert_default().rd_info = vec![typed(json!({"protectedPVC": data()}))];
     o
 }
 
@@ -54,7 +54,8 @@ fn make_original(o: &mut Observed) {
     edit(&mut o.claims[0], |it| {
         it["metadata"]["annotations"] = json!({annotations::ORIGINAL_VOLUME: "true"})
     });
-    o.added.vol_sync = Some(typed(json!({"sources": [{"protectedPVC": data()}]})));
+    o.vrg.status.get_or_insert_default().vol_sync =
+        Some(typed(json!({"sources": [{"protectedPVC": data()}]})));
 }
 
 /// Snapshots `s0`, `s1` and so on, a minute apart.
@@ -267,7 +268,7 @@ fn with_submariner_the_destination_is_exported_and_its_key_is_in_a_secret_only()
     o.volsync.destinations = vec![typed(destination)];
     let decision = decide(&o, now());
     let service = object::name(written(&decision, kinds::SERVICE_EXPORT).unwrap());
-    let status = json!(decision.added);
+    let status = json!(decision.status);
     assert_eq!(
         status["rdInfo"][0]["rsyncTLS"]["address"],
         format!("{service}.ns.svc.clusterset.local")
@@ -301,7 +302,7 @@ fn a_rollback_finds_the_volume_although_its_replica_was_deleted_unless_that_has_
             o.claims[0] = replica;
         }
         let mut promoted = site(Role::Primary, Some(Action::Relocate), "east", json!({}));
-        promoted.added = decide(&o, now()).added;
+        promoted.vrg.status = Some(decide(&o, now()).status);
         promoted.claims.clear();
         let decision = decide(&promoted, now());
         let claim = written(&decision, PERSISTENT_VOLUME_CLAIM);
@@ -507,7 +508,9 @@ fn a_failover_does_not_start_on_a_volume_that_is_no_clone_of_the_snapshot() {
 /// The target of a failover whose replica has lost its snapshot.
 fn without_snapshot() -> Observed {
     let mut o = site(Role::Primary, Some(Action::Failover), "east", json!({}));
-    o.added.rd_info[0].pvc.volume_name = "pv-on-west".into();
+    o.vrg.status.get_or_insert_default().rd_info[0]
+        .pvc
+        .volume_name = "pv-on-west".into();
     edit(&mut o.volumes[0], |it| {
         it["spec"]["persistentVolumeReclaimPolicy"] = json!("Delete")
     });
@@ -540,7 +543,7 @@ fn the_replica_of_a_pvc_that_is_left_out_is_deleted_only_once_its_volume_is_reta
     let mut o = without_snapshot();
     let marks = o.vrg.metadata.annotations.as_mut().unwrap();
     marks.insert(annotations::ACCEPT_DATA_LOSS.into(), "east".into());
-    o.added = decide(&o, now()).added;
+    o.vrg.status = Some(decide(&o, now()).status);
     let placed = |o: &Observed| {
         let mut o = o.clone();
         let marks = o.vrg.metadata.annotations.as_mut().unwrap();
@@ -561,7 +564,7 @@ fn the_replica_of_a_pvc_that_is_left_out_is_deleted_only_once_its_volume_is_reta
     });
     let decision = decide(&o, now());
     assert_eq!(decision.status.state, Some(State::Primary));
-    (o.vrg.status, o.added) = (Some(decision.status), decision.added);
+    o.vrg.status = Some(decision.status);
     let decision = decide(&placed(&o), now());
     assert_eq!(
         deleted(&decision, PERSISTENT_VOLUME_CLAIM),
@@ -577,7 +580,7 @@ fn a_class_that_never_had_a_peer_names_the_cluster_without_a_snapshot_class() {
         let mut o = site(Role::Primary, None, "east", json!({}));
         assert!(!o.lacks_peer_class());
         o.vrg.spec.async_.as_mut().unwrap().peer_classes[0].storage_class_name = "other".into();
-        o.added.rd_info.clear();
+        o.vrg.status.get_or_insert_default().rd_info.clear();
         o.claims = vec![typed(
             json!({"metadata": {"namespace": "ns", "name": "data"}, "spec": {"storageClassName": "sc"}}),
         )];
@@ -596,7 +599,7 @@ fn a_class_that_never_had_a_peer_names_the_cluster_without_a_snapshot_class() {
 #[test]
 fn a_failover_retains_the_replica_of_a_removed_pvc_that_it_cannot_restore() {
     let mut o = without_snapshot();
-    o.added.rd_info[0].pvc.removed = true;
+    o.vrg.status.get_or_insert_default().rd_info[0].pvc.removed = true;
     let decision = decide(&o, now());
     let patch = written(&decision, kinds::PERSISTENT_VOLUME).unwrap();
     assert_eq!(patch["spec"]["persistentVolumeReclaimPolicy"], "Retain");

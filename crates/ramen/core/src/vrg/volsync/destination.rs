@@ -70,15 +70,17 @@ pub(in crate::vrg) fn receive(
             sources.push(former_source(&parts));
         }
     }
-    pass.added.rd_info = endpoints;
-    pass.added.vol_sync.get_or_insert_default().sources = sources;
+    pass.status.rd_info = endpoints;
+    pass.status.vol_sync.get_or_insert_default().sources = sources;
     lines
 }
 
 /// The entry of a PVC that this cluster has sent. It names the volume for as long as a promotion could use that as it is.
 fn former_source(parts: &Parts) -> Source {
-    let mut entry = Source::default();
-    entry.pvc = parts.pvc.clone();
+    let mut entry = Source {
+        pvc: parts.pvc.clone(),
+        syncs: Vec::new(),
+    };
     entry.pvc.removed = parts.was_deleted();
     if let (None, Some(sent)) = (parts.claim, parts.sent()) {
         entry.pvc = sent.pvc.clone();
@@ -219,11 +221,7 @@ fn follow(pass: &mut Pass, parts: &Parts) -> Option<Endpoint> {
     snapshots::pin(pass, parts);
     let wanted = o.wanted_replicas().unwrap_or_default();
     if wanted.iter().any(|it| it.is(&pvc.namespace, &pvc.name)) {
-        endpoint.rsync_tls = listen(pass, parts).map(|address| {
-            let mut listener = RsyncTls::default();
-            listener.address = address;
-            listener
-        });
+        endpoint.rsync_tls = listen(pass, parts).map(|address| RsyncTls { address });
     }
     Some(endpoint)
 }

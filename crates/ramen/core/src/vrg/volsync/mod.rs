@@ -42,15 +42,15 @@ const SETUP_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
 /// Sets VolSyncReady, and tells the hub which key this cluster has.
 pub(super) fn report(pass: &mut Pass) {
     let o = pass.o;
-    if pass.added.left_out_pvcs.is_empty() {
+    if pass.status.left_out_pvcs.is_empty() {
         pass.report.remove(REPLICAS_RETAINED);
     }
-    let is_unused = parts::sources(&pass.added).is_empty() && pass.added.rd_info.is_empty();
+    let is_unused = parts::sources(&pass.status).is_empty() && pass.status.rd_info.is_empty();
     if is_unused || !o.may_use_volsync() {
-        (pass.added.vol_sync, pass.added.rd_info) = (None, Vec::new());
+        (pass.status.vol_sync, pass.status.rd_info) = (None, Vec::new());
         return pass.report.remove(VOLSYNC_READY);
     }
-    let status = pass.added.vol_sync.get_or_insert_default();
+    let status = pass.status.vol_sync.get_or_insert_default();
     status.key_namespace.clone_from(&o.operator_namespace);
     status.key_id = o.volsync.key.as_ref().map(Key::id).unwrap_or_default();
     if let Some(problem) = pass.refused_replica.take() {

@@ -8,9 +8,9 @@ use farshore_common::object::{
 use farshore_common::storage::Snapshot;
 use farshore_common::{digest, meta, snapshot};
 use farshore_ramen_api::conditions::CRD_CURRENT;
-use farshore_ramen_api::extension::VrgStatusExtension;
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use farshore_ramen_api::volsync::{Endpoint, FOR_ALL_PVCS, Source, VolSyncPvc};
+use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use serde_json::{Value, json};
 
 use super::objects::Mover;
@@ -46,7 +46,7 @@ impl Pass<'_> {
     }
 }
 
-pub(super) fn sources(status: &VrgStatusExtension) -> &[Source] {
+pub(super) fn sources(status: &VolumeReplicationGroupStatus) -> &[Source] {
     status.vol_sync.as_ref().map_or(&[], |it| &it.sources)
 }
 
@@ -89,7 +89,7 @@ impl Observed {
 
     /// The PVs of its replicas, and of the PVCs that it has sent.
     pub(in crate::vrg) fn volsync_volumes(&self) -> impl Iterator<Item = &str> {
-        let sent = sources(&self.added).iter();
+        let sent = sources(self.recorded()).iter();
         (self.replicas().map(pvc::volume_name)).chain(sent.map(|it| it.pvc.volume_name.as_str()))
     }
 
@@ -125,8 +125,8 @@ impl Observed {
 
     /// The PVCs in its spec and status. Of two entries for one PVC, the later is the newer.
     fn recorded_volsync_pvcs(&self) -> impl Iterator<Item = &VolSyncPvc> {
-        let sent = sources(&self.added).iter().map(|it| &it.pvc);
-        let received = self.added.rd_info.iter().map(|it| &it.pvc);
+        let sent = sources(self.recorded()).iter().map(|it| &it.pvc);
+        let received = self.recorded().rd_info.iter().map(|it| &it.pvc);
         let wanted = self.wanted_replicas().unwrap_or_default();
         (sent.chain(received).chain(wanted)).filter(|_| self.may_use_volsync())
     }
@@ -200,7 +200,7 @@ impl<'a> Parts<'a> {
 
     /// Its entry in `status.volSync.sources`.
     pub fn sent(&self) -> Option<&'a Source> {
-        let mut all = sources(&self.o.added).iter();
+        let mut all = sources(self.o.recorded()).iter();
         all.find(|it| it.pvc.is(&self.pvc.namespace, &self.pvc.name))
     }
 
@@ -218,9 +218,10 @@ impl<'a> Parts<'a> {
 
     /// Its entry in `status.rdInfo`, without an address.
     pub fn endpoint(&self) -> Endpoint {
-        let mut entry = Endpoint::default();
-        entry.pvc = self.pvc.clone();
-        entry
+        Endpoint {
+            pvc: self.pvc.clone(),
+            ..Default::default()
+        }
     }
 
     /// The metadata of an object that is created for it.

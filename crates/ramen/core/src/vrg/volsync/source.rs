@@ -51,7 +51,7 @@ pub(in crate::vrg) fn send(
             sources.push(entry);
         }
     }
-    pass.added.rd_info.clear();
+    pass.status.rd_info.clear();
     for parts in o.volsync_pvcs() {
         let is_sent = sources.iter().any(|it| it.pvc.path() == parts.pvc.path());
         if !is_sent {
@@ -70,9 +70,11 @@ pub(in crate::vrg) fn send(
             true => !replica::discard(pass, &parts),
             false => parts.replica.is_some() || !parts.snapshots.is_empty(),
         };
-        pass.added.rd_info.extend(is_left.then(|| parts.endpoint()));
+        pass.status
+            .rd_info
+            .extend(is_left.then(|| parts.endpoint()));
     }
-    pass.added.vol_sync.get_or_insert_default().sources = sources;
+    pass.status.vol_sync.get_or_insert_default().sources = sources;
     lines
 }
 

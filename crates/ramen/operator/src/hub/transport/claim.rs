@@ -32,7 +32,7 @@ impl Claims {
             .await?;
         let has_claim = lock(&self.0).values().any(|(shown, _)| shown.claimed > 0);
         let uid = match has_claim {
-            true => frame.hub_identity().await?,
+            true => Some(frame.hub_identity().await?),
             false => None,
         };
         let (shown, nothing) = (lock(&self.0), Shown::default());

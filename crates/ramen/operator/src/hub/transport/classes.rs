@@ -1,7 +1,8 @@
 //! The classes of a cluster, as its DRClusterConfig names them.
 
 use farshore_common::Seen;
-use farshore_ramen_core::cluster_config::{Config, offered};
+use farshore_ramen_api::DRClusterConfig;
+use farshore_ramen_core::cluster_config::offered;
 use farshore_ramen_core::kinds::Kind;
 use farshore_ramen_core::peer_classes::Classes;
 
@@ -11,7 +12,7 @@ impl ClusterLink<'_> {
     /// All classes of the wanted kinds, or none: with some of them, the others would seem gone. Absent until they are reported.
     pub async fn classes(&self, wanted: fn(Kind) -> bool) -> Seen<Classes> {
         let config = self.view(&RemoteObject::config(self.cluster)).await;
-        let (pending, config) = (config.pending, decoded::<Config>(config.seen));
+        let (pending, config) = (config.pending, decoded::<DRClusterConfig>(config.seen));
         let config = match config {
             Seen::Present(config) if config.status.is_some() => config,
             Seen::Unknown(why) if !pending => return Seen::Unknown(why),

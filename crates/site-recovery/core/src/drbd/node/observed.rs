@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::{BackingDisk, DRBDVolumeSpec};
-use farshore_site_recovery_api::witness::{WitnessOrder, WitnessReport};
+use farshore_site_recovery_api::witness::WitnessReport;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -20,9 +20,6 @@ use super::super::tls;
 pub struct Observed {
     /// The resource, as it is now.
     pub resource: DRBDResource,
-    /// Its `spec.witness`.
-    #[serde(default)]
-    pub order: Option<WitnessOrder>,
     /// What [`super::witness::TermWatch`] reports.
     #[serde(default)]
     pub witness: Option<WitnessReport>,

@@ -77,6 +77,8 @@ pub(super) fn conclude(seen: &Observed, mut plan: Plan, now: Timestamp) -> Decis
     } else {
         before.last_change_time.clone()
     };
+    // The answer to the witness is neither paced nor a change of the replication.
+    status.witness.clone_from(&seen.witness);
     let notes = events::notes(seen, &before, &status);
     if seen
         .kernel
@@ -135,10 +137,10 @@ fn backing_disks(seen: &Observed, before: &DRBDResourceStatus) -> Vec<BackingDis
     seen.resource.spec.all_volumes().filter_map(of).collect()
 }
 
-/// What of the status the agent wrote.
+/// What the agent wrote about the replication.
 fn own_part(status: Option<&DRBDResourceStatus>) -> DRBDResourceStatus {
     let mut own = status.cloned().unwrap_or_default();
-    own.anchor_pod = None;
+    (own.anchor_pod, own.witness) = (None, None);
     own.backing_uids.clear();
     own.conditions.retain(|c| {
         OWN.iter()

@@ -172,7 +172,11 @@ pub(super) fn remedy(seen: &Observed) -> String {
         return format!(
             "The witness decides which site continues. See the condition WitnessArmed on the hub. Run: kubectl -n {} describe protectiongroup {}",
             names::zone_namespace(&seen.resource.spec.zone),
-            seen.order.as_ref().map_or("", |it| &it.group)
+            seen.resource
+                .spec
+                .witness
+                .as_ref()
+                .map_or("", |it| &it.group)
         );
     }
     format!(

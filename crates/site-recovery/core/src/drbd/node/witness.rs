@@ -23,7 +23,7 @@ impl Observed {
     /// The term for which this side must have quorum.
     pub(super) fn term(&self) -> Option<Term> {
         let configured = self.kernel.values().filter_map(|it| it.term).max();
-        let order = self.order.as_ref().map(term::order);
+        let order = self.resource.spec.witness.as_ref().map(term::order);
         node::term_to_enforce(order, term::role(&self.resource), configured)
     }
 }

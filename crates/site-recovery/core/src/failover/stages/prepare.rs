@@ -66,7 +66,7 @@ fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
         "the zone fails over at most {} at a time (spec.maxFailingOverVMs)",
         words::count(limit, "VM")
     );
-    if seen.progress.is_some() {
+    if seen.progress().is_some() {
         journal.observe_resync(seen);
     }
     // The hours of a resync were no wait for room.
@@ -124,7 +124,7 @@ fn checks(stage: &Stage, journal: &mut Journal) -> Next {
     let syncs = obstacle
         .as_ref()
         .is_some_and(|it| preflight::ends_with_resync(seen, it));
-    if syncs || seen.progress.is_some() && !preflight::resync_runs(seen) {
+    if syncs || seen.progress().is_some() && !preflight::resync_runs(seen) {
         journal.observe_resync(seen);
     }
     // What follows a resync has its own time.

@@ -102,6 +102,11 @@ impl<'a> Hub<'a> {
             // The hub alone runs hooks.
             hooks: None,
             failover: spec.failover.clone(),
+            // The sites get these in the hub's copy.
+            recovery_points: None,
+            rule: None,
+            witness: None,
+            node_failover: None,
         }
     }
 
@@ -118,24 +123,22 @@ impl<'a> Hub<'a> {
             (labels::ZONE.into(), self.zone_name().into()),
             (labels::PROTECTION_GROUP.into(), self.name.into()),
         ]));
-        let (group, points) = (&self.seen.group, self.seen.points.as_ref());
-        let points = points.map(crate::points::settings::for_sites);
+        let group = &self.seen.group;
+        let points = group
+            .spec
+            .recovery_points
+            .as_ref()
+            .map(crate::points::settings::for_sites);
         let notes = [
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
             (
                 HUB_COPY,
-                self.with_restore(hub_copy::of_group(
-                    group,
-                    points.as_ref(),
-                    self.seen.rule.as_ref(),
-                    self.seen.witness.as_ref(),
-                    self.seen.node_failover.as_ref(),
-                )),
+                self.with_restore(hub_copy::of_group(group, points.as_ref())),
             ),
         ];
-        let requested = self.decision.later.requested_point.as_ref();
+        let requested = self.decision.status.requested_point.as_ref();
         let request = request::ANNOTATIONS.map(|key| match requested {
             Some(it) if !it.has_ended() => (
                 key,

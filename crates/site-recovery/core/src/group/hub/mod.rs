@@ -16,10 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::activity::{Activity, Lock};
-use crate::message;
 use crate::new_condition::NewCondition;
 use crate::outside_group::{self, VMS_OUTSIDE_GROUP};
 use crate::zone::access;
+use crate::{message, points};
 pub use adoption::GROUP_UID;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, conditions, meta};
 use farshore_site_recovery_api::conditions::group as condition;
@@ -27,9 +27,6 @@ use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupMember, ProtectionGroupStatus,
 };
-use farshore_site_recovery_api::recovery_points::{GroupStatusExtension, PointSettings};
-use farshore_site_recovery_api::rule::Rule;
-use farshore_site_recovery_api::witness::{NodeFailover, Witness};
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
     names,
@@ -52,20 +49,6 @@ const SETTLED: Duration = Duration::from_secs(60);
 pub struct Observed {
     /// The group.
     pub group: ProtectionGroup,
-    /// Its `spec.recoveryPoints`.
-    pub points: Option<PointSettings>,
-    /// Its `spec.rule`, which the sites keep for a rebuilt hub.
-    #[serde(default)]
-    pub rule: Option<Rule>,
-    /// The same of its `spec.witness`.
-    #[serde(default)]
-    pub witness: Option<Witness>,
-    /// The same of its `spec.nodeFailover`.
-    #[serde(default)]
-    pub node_failover: Option<NodeFailover>,
-    /// The later fields of its status, and of its mirrors'.
-    #[serde(default)]
-    pub extensions: crate::points::report::Extensions,
     /// The zone of its namespace.
     pub zone: Option<ProtectionZone>,
     /// Its mirror on each workload cluster; read before the lock.
@@ -132,9 +115,6 @@ pub enum Step {
 pub struct Decision {
     /// The status, written before the steps.
     pub status: ProtectionGroupStatus,
-    /// Its later fields.
-    #[serde(skip)]
-    pub later: GroupStatusExtension,
     /// The writes, in order.
     pub steps: Vec<Step>,
     /// What to tell.
@@ -146,10 +126,11 @@ pub struct Decision {
 /// Decides about one group.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let old = seen.group.status.clone().unwrap_or_default();
-    let status = ProtectionGroupStatus {
+    let mut status = ProtectionGroupStatus {
         observed_generation: seen.group.metadata.generation,
         ..old.clone()
     };
+    points::report::gather(&mut status, &seen.group, &seen.mirrors, now);
     let mut hub = Hub {
         seen,
         now,
@@ -157,12 +138,6 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         lock: lock_holder(seen.lease.as_ref(), &seen.failovers, now).map(Lock::held_by),
         decision: Decision {
             status,
-            later: crate::points::report::extension(
-                &seen.group,
-                &seen.mirrors,
-                &seen.extensions,
-                now,
-            ),
             steps: Vec::new(),
             notes: Vec::new(),
             requeue: Some(SETTLED),
@@ -373,10 +348,12 @@ impl<'a> Hub<'a> {
     }
 
     fn report_outside(&mut self) {
-        let status = self.seen.extensions.stored.rule.as_ref();
-        let status = status.filter(|_| self.seen.rule.is_some());
+        let (rule, status) = (&self.seen.group.spec.rule, &self.decision.status.rule);
         let type_ = VMS_OUTSIDE_GROUP;
-        match status.and_then(|it| outside_group::message(self.name, it)) {
+        match rule
+            .as_ref()
+            .and_then(|_| outside_group::message(self.name, status.as_ref()?))
+        {
             Some(message) => self.set(type_, NewCondition::met(type_, message)),
             None => conditions::remove(&mut self.decision.status.conditions, type_),
         }
@@ -413,12 +390,9 @@ impl<'a> Hub<'a> {
         self.report_gone_vms(&members);
         self.report_outside();
         self.report_conditions(&members, &active);
-        let (status, settings) = (&mut self.decision.status, seen.points.as_ref());
-        crate::points::report::update(
-            status,
+        points::report::update(
+            &mut self.decision.status,
             &seen.group,
-            settings,
-            &self.decision.later,
             &seen.mirrors,
             self.now,
         );

@@ -60,16 +60,11 @@ fn observed() -> Observed {
         ]},
     });
     Observed {
-        witness: None,
-        node_failover: None,
         group: group(json!([
             {"protectionRequestRef": "db01"},
             {"vmRef": {"namespace": "shop", "name": "app01"}, "startOrder": 1},
         ])),
         zone: Some(from_json(zone)),
-        points: None,
-        rule: None,
-        extensions: Default::default(),
         mirrors: BTreeMap::from([("east".into(), Seen::Absent), ("west".into(), Seen::Absent)]),
         lease: None,
         failovers: Vec::new(),

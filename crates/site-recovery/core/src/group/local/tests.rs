@@ -107,6 +107,10 @@ impl Case {
             "shop",
             farshore_site_recovery_api::protection_group::ProtectionGroupSpec {
                 desired_state: self.desired,
+                recovery_points: None,
+                rule: None,
+                witness: None,
+                node_failover: None,
                 sla: farshore_site_recovery_api::protection_group::Sla::default(),
                 members: members
                     .iter()

@@ -117,7 +117,7 @@ pub(crate) fn decide(
     if here.connection_state != ConnectionState::Connected {
         return Some("its sync waits for DRBD to connect".into());
     }
-    if let Some(progress) = sync::measured(decision.progress.as_ref()) {
+    if let Some(progress) = sync::measured(decision.status.progress.as_ref()) {
         return Some(format!(
             "its initial sync is running (all disks: {progress})"
         ));

@@ -32,7 +32,7 @@ struct Record {
 /// Sets or removes `io` as the policy asks, where neither the owner nor the preference chose one. KubeVirt applies it at
 /// the next start. While the preference is unknown, the VM stays as it is.
 pub(crate) fn follow(ctx: &RequestContext, machine: &mut Value) {
-    if !ctx.seen.strict && !ctx.seen.has_witness {
+    if !ctx.seen.is_strict() && !ctx.seen.has_witness {
         return restore(machine);
     }
     let Some(preference) = ctx.s.preference() else {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::object::namespace;
 use farshore_site_recovery_api::meta::annotations::MAPPED_NETWORKS;
-use farshore_site_recovery_api::policy_settings::NetworkMapping;
+use farshore_site_recovery_api::replication_policy::NetworkMapping;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -106,7 +106,7 @@ pub(crate) fn class_on(
 /// The class that the policy names for a side's metadata and state claims.
 pub(crate) fn metadata_class(ctx: &RequestContext, which: Which) -> Option<String> {
     let [(cluster, _), _] = ctx.sides_from(which);
-    let class = ctx.seen.metadata_classes.get(cluster);
+    let class = ctx.policy?.spec.metadata_storage_classes.get(cluster);
     class.filter(|class| !class.is_empty()).cloned()
 }
 

@@ -13,13 +13,14 @@ use serde_json::json;
 use super::{backing, backup};
 use crate::ownership;
 use crate::protection::context::RequestContext;
+use crate::protection::copies_all;
 use crate::protection::{Decision, Observed, Step};
 
 /// Whether the standby's claims must be read: the primary's have labels to share, or had some.
 pub fn is_due(seen: &Observed) -> bool {
     let primary = seen.sides.get(&seen.request.spec.source_cluster);
     let mut claims = (seen.request.all_volumes()).filter_map(|it| primary?.claim(&it.pvc));
-    seen.copies_all()
+    copies_all(&seen.request)
         && claims.any(|it| {
             !shared(it).is_empty() || !meta::annotation(&it.metadata, SHARED_LABELS).is_empty()
         })
@@ -32,7 +33,7 @@ fn shared(claim: &PersistentVolumeClaim) -> BTreeMap<String, String> {
 }
 
 pub(crate) fn follow(ctx: &RequestContext, decision: &mut Decision) {
-    if !ctx.seen.copies_all() {
+    if !copies_all(&ctx.seen.request) {
         return;
     }
     for name in backup::disks(&decision.status.volumes) {

@@ -159,7 +159,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
     sides.sort_by_key(|(cluster, _)| *cluster);
     let mut found = faults(ctx, None);
     for (cluster, side) in sides {
-        found.extend(risks(cluster, side, ctx.seen.strict));
+        found.extend(risks(cluster, side, ctx.seen.is_strict()));
     }
     if found.is_empty() {
         return conditions::remove(&mut decision.status.conditions, type_);

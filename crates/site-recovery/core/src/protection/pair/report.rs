@@ -308,7 +308,7 @@ pub(crate) fn phase(
         WAITING
     });
     let mut told = Problem::new(at_stake(ctx, health), &trouble.cause).advise(&trouble.advice);
-    if let Some(progress) = sync::measured(decision.progress.as_ref()) {
+    if let Some(progress) = sync::measured(decision.status.progress.as_ref()) {
         told = told.advise(format!("In sync: {progress}"));
     }
     let mut reason = trouble.reason;

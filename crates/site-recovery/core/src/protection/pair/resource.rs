@@ -71,6 +71,8 @@ pub(crate) fn new(
             resync_rate: resync_rate(ctx, policy, 0),
             paused: ctx.seen.request.spec.paused,
             held_until: None,
+            retirement: None,
+            witness: None,
         },
     );
     let mut options = Options {
@@ -86,10 +88,7 @@ pub(crate) fn new(
     let notes = [
         (annotations::NODE_CONSTRAINTS, constraints(ctx, side)),
         (annotations::OPTIONS, options.annotation()),
-        (
-            HUB_COPY,
-            hub_copy::of_request(&ctx.seen.request, ctx.seen.copy_networking),
-        ),
+        (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
     ];
     let notes = notes
         .into_iter()
@@ -265,10 +264,7 @@ pub(crate) fn changes(
             (annotations::FORCE_PRIMARY, forced),
             (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
             (annotations::OPTIONS, options.annotation()),
-            (
-                HUB_COPY,
-                hub_copy::of_request(&ctx.seen.request, ctx.seen.copy_networking),
-            ),
+            (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
         ];
         // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
         // against it; without the pinned host name, it is the same before and after a failover.

@@ -39,7 +39,8 @@ fn is_ordered(resource: &DRBDResource) -> bool {
 }
 
 fn is_wanted(seen: &Observed) -> bool {
-    seen.tls != Some(false)
+    seen.policy()
+        .is_none_or(|policy| policy.spec.tls != Some(false))
 }
 
 /// What both sides are to be ordered.
@@ -193,7 +194,7 @@ fn wait(ctx: &RequestContext) -> Option<Wait> {
         return waits(WAITING, cause);
     }
     // While strict mode is about to return, as after a failover, the owner has not allowed one copy either.
-    let is_strict = turns_on && ctx.seen.strict && !ctx.allows_single_site();
+    let is_strict = turns_on && ctx.seen.is_strict() && !ctx.allows_single_site();
     if is_strict || ctx.resources().any(|it| Options::of(it).strict) {
         let problem = Problem::new(
             fact,

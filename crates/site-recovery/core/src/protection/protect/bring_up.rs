@@ -206,7 +206,11 @@ fn is_stalled(ctx: &RequestContext, decision: &Decision) -> bool {
     let all = &decision.status.conditions;
     let apart = message::since(all, condition::CONNECTED, Truth::False, ctx.now);
     let timeout = Timeout::new(None, downtime::TIMEOUT);
-    let last_progress = decision.progress.as_ref().map(|it| it.last_progress());
+    let last_progress = decision
+        .status
+        .progress
+        .as_ref()
+        .map(|it| it.last_progress());
     ctx.t.unknown().is_some()
         || last_progress.is_some_and(|at| ctx.now >= timeout.deadline(at, None))
         || health::fault(ctx.target, ctx.t).is_some()
@@ -277,7 +281,7 @@ fn phase(
     {
         // However long it takes, a running sync is not stuck.
         Some(t) if t.reason == condition::RESYNCING && ctx.seen.trouble.is_none() => {
-            let done = sync::measured(decision.progress.as_ref())
+            let done = sync::measured(decision.status.progress.as_ref())
                 .map_or_else(|| format!("{}%", health.percent), ToString::to_string);
             let line = format!("Syncing the disks to {} ({done}).", ctx.target);
             ctx.not_protected(decision, reason, line);

@@ -228,7 +228,7 @@ impl<'a> Replica<'a> {
             Ok(to) => self.start(to, Stage::Stopping, BTreeSet::new()),
             Err(_) => self.resync()?,
         };
-        if ctx.seen.strict && !ctx.allows_single_site() {
+        if ctx.seen.is_strict() && !ctx.allows_single_site() {
             let problem = self
                 .problem("strict mode would suspend the VM's writes")
                 .advise("Allow one copy for the time of the move, and try again")

@@ -55,7 +55,7 @@ fn is_frozen_in_shutdown(side: &Side) -> bool {
 
 fn is_strict_vm_off(seen: &Observed) -> bool {
     let source = seen.sides.get(&seen.request.spec.source_cluster);
-    seen.strict && !is_changing_roles(&seen.request) && source.is_some_and(is_off)
+    seen.is_strict() && !is_changing_roles(&seen.request) && source.is_some_and(is_off)
 }
 
 fn is_off(side: &Side) -> bool {

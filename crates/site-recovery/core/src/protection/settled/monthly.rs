@@ -45,7 +45,7 @@ fn is_safe(side: &DRBDResource) -> bool {
 fn has_interval_passed(ctx: &RequestContext) -> bool {
     let created = meta::time_or(&ctx.seen.request.metadata.creation_timestamp, ctx.now);
     let since = latest(ctx.resources()).map_or(created, |it| it.requested_at.0);
-    ctx.seen.verify_schedule.is_none() && ctx.now.duration_since(since) >= INTERVAL
+    ctx.seen.verify_schedule().is_none() && ctx.now.duration_since(since) >= INTERVAL
 }
 
 pub(super) fn is_due(ctx: &RequestContext) -> bool {

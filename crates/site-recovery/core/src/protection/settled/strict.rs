@@ -64,7 +64,7 @@ pub(crate) fn is_in_force(
             .present()
             .is_some_and(|r| !Options::of(r).strict);
     let in_sync = stays_in_sync(ctx, health) && health.trouble.is_none();
-    ctx.seen.strict
+    ctx.seen.is_strict()
         && exemption(ctx).is_none()
         && !survivor
         && !left_behind
@@ -109,7 +109,7 @@ fn one_copy(ctx: &RequestContext, health: &Health) -> Option<(String, &'static s
 /// Keeps the condition, and withdraws a permission that was used.
 pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
     let type_ = condition::STRICT;
-    if !ctx.seen.strict {
+    if !ctx.seen.is_strict() {
         return conditions::remove(&mut decision.status.conditions, type_);
     }
     if let Some((mut reason, message)) = exemption(ctx) {

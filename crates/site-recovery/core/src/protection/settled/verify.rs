@@ -9,7 +9,7 @@ use farshore_common::{Note, Problem, meta, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::{ALLOW_SINGLE_SITE, RESYNC_FROM, VERIFY};
-use farshore_site_recovery_api::policy_settings::NEVER;
+use farshore_site_recovery_api::replication_policy::NEVER;
 use jiff::{SignedDuration, Timestamp};
 
 use super::monthly;
@@ -22,11 +22,7 @@ use crate::protection::pair::shared_storage;
 use crate::protection::{Decision, Step};
 
 fn schedule(ctx: &RequestContext) -> Option<Result<Schedule, String>> {
-    let text = ctx
-        .seen
-        .verify_schedule
-        .as_ref()
-        .filter(|it| *it != NEVER)?;
+    let text = ctx.seen.verify_schedule().filter(|it| *it != NEVER)?;
     Some(Schedule::parse(text, None))
 }
 
@@ -177,7 +173,7 @@ fn finding(ctx: &RequestContext) -> Option<(Truth, &'static str, String)> {
         let message = format!("No difference remained at {}.", words::moment(at.0));
         return Some((Truth::True, condition::REPLICAS_EQUAL, message));
     }
-    (ctx.seen.verify_schedule.as_deref() == Some(NEVER)).then(|| {
+    (ctx.seen.verify_schedule() == Some(NEVER)).then(|| {
         let message = format!(
             "The replicas were never verified. Remove spec.verifySchedule of the DRBDReplicationPolicy, or verify once. Run: {}",
             ctx.annotate_command(VERIFY, "true")

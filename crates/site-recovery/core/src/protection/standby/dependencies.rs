@@ -7,6 +7,7 @@ use farshore_site_recovery_api::conditions::request as condition;
 
 use crate::needs::Need;
 use crate::protection::context::RequestContext;
+use crate::protection::copies_all;
 use crate::protection::{Decision, Found, MOVING, Step, WAITING};
 
 /// What is wrong, by the objects' titles.
@@ -95,14 +96,14 @@ fn follow(ctx: &RequestContext, need: &Need, here: &Found, there: Option<&Found>
     let Some(there) = there.filter(|there| there.copied_from.is_none()) else {
         // A copy that differs although it is current was changed there, by a user or by admission. It is named, and not fought over.
         let current = there.is_some_and(|t| {
-            let lacks_metadata = ctx.seen.copies_all() && t.metadata.is_none();
+            let lacks_metadata = copies_all(&ctx.seen.request) && t.metadata.is_none();
             t.copied_from == origin(ctx.source, here) && !lacks_metadata
         });
         return copy(ctx.target, origin(ctx.source, here)).filter(|_| !current);
     };
     here.copied_from.as_ref()?;
     let is_relabelled =
-        ctx.seen.copies_all() && here.metadata.is_some() && here.metadata != there.metadata;
+        copies_all(&ctx.seen.request) && here.metadata.is_some() && here.metadata != there.metadata;
     match (
         here.digest == there.digest,
         here.copied_from == origin(ctx.target, there),

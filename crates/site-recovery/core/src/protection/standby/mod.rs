@@ -28,7 +28,7 @@ fn translation<'a>(ctx: &RequestContext<'a>) -> Translation<'a> {
     Translation {
         from: ctx.source,
         to: ctx.target,
-        mappings: &ctx.seen.network_mappings,
+        mappings: ctx.seen.network_mappings(),
     }
 }
 

@@ -5,6 +5,7 @@ use farshore_site_recovery_api::meta::labels;
 use crate::needs::namespace_labels;
 use crate::ownership;
 use crate::protection::context::RequestContext;
+use crate::protection::copies_all;
 use crate::protection::{Namespace, Step};
 
 /// Selects a namespace's primary network. OVN-Kubernetes refuses to add it to a namespace that exists.
@@ -45,7 +46,10 @@ pub(crate) fn follow(ctx: &RequestContext) -> Option<Step> {
 /// Gives a namespace that we created the annotations that the primary's gains or changes; none is removed.
 pub(crate) fn annotate(ctx: &RequestContext) -> Option<Step> {
     let (here, there) = (ctx.s.namespace.present()?, ctx.t.namespace.present()?);
-    if !ctx.seen.copies_all() || there.terminating || !there.labels.contains_key(labels::ZONE) {
+    if !copies_all(&ctx.seen.request)
+        || there.terminating
+        || !there.labels.contains_key(labels::ZONE)
+    {
         return None;
     }
     let mut annotations = here.annotations.clone();

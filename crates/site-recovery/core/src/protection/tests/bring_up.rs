@@ -188,7 +188,7 @@ fn a_vm_starts_at_its_deadline_although_its_sync_advances() {
     let switches = |seconds| {
         let now = world.now + jiff::SignedDuration::from_secs(seconds);
         // Without an earlier record, the last progress is now.
-        world.seen.progress = None;
+        world.seen.request.status.as_mut().unwrap().progress = None;
         let steps = decide(&world.seen, now).steps;
         steps
             .iter()
@@ -200,7 +200,8 @@ fn a_vm_starts_at_its_deadline_although_its_sync_advances() {
 #[test]
 fn a_vm_does_not_stay_down_for_a_sync_without_progress() {
     let mut world = stopped_for_its_first_sync();
-    world.seen.progress = decide(&world.seen, world.now).progress;
+    let progress = decide(&world.seen, world.now).status.progress;
+    world.seen.request.status.as_mut().unwrap().progress = progress;
     let switches = |seconds| {
         let steps = decide(
             &world.seen,

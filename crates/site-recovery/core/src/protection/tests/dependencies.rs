@@ -94,7 +94,7 @@ fn copies_follow_their_original_and_what_somebody_else_made_is_left_alone() {
         {"name": "a", "secret": {"secretName": "keys"}},
         {"name": "b", "serviceAccount": {"serviceAccountName": "db"}},
     ]));
-    world.seen.copy_networking = Some(false);
+    world.seen.request.spec.copy_networking = Some(false);
     let title = "Secret shop/keys".to_owned();
     assert_eq!(copies(&world), [(title.clone(), "east/a/1".into())]);
     world.settle();
@@ -122,7 +122,7 @@ fn copies_follow_their_original_and_what_somebody_else_made_is_left_alone() {
 #[test]
 fn an_original_follows_its_copy_unless_it_has_changed_itself() {
     let mut world = refers(json!([{"name": "a", "secret": {"secretName": "keys"}}]));
-    world.seen.copy_networking = Some(false);
+    world.seen.request.spec.copy_networking = Some(false);
     let title = "Secret shop/keys".to_owned();
     let found = |version: &str, copied_from: Option<&str>, digest: &str| {
         Seen::Present(Found {

@@ -928,7 +928,7 @@ fn a_vm_is_verified_monthly_and_only_a_few_at_a_time() {
         let mut world = on_drbd(version);
         world.seen.others_at_work =
             Some((crate::protection::pair::turn::Work::Verification, others));
-        world.seen.verify_schedule = schedule.map(Into::into);
+        world.seen.policies[0].spec.verify_schedule = schedule.map(Into::into);
         let created = world.seen.request.metadata.creation_timestamp.clone();
         let now = created.unwrap().0 + jiff::SignedDuration::from_hours(days * 24);
         let all = decide(&world.seen, now).status.conditions;

@@ -161,7 +161,7 @@ fn a_standby_stays_without_another_node_and_in_strict_mode() {
     site(&mut world, WEST).nodes[1].cordoned = true;
     assert_eq!(begins(&world), None);
     site(&mut world, WEST).nodes[1].cordoned = false;
-    world.seen.strict = true;
+    world.seen.policies[0].spec.strict = true;
     assert_eq!(begins(&world), None);
 }
 

@@ -23,7 +23,7 @@ fn machine<'a>(world: &'a mut World, cluster: &str) -> &'a mut Value {
 fn map(world: &mut World, all: &[(&str, &str)]) {
     let mapping = |(east, west): &(&str, &str)| json!({"networks": {EAST: east, WEST: west}});
     let all = Value::from_iter(all.iter().map(mapping));
-    world.seen.network_mappings = serde_json::from_value(all).unwrap();
+    world.seen.policies[0].spec.network_mappings = serde_json::from_value(all).unwrap();
 }
 
 /// A protected VM on east with these networks.

@@ -57,7 +57,7 @@ fn strict_disks_get_io_threads_on_both_sites_and_the_owner_gets_the_spec_back() 
         ),
     ] {
         let mut world = World::new(observed());
-        world.seen.strict = true;
+        world.seen.policies[0].spec.strict = true;
         *devices(&mut world, EAST) = own.clone();
         let volumes = &mut machine(&mut world, EAST)["spec"]["template"]["spec"]["volumes"];
         volumes.as_array_mut().unwrap().rotate_right(1);
@@ -85,7 +85,7 @@ fn a_memory_dump_gets_no_disk() {
     let dump = json!({"name": "dump", "memoryDump": {"claimName": "dump"}});
     let all = &mut machine(&mut world, EAST)["spec"]["template"]["spec"]["volumes"];
     all.as_array_mut().unwrap().insert(0, dump);
-    world.seen.strict = true;
+    world.seen.policies[0].spec.strict = true;
     world.settle();
     assert_eq!(devices(&mut world, EAST)["disks"][0]["name"], "root");
 }
@@ -93,12 +93,12 @@ fn a_memory_dump_gets_no_disk() {
 #[test]
 fn io_threads_go_with_strict_mode_and_yield_to_a_preference() {
     let changes: [fn(&mut World); 2] = [
-        |world| world.seen.strict = false,
+        |world| world.seen.policies[0].spec.strict = false,
         |world| prefer(world, &json!({"preferredDiskIO": "native"})),
     ];
     for change in changes {
         let mut world = World::new(observed());
-        world.seen.strict = true;
+        world.seen.policies[0].spec.strict = true;
         world.settle();
         assert_eq!(devices(&mut world, WEST)["disks"][0]["io"], "threads");
         change(&mut world);
@@ -184,7 +184,7 @@ fn each_site_gets_its_own_class_for_metadata_and_state() {
     validated(&mut world);
     world.reconcile();
     assert!(world.resource(EAST).is_some());
-    world.seen.metadata_classes = [(EAST.into(), "plain".into())].into();
+    world.seen.policies[0].spec.metadata_storage_classes = [(EAST.into(), "plain".into())].into();
     world.reconcile();
     let east = world.resource(EAST).unwrap();
     assert_eq!(Options::of(east).metadata_class.as_deref(), Some("plain"));
@@ -223,7 +223,7 @@ fn a_split_brain_ends_strict_mode_on_a_standby_that_has_it_alone() {
     use farshore_site_recovery_api::meta::annotations::OPTIONS;
     for primary_is_strict in [true, false] {
         let mut world = World::new(observed());
-        world.seen.strict = true;
+        world.seen.policies[0].spec.strict = true;
         world.settle();
         let Seen::Present(primary) = &mut world.side(EAST).resource else {
             panic!("no DRBDResource")

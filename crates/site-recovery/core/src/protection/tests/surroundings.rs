@@ -132,9 +132,10 @@ fn backing_claims_have_the_vms_labels_while_it_is_protected_and_keep_their_own()
 #[test]
 fn the_sites_keep_what_a_request_does_not_copy() {
     let mut request = observed().request;
-    assert_eq!(hub_copy::of_request(&request, None), None);
+    assert_eq!(hub_copy::of_request(&request), None);
     request.spec.copy_dependencies = false;
-    let text = hub_copy::of_request(&request, Some(false)).unwrap();
+    request.spec.copy_networking = Some(false);
+    let text = hub_copy::of_request(&request).unwrap();
     let copy: serde_json::Value = serde_json::from_str(&text).unwrap();
     let kept = json!({"copyDependencies": false, "copyNetworking": false});
     assert_eq!(copy["spec"], kept);
@@ -189,7 +190,7 @@ fn a_dry_run_says_how_much_storage_quota_both_sites_need() {
 #[test]
 fn the_owners_labels_of_a_disk_and_annotations_of_a_namespace_follow_by_default() {
     let mut world = settled();
-    world.seen.copy_networking = Some(false);
+    world.seen.request.spec.copy_networking = Some(false);
     let relabel = |world: &mut World, cluster: &str, labels: serde_json::Value| {
         let Some(Seen::Present(claim)) = world.side(cluster).pvcs.get_mut("db01-root") else {
             panic!("no claim")
@@ -219,7 +220,7 @@ fn the_owners_labels_of_a_disk_and_annotations_of_a_namespace_follow_by_default(
         namespace.annotations.insert(key.into(), "a".into());
     }
     assert_eq!(on_west(&mut world), json!([[null, "yes", null], {}]));
-    world.seen.copy_networking = None;
+    world.seen.request.spec.copy_networking = None;
     assert!(crate::protection::disk_labels::is_due(&world.seen));
     assert_eq!(
         on_west(&mut world),

@@ -107,32 +107,27 @@ pub fn observed() -> Observed {
         east.pvcs
             .insert(name.into(), Seen::Present(from_json(claim(name, "Block"))));
     }
+    // These agents know no TLS. The lab has the default.
+    let mut policy = policy("metro1-default", true);
+    policy.spec.tls = Some(false);
     Observed {
         has_witness: false,
         request: request("db01", "db01"),
         zone: Some(zone()),
         zone_namespace_uid: "zone-uid".into(),
-        policies: vec![policy("metro1-default", true)],
+        policies: vec![policy],
         others: Vec::new(),
         taken_ports: Vec::new(),
         starting: Vec::new(),
-        progress: None,
         other_syncs: Vec::new(),
         group: None,
         drbd_volumes: Vec::new(),
         lock: Seen::Absent,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
-        strict: false,
-        // These agents know no TLS. The lab has the default.
-        tls: Some(false),
-        metadata_classes: BTreeMap::new(),
-        network_mappings: Vec::new(),
-        verify_schedule: None,
         others_at_work: None,
         sync_budget: None,
         swept: false,
-        copy_networking: None,
         checks: Checks {
             objects: Some(Ok(Comparison::default())),
             shortages: None,

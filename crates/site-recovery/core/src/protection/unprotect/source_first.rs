@@ -89,7 +89,7 @@ fn urgency(ctx: &RequestContext, step: &Step) -> Urgency {
     let is_awaited = match step {
         Step::PatchResource { cluster, patch } if cluster == ctx.source => {
             let ends_strict =
-                ctx.s.options().strict && (ctx.allows_single_site() || !ctx.seen.strict);
+                ctx.s.options().strict && (ctx.allows_single_site() || !ctx.seen.is_strict());
             // A second request may add force to a promotion that the agent has refused.
             let resource = ctx.s.resource.present();
             let is_promoting =

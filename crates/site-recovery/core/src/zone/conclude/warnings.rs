@@ -131,7 +131,7 @@ impl Writer<'_> {
         );
         let problem = Problem::new(fact, why.unwrap_or("the agent reports no cause"))
             .advise("These nodes cannot hold protected disks");
-        let loaders = &self.observed.settings.module_loader;
+        let loaders = &self.observed.zone.spec.module_loader;
         let off = clusters
             .iter()
             .filter(|c| !loaders.get(&c.name).is_some_and(|l| l.enabled));
@@ -154,7 +154,7 @@ impl Writer<'_> {
     }
 
     fn unknown_cluster(&self) -> Option<NewCondition> {
-        let mut named = self.observed.settings.module_loader.keys();
+        let mut named = self.observed.zone.spec.module_loader.keys();
         let name = named.find(|name| self.observed.clusters.iter().all(|c| c.name != **name))?;
         let cause = format!("the zone has no cluster {}", text::shell(name));
         let problem = Problem::new("An entry of spec.moduleLoader has no effect", cause);

@@ -82,8 +82,8 @@ fn nodes_without_a_module_are_named_and_only_a_whole_cluster_takes_readiness() {
     for type_ in ["ClustersValidated", "ManagerDeployed"] {
         assert_eq!(cycle(&mut observed, type_).status, "True");
     }
-    observed.settings =
-        serde_json::from_value(json!({"moduleLoader": {"west": {"enabled": true}}})).unwrap();
+    observed.zone.spec.module_loader =
+        serde_json::from_value(json!({"west": {"enabled": true}})).unwrap();
     let told = cycle(&mut observed, "ModulesLoaded").message;
     assert!(told.contains("-c drbd-module-loader"), "{told}");
 }
@@ -100,8 +100,7 @@ fn no_rollout_waits_for_agents_without_a_module() {
 fn the_loader_is_off_until_enabled_and_its_image_follows_the_distribution() {
     let mut observed = world();
     let image = |observed: &mut Observed, loader: Value| {
-        observed.settings =
-            serde_json::from_value(json!({"moduleLoader": {"east": loader}})).unwrap();
+        observed.zone.spec.module_loader = serde_json::from_value(json!({"east": loader})).unwrap();
         assert!(values(observed, 1)["moduleLoader"].is_null());
         values(observed, 0)["moduleLoader"]["image"]
             .as_str()
@@ -124,8 +123,8 @@ fn the_loader_is_off_until_enabled_and_its_image_follows_the_distribution() {
             .unwrap()
             .contains("linux10:")
     );
-    observed.settings =
-        serde_json::from_value(json!({"moduleLoader": {"est": {"enabled": true}}})).unwrap();
+    observed.zone.spec.module_loader =
+        serde_json::from_value(json!({"est": {"enabled": true}})).unwrap();
     assert_eq!(
         cycle(&mut observed, "SettingsValid").reason,
         "UnknownCluster"
@@ -237,8 +236,8 @@ fn anchors_get_the_default_class_only_where_it_can_be_created() {
         (json!({"anchor": own}), json!({}))
     );
     let anchor = json!({"priorityClassName": "ours", "resources": {"limits": {"cpu": "1"}}});
-    observed.settings =
-        serde_json::from_value(json!({"anchor": anchor, "minimumMetadataSize": "1Gi"})).unwrap();
+    observed.zone.spec.anchor = serde_json::from_value(anchor.clone()).unwrap();
+    observed.zone.spec.minimum_metadata_size = Some("1Gi".into());
     let mut expected = json!({"anchor": anchor, "minimumMetadataSize": "1Gi"});
     expected["anchor"]["createPriorityClass"] = json!(false);
     assert_eq!(values(&observed, 1), expected);

@@ -1,13 +1,13 @@
 //! A policy's network mappings. The cases of invalid ones are beside their rule.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
+use farshore_site_recovery_api::DRBDReplicationPolicy;
 use farshore_site_recovery_core::admission::{Reason, networks};
 use serde_json::json;
 
 use super::world::*;
 
-fn mapped(second: &str) -> PolicyAdditions {
+fn mapped(second: &str) -> DRBDReplicationPolicy {
     parsed(
         json!({"metadata": {"name": "metro1-default"}, "spec": {"networkMappings": [
             {"networks": {"east": "a", "west": "x"}}, {"networks": {"east": "b", "west": second}},

@@ -173,32 +173,27 @@ fn told(
         resource,
         ..protection::Side::empty()
     };
+    // These agents know no TLS. The lab has the default.
+    let mut policy = policy("metro1-default", true);
+    policy.spec.tls = Some(false);
     let mut seen = protection::Observed {
         has_witness: false,
         request,
         zone: Some(zone()),
         zone_namespace_uid: "uid".into(),
-        policies: vec![policy("metro1-default", true)],
+        policies: vec![policy],
         others: vec![],
         taken_ports: vec![],
         starting: vec![],
-        progress: None,
         other_syncs: Vec::new(),
         group: None,
         drbd_volumes: vec![],
         lock: Seen::Absent,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
-        strict: false,
-        // These agents know no TLS. The lab has the default.
-        tls: Some(false),
-        metadata_classes: [].into(),
-        network_mappings: Vec::new(),
-        verify_schedule: None,
         others_at_work: None,
         sync_budget: None,
         swept: false,
-        copy_networking: None,
         checks: Default::default(),
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);

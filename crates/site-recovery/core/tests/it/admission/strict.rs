@@ -1,7 +1,7 @@
 //! Strict policies and paused requests.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::policy_settings::PolicyAdditions;
+use farshore_site_recovery_api::DRBDReplicationPolicy;
 use farshore_site_recovery_core::admission::strict;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ fn facts() -> strict::Facts {
     }
 }
 
-fn settings(name: &str, strict: bool) -> PolicyAdditions {
+fn settings(name: &str, strict: bool) -> DRBDReplicationPolicy {
     parsed(json!({"metadata": {"name": name}, "spec": {"strict": strict}}))
 }
 
@@ -30,9 +30,14 @@ fn a_request_is_not_paused_under_the_strict_policy_that_governs_it() {
         ("metro1-default", false, true),
         ("unused", true, true),
     ] {
-        let all = Seen::Present(vec![settings(policy, is_strict)]);
+        let mut facts = facts();
+        if let Seen::Present(all) = &mut facts.policies {
+            for it in all {
+                it.spec.strict = is_strict && it.metadata.name.as_deref() == Some(policy);
+            }
+        }
         assert_eq!(
-            strict::pause(paused, &facts(), &all).is_allowed(),
+            strict::pause(paused, &facts).is_allowed(),
             allowed,
             "{policy}"
         );

@@ -37,7 +37,7 @@ fn resync(world: &mut World, left: i64) {
 #[test]
 fn a_resync_is_waited_for_while_it_shrinks() {
     type Change = fn(&mut World, i64);
-    let cases: [(&str, Change, _); 7] = [
+    let cases: [(&str, Change, _); 6] = [
         ("shrinks", |_, _| {}, (StoppingOnSource, 100)),
         (
             "stored default",
@@ -59,7 +59,6 @@ fn a_resync_is_waited_for_while_it_shrinks() {
             |w, minute| resync(w, 100 - minute % 3),
             (Failed, 7),
         ),
-        ("old CRD", |w, _| w.seen.progress = None, (Failed, 5)),
         (
             "disaster",
             |w, minute| w.seen.urgent = (minute == 30).then(|| "now".into()),

@@ -56,7 +56,6 @@ impl World {
     pub fn new() -> Self {
         let members: Vec<ProtectionRequest> = vms().iter().map(|vm| request(vm, "east")).collect();
         let seen = Observed {
-            witness: None,
             request: from(json!({
                 "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "FailoverRequest",
                 "metadata": {"name": "shop-1", "namespace": NAMESPACE, "uid": UID, "generation": 1, "resourceVersion": "10"},
@@ -88,7 +87,6 @@ impl World {
             source_silent_since: None,
             queued_ahead: None,
             last_move: None,
-            progress: None,
             source: side("east", DesiredState::Running, Role::Primary),
             target: side("west", DesiredState::Stopped, Role::Secondary),
             nodes: BTreeMap::from([("west-1".to_string(), Seen::Present(node(&[])))]),
@@ -323,7 +321,6 @@ impl World {
         let entered = decision.status.steps.iter().skip(before).map(|s| s.name);
         self.states.extend(entered);
         self.seen.request.status = Some(decision.status.clone());
-        self.seen.progress.clone_from(&decision.progress);
         for step in &decision.steps {
             self.trace.push(step.clone());
             if reach(step) {

@@ -43,10 +43,7 @@ fn a_stopped_application_waits_for_twice_the_prediction_and_an_hour_whatever_the
         env.sync_time = (hours * HOUR, hours * HOUR);
         let deadline = env.now + 7 * HOUR;
         env.tick();
-        let shown = env
-            .extensions
-            .values()
-            .find_map(|it| it.rollback_deadline.clone());
+        let shown = env.status(failover).rollback_deadline;
         assert_eq!(shown.unwrap().0, deadline);
         env.settle();
         let message = env.status(failover).message.unwrap();

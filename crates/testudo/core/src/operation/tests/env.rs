@@ -10,7 +10,6 @@ use farshore_common::progress::Progress;
 use farshore_common::{Seen, conditions};
 use farshore_testudo_api::app_restore::{AppRestore, Part, RestorePhase};
 use farshore_testudo_api::config::DisasterConfig;
-use farshore_testudo_api::extension::OperationStatusExtension;
 use farshore_testudo_api::instance::DisasterInstance;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationStatus, OperationType, StepName,
@@ -49,8 +48,6 @@ pub struct OperationEnv {
     pub stuck: BTreeSet<&'static str>,
     /// What a check of the standby finds.
     pub standby: Option<Report>,
-    /// The later fields of each operation's status, by name.
-    pub extensions: BTreeMap<String, OperationStatusExtension>,
     pub hooks: crate::operation::restore_hooks::Observed,
     /// The time of one tick.
     pub moment: Duration,
@@ -98,7 +95,6 @@ impl OperationEnv {
             down: BTreeSet::new(),
             stuck: BTreeSet::new(),
             standby: None,
-            extensions: BTreeMap::new(),
             hooks: Default::default(),
             moment: MOMENT,
             sync_time: (4 * MOMENT, Duration::ZERO),
@@ -287,7 +283,6 @@ impl OperationEnv {
             contention: Default::default(),
             settings: Default::default(),
             rivals: None,
-            restoring_point: None,
             former_roles: None,
             velero_version: None,
             standby: None,
@@ -355,7 +350,7 @@ impl OperationEnv {
                 });
                 status.run = serde_json::from_value(run).unwrap();
             }
-            sync.extension.progress = status.run.as_ref().map(|run| {
+            status.progress = status.run.as_ref().map(|run| {
                 Progress::observe(
                     None,
                     1,
@@ -378,13 +373,11 @@ impl OperationEnv {
             self.look(cluster.as_deref().filter(|_| wanted).unwrap_or_default())
         };
         let is_before_stop = conditions::get(&status.conditions, "SourceFenced").is_none();
-        let own = name(&self.operations[operation].metadata).to_owned();
         let backed_up = match self.operations[operation].spec.operation_type {
             OperationType::Reprotect => look(target, &status.target_cluster),
             _ => look(source, &status.source_cluster),
         };
         let mut seen = Observed {
-            extension: self.extensions.get(&own).cloned().unwrap_or_default(),
             operation: self.operations[operation].clone(),
             instance: (!self.is_gone).then(|| self.instance.clone()),
             operations: self.operations.clone(),
@@ -394,8 +387,6 @@ impl OperationEnv {
             source: look(source, &status.source_cluster),
             target: look(target, &status.target_cluster),
             standby: self.standby.clone().filter(|_| is_before_stop),
-            point: None,
-            points: Default::default(),
             unheld_owners: Vec::new(),
             deleted: BTreeSet::new(),
             hooks: self.hooks.clone(),
@@ -409,7 +400,7 @@ impl OperationEnv {
                 ..Default::default()
             },
             lossless: lossless::Observed {
-                wanted: lossless::is_wanted(&self.operations[operation], false),
+                wanted: lossless::is_wanted(&self.operations[operation]),
                 source: Some(backed_up.map_into(|_| Default::default())),
                 ..Default::default()
             },
@@ -419,7 +410,6 @@ impl OperationEnv {
             seen.target = Seen::Present(Application::default());
         }
         let decision = decide(&seen, self.now);
-        self.extensions.insert(own, decision.extension);
         decision
             .actions
             .into_iter()

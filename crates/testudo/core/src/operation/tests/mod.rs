@@ -546,9 +546,11 @@ fn before_restore_hook() -> OperationEnv {
 fn a_failover_that_began_without_restore_hooks_runs_none() {
     for by_default in [true, false] {
         let mut env = before_restore_hook();
-        for extension in env.extensions.values_mut() {
-            extension.restore_hooks_by_default &= by_default;
-        }
+        env.operations[0]
+            .status
+            .as_mut()
+            .unwrap()
+            .restore_hooks_by_default &= by_default;
         env.settle();
         let message = env.status(0).message.unwrap();
         assert_eq!(message.contains("began before"), !by_default, "{message}");

@@ -23,7 +23,7 @@ enum Activity {
     Deletion,
 }
 
-/// The operations are those that the CRD accepts. A restore reads as a failover.
+/// The operations are those that the CRD accepts. A restore needs a point, and overlaps as a failover does.
 fn activities() -> Vec<Activity> {
     let crds = farshore_testudo_api::crds::all();
     let crd = json!(
@@ -63,7 +63,7 @@ impl Activity {
             return env;
         };
         match kind {
-            Failover | Pause | SyncOnce | SyncData | SyncResource | Drill => {}
+            Failover | Restore | Pause | SyncOnce | SyncData | SyncResource | Drill => {}
             Reprotect | Undo => env = active(),
             Cancel => env = stopped_halfway(),
             Resume => drop(env.run("pause", &[])),
@@ -143,7 +143,7 @@ fn is_true(env: &OperationEnv, ended: &DisasterOperation) -> bool {
             .is_some_and(|run| run.is_for(target, status.start_time.as_ref()))
     };
     match ended.spec.operation_type {
-        Failover => serves(target),
+        Failover | Restore => serves(target),
         Undo | Cancel => serves(source),
         Reset => serves(primary),
         Reprotect => serves(source) && env.syncs.both().all(is_fresh),

@@ -124,7 +124,6 @@ fn a_copy_that_was_restored_without_isolation_is_not_started_as_isolated() {
 fn waves(policy: Value, failing: &str) -> String {
     let mut seen = levels::Observed {
         standbys: Vec::new(),
-        progress: Default::default(),
         operation: object(
             "op",
             json!({"operationType": "failover", "groupName": "all"}),
@@ -194,7 +193,6 @@ fn a_group_neither_crosses_its_members_nor_undoes_those_that_never_moved() {
         moved.metadata.name = Some("db".into());
         let mut seen = levels::Observed {
             standbys: Vec::new(),
-            progress: Default::default(),
             operation: object("op", json!({"operationType": kind, "groupName": "all"})),
             group: Some(object("all", json!({"levels": [["shop", "db"]]}))),
             instances: vec![paused.instance, moved],

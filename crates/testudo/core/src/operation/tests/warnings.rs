@@ -53,7 +53,6 @@ fn a_group_says_which_member_may_still_run_on_the_source() {
     member.owner_references = from_value(json!([{"uid": "op"}])).unwrap();
     let mut seen = levels::Observed {
         standbys: Vec::new(),
-        progress: Default::default(),
         operation: object(
             "op",
             json!({"operationType": "failover", "groupName": "all"}),

@@ -91,7 +91,8 @@ impl Pass<'_> {
             return None;
         }
         observed
-            .extension
+            .sync
+            .status
             .progress
             .as_ref()
             .filter(|it| it.last_progress() > run.start_time.0)
@@ -100,7 +101,7 @@ impl Pass<'_> {
     /// When a run times out unless its backup has begun.
     pub(super) fn preparation_deadline(&self, run: &Run) -> Timestamp {
         let last = self.clone_progress(run).map(Progress::last_progress);
-        let since = match self.observed.extension.backup_retries {
+        let since = match self.observed.sync.status.backup_retries {
             Some(_) => run.backup_time.0,
             None => run.start_time.0,
         };
@@ -117,7 +118,7 @@ impl Pass<'_> {
             .fold(0, i64::saturating_add);
         let at = last_clone_progress(run.start_time.0, bytes, self.now);
         if at > run.start_time.0 {
-            self.out.extension.progress = Some(Progress::observe(None, 0, bytes, at));
+            self.out.status.progress = Some(Progress::observe(None, 0, bytes, at));
         }
     }
 
@@ -146,7 +147,7 @@ impl Pass<'_> {
             return Ok(false);
         }
         self.out.create.clear();
-        self.out.extension.progress = None;
+        self.out.status.progress = None;
         // The object is about to be deleted. Its events stay.
         let events = (awaited.object.as_ref())
             .map(|it| words::kubectl(cluster, &it.namespace, "get events"));
@@ -167,7 +168,7 @@ impl Pass<'_> {
         let selection = source.select(
             instance,
             &run.source_cluster,
-            &self.out.extension.claims_left_behind,
+            &self.out.status.claims_left_behind,
         )?;
         let manifests = Manifests {
             sync: &self.observed.sync,

@@ -74,7 +74,9 @@ fn with_weaker(lines: &Lines) -> Lines {
 
 #[test]
 fn every_crd_field_is_kept_and_none_is_newly_required() {
-    use farshore_api::{crds, ramen, testudo};
+    use farshore_ramen_api as ramen;
+    use farshore_site_recovery_api::crds;
+    use farshore_testudo_api as testudo;
     let all = [
         crds::all(),
         testudo::crds::all(),

@@ -1,10 +1,10 @@
 //! Site Recovery, by docs/site-recovery: all VMs of an input in one group, with their dependencies.
 
 use anyhow::{Context, Result};
-use farshore_api::test_failover::TestPhase;
 use farshore_lab::objects::{items, name_of, namespace_of};
 use farshore_lab::topology::SITES;
 use farshore_plan_lab::CombinedLab;
+use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
 

@@ -1,35 +1,19 @@
-//! The entries of an instance's `spec.holdKinds`, with their added fields. See [`crate::extension`] for why they are apart.
+//! The kinds that a DisasterInstance treats as workloads.
 
-use kube::Resource;
-use kube::core::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::DisasterInstance;
-use crate::instance_settings::HoldKind;
-
-/// A DisasterInstance, read for its `holdKinds` alone.
-#[derive(Resource, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[resource(inherit = DisasterInstance)]
-pub struct HoldSettings {
-    pub metadata: ObjectMeta,
-    #[serde(default)]
-    pub spec: HoldSettingsSpec,
-}
-
-/// That part of its spec.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct HoldSettingsSpec {
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub hold_kinds: Vec<HoldEntry>,
-}
-
 /// A namespaced custom resource whose operator runs pods.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct HoldEntry {
-    #[serde(flatten)]
-    pub kind: HoldKind,
+#[serde(rename_all = "camelCase")]
+pub struct HoldKind {
+    /// The name of its CustomResourceDefinition, such as `databases.example.com`.
+    #[schemars(length(max = 253), regex(pattern = r"^[a-z0-9-]+(\.[a-z0-9-]+){2,}$"))]
+    pub resource: String,
+    /// The field with the number of replicas, such as `.spec.size`. By default, that of its scale subresource.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), regex(pattern = r"^\.spec(\.[A-Za-z0-9_-]+)+$"))]
+    pub replicas_path: Option<String>,
     /// The fields that stop its pods, for a kind that cannot scale to zero. A failover or drill restores their original
     /// values. The replicas are then not changed, and only give the number of pods that must be ready.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

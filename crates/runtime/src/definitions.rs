@@ -1,0 +1,149 @@
+//! Keeps an operator's CustomResourceDefinitions current. Helm installs them once, and never upgrades them.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use farshore_common::crds::{dropped_fields, is_managed_by_olm};
+use farshore_common::kind::DEFINITION;
+use farshore_common::migrate;
+use farshore_common::object::{name, true_condition, uid};
+use farshore_common::words::list;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use serde_json::{Value, json};
+
+use crate::frame::{ClusterClient, lock};
+use crate::reconcile::ReconcileError;
+
+/// The label that names the engine. A watch of the definitions selects by it.
+pub const LABEL: &str = "app.kubernetes.io/part-of";
+/// The first pause between two attempts at the start. It grows to 30 times that.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The definitions of one operator. Keep them: deriving schemas from types is expensive.
+pub struct Definitions {
+    wanted: Vec<Value>,
+    has_other_owner: fn(&Value) -> bool,
+    /// The generation at which each was last found current, by its UID.
+    current: Mutex<BTreeMap<String, Value>>,
+}
+
+/// What [`Definitions::apply`] has found.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    /// The names of the definitions that existed and differed.
+    pub replaced: Vec<String>,
+    /// A clause for each definition that has another owner, and would drop fields.
+    pub outdated: Vec<String>,
+}
+
+impl Definitions {
+    /// `engine` is the value of [`LABEL`].
+    pub fn new(crds: Vec<CustomResourceDefinition>, engine: &str) -> Self {
+        let labelled = |crd| {
+            let mut crd = json!(crd);
+            crd["metadata"]["labels"][LABEL] = engine.into();
+            crd
+        };
+        Self {
+            wanted: crds.into_iter().map(labelled).collect(),
+            has_other_owner: |_| false,
+            current: Mutex::default(),
+        }
+    }
+
+    /// Only compares the installed definitions for which this is true, as it does those of OLM.
+    #[must_use]
+    pub fn unless(self, has_other_owner: fn(&Value) -> bool) -> Self {
+        Self {
+            has_other_owner,
+            ..self
+        }
+    }
+
+    /// Applies the definitions with force, but sends none that is unchanged since the last call. If one has a newer format,
+    /// it fails before it applies any.
+    pub async fn apply(&self, cluster: &ClusterClient) -> Result<Applied, ReconcileError> {
+        let known = cluster.cached().json(DEFINITION, "");
+        let known = known.wake_on(&["/metadata/generation"]);
+        let live = cluster.live().unwatched().json(DEFINITION, "");
+        let mut due = Vec::new();
+        for wanted in &self.wanted {
+            let installed = match known.get(name(wanted)).await? {
+                Some(crd) if self.is_current(&crd) => continue,
+                // A cache may lack the schema.
+                Some(crd) if crd["spec"].is_null() => live.get(name(wanted)).await?,
+                found => found,
+            };
+            if let Some(crd) = &installed {
+                migrate::check_crd(crd).map_err(ReconcileError::new)?;
+            }
+            due.push((wanted, installed));
+        }
+        let mut applied = Applied::default();
+        for (wanted, installed) in due {
+            match installed {
+                Some(crd) if is_managed_by_olm(&crd) || (self.has_other_owner)(&crd) => {
+                    let fields = dropped_fields(wanted, &crd);
+                    if fields.is_empty() {
+                        self.remember(&crd);
+                    } else {
+                        let clause = format!("CRD {} lacks {}", name(wanted), list(&fields));
+                        applied.outdated.push(clause);
+                    }
+                }
+                before => {
+                    let after = live.apply(wanted).await?;
+                    if before.is_some_and(|before| generation(&before) != generation(&after)) {
+                        applied.replaced.push(name(wanted).into());
+                    }
+                    self.remember(&after);
+                }
+            }
+        }
+        Ok(applied)
+    }
+
+    fn is_current(&self, crd: &Value) -> bool {
+        lock(&self.current).get(uid(crd)) == Some(generation(crd))
+    }
+
+    fn remember(&self, crd: &Value) {
+        lock(&self.current).insert(uid(crd).into(), generation(crd).clone());
+    }
+
+    /// Applies the definitions, and returns when the cluster serves them with all their fields. Until then nothing may be
+    /// reconciled, because the API server would drop a part of each status.
+    pub async fn bootstrap(&self, cluster: &ClusterClient) {
+        let mut failures = 0_u32;
+        loop {
+            match self.are_served(cluster).await {
+                Ok(true) => return,
+                Ok(false) => tracing::info!("waiting until the CRDs are served"),
+                Err(error) => {
+                    failures = failures.saturating_add(1);
+                    tracing::error!(%error, "cannot start without current CRDs; retrying");
+                }
+            }
+            tokio::time::sleep(PAUSE * failures.clamp(1, 30)).await;
+        }
+    }
+
+    async fn are_served(&self, cluster: &ClusterClient) -> Result<bool, ReconcileError> {
+        let outdated = self.apply(cluster).await?.outdated;
+        if !outdated.is_empty() {
+            return Err(ReconcileError::new(outdated.join("; ")));
+        }
+        let live = cluster.live().unwatched().json(DEFINITION, "");
+        for wanted in &self.wanted {
+            if true_condition(&live.require(name(wanted)).await?, "Established").is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+fn generation(crd: &Value) -> &Value {
+    &crd["metadata"]["generation"]
+}
