@@ -34,14 +34,19 @@ pub enum Write {
 }
 
 impl Write {
+    /// Creates an object from a manifest that need not name its kind.
+    pub fn create(kind: Kind, manifest: Value) -> Self {
+        Self::Create(kind, kind.manifest(manifest))
+    }
+
     /// A merge patch that is a conflict if the object has changed since it was read.
-    pub fn patch(kind: Kind, object: &dyn Object, mut patch: Value) -> Self {
-        patch["metadata"]["name"] = name(object).into();
-        patch["metadata"]["resourceVersion"] = resource_version(object).into();
-        if !namespace(object).is_empty() {
-            patch["metadata"]["namespace"] = namespace(object).into();
-        }
-        Self::Patch(kind, patch)
+    pub fn patch(kind: Kind, object: &dyn Object, patch: Value) -> Self {
+        Self::Patch(kind, guarded(object, patch))
+    }
+
+    /// As [`Self::patch`], to the status.
+    pub fn status(kind: Kind, object: &dyn Object, status: Value) -> Self {
+        Self::PatchStatus(kind, guarded(object, json!({"status": status})))
     }
 
     /// Deletes an object that was read.
@@ -50,6 +55,16 @@ impl Write {
             json!({"namespace": namespace(object), "name": name(object), "uid": uid(object)});
         Self::Delete(kind, json!({"metadata": metadata}))
     }
+}
+
+/// Names the object and its version in a patch.
+fn guarded(object: &dyn Object, mut patch: Value) -> Value {
+    patch["metadata"]["name"] = name(object).into();
+    patch["metadata"]["resourceVersion"] = resource_version(object).into();
+    if !namespace(object).is_empty() {
+        patch["metadata"]["namespace"] = namespace(object).into();
+    }
+    patch
 }
 
 /// It leaves out the value, which may be a Secret.

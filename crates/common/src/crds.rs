@@ -5,10 +5,23 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 };
 use serde_json::Value;
 
+use crate::migrate;
 use crate::object::{items, label};
 
-/// Derived CRDs, made ready to install.
-pub fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinition> {
+/// The label that names a CRD's engine. A watch of the CRDs selects by it.
+pub const LABEL: &str = "app.kubernetes.io/part-of";
+
+/// The derived CRDs of an engine, made ready to install.
+pub fn finished(
+    engine: &str,
+    mut all: Vec<CustomResourceDefinition>,
+) -> Vec<CustomResourceDefinition> {
+    for crd in &mut all {
+        let labels = crd.metadata.labels.get_or_insert_default();
+        labels.insert(LABEL.into(), engine.into());
+        let annotations = crd.metadata.annotations.get_or_insert_default();
+        annotations.insert(migrate::ANNOTATION.into(), migrate::FORMAT.to_string());
+    }
     for version in all.iter_mut().flat_map(|crd| &mut crd.spec.versions) {
         let root = version.schema.as_mut();
         if let Some(schema) = root.and_then(|s| s.open_api_v3_schema.as_mut()) {

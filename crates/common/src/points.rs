@@ -30,9 +30,9 @@ pub struct Point {
 }
 
 crate::string_enum! {
-    /// Why a point was taken. BeforeDiscard holds the side of a split brain that was discarded.
+    /// Why a point was taken. Requested is a point on demand. BeforeDiscard holds the side of a split brain that was discarded.
     pub enum PointReason {
-        Scheduled = "Scheduled", BeforeResync = "BeforeResync", BeforeDiscard = "BeforeDiscard", BeforeRestore = "BeforeRestore",
+        Scheduled = "Scheduled", Requested = "Requested", BeforeResync = "BeforeResync", BeforeDiscard = "BeforeDiscard", BeforeRestore = "BeforeRestore",
     }
 }
 
@@ -62,7 +62,7 @@ impl Point {
         !self.partial
             && matches!(
                 self.reason,
-                PointReason::Scheduled | PointReason::BeforeRestore
+                PointReason::Scheduled | PointReason::Requested | PointReason::BeforeRestore
             )
     }
 }

@@ -10,13 +10,13 @@ use farshore_common::migrate;
 use farshore_common::object::{name, true_condition, uid};
 use farshore_common::words::list;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::frame::compare::contains;
 use crate::frame::{ClusterClient, lock};
 use crate::reconcile::ReconcileError;
 
-/// The label that names the engine. A watch of the definitions selects by it.
-pub const LABEL: &str = "app.kubernetes.io/part-of";
 /// The first pause between two attempts at the start. It grows to 30 times that.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -38,15 +38,10 @@ pub struct Applied {
 }
 
 impl Definitions {
-    /// `engine` is the value of [`LABEL`].
-    pub fn new(crds: Vec<CustomResourceDefinition>, engine: &str) -> Self {
-        let labelled = |crd| {
-            let mut crd = json!(crd);
-            crd["metadata"]["labels"][LABEL] = engine.into();
-            crd
-        };
+    /// From the CRDs of an `api` crate.
+    pub fn new(crds: Vec<CustomResourceDefinition>) -> Self {
         Self {
-            wanted: crds.into_iter().map(labelled).collect(),
+            wanted: crds.iter().map(|crd| json!(crd)).collect(),
             has_other_owner: |_| false,
             current: Mutex::default(),
         }
@@ -61,7 +56,7 @@ impl Definitions {
         }
     }
 
-    /// Applies the definitions with force, but sends none that is unchanged since the last call. If one has a newer format,
+    /// Applies the definitions with force, but sends none that is as wanted. If one has a newer format,
     /// it fails before it applies any.
     pub async fn apply(&self, cluster: &ClusterClient) -> Result<Applied, ReconcileError> {
         let known = cluster.cached().json(DEFINITION, "");
@@ -92,6 +87,7 @@ impl Definitions {
                         applied.outdated.push(clause);
                     }
                 }
+                Some(crd) if is_as_wanted(&crd, wanted) => self.remember(&crd),
                 before => {
                     let after = live.apply(wanted).await?;
                     if before.is_some_and(|before| generation(&before) != generation(&after)) {
@@ -142,6 +138,16 @@ impl Definitions {
         }
         Ok(true)
     }
+}
+
+fn is_as_wanted(installed: &Value, wanted: &Value) -> bool {
+    // Through the type, which spells each number as `wanted` does.
+    let Ok(installed) = CustomResourceDefinition::deserialize(installed) else {
+        return false;
+    };
+    let installed = json!(installed);
+    contains(&installed, wanted)
+        && contains(&wanted["spec"]["versions"], &installed["spec"]["versions"])
 }
 
 fn generation(crd: &Value) -> &Value {

@@ -43,5 +43,5 @@ pub const FINALIZER: &str = "farshore.io/run";
 
 /// Both CRDs. They are installed on the hub.
 pub fn crds() -> Vec<CustomResourceDefinition> {
-    finished(vec![RecoveryPlan::crd(), RecoveryRun::crd()])
+    finished("farshore", vec![RecoveryPlan::crd(), RecoveryRun::crd()])
 }

@@ -35,5 +35,5 @@ fn finished(mut all: Vec<CustomResourceDefinition>) -> Vec<CustomResourceDefinit
     {
         root.required = None;
     }
-    farshore_common::crds::finished(all)
+    farshore_common::crds::finished("ramen", all)
 }

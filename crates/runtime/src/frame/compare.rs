@@ -49,7 +49,7 @@ const KEYS: [&str; 8] = [
 
 /// Whether everything in `wanted` is in `live`. Lists of objects with a key are compared by key and
 /// may have further elements; other lists must be equal in length and order.
-pub(super) fn contains(live: &Value, wanted: &Value) -> bool {
+pub(crate) fn contains(live: &Value, wanted: &Value) -> bool {
     match (live, wanted) {
         (Value::Object(live), Value::Object(wanted)) => {
             wanted.iter().all(|(name, w)| match live.get(name) {

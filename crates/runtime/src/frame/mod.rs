@@ -8,7 +8,7 @@
 
 mod cache;
 mod caches;
-mod compare;
+pub(crate) mod compare;
 mod context;
 mod controller;
 mod object;

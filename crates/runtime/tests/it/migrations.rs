@@ -50,7 +50,7 @@ const STEPS: &[Step] = &[Step {
 }];
 
 fn definitions() -> Definitions {
-    Definitions::new(vec![Thing::crd()], "things")
+    Definitions::new(vec![Thing::crd()])
 }
 
 /// Installs the CRD with a change.
@@ -162,6 +162,19 @@ async fn a_crd_that_lacks_the_new_field_loses_no_value_and_readers_still_see_it(
     assert_eq!(applied.replaced, [CRD]);
     sleep(Duration::from_secs(60)).await;
     assert_eq!(operator.reconciled.lock().unwrap()[0], json!(["red", "XL"]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_sends_no_crd_that_is_as_wanted() {
+    let server = support::server();
+    let cluster = user(&server).home();
+    definitions().bootstrap(&cluster).await;
+    let mark = server.request_log().mark();
+    assert_eq!(
+        definitions().apply(&cluster).await.unwrap(),
+        Applied::default()
+    );
+    assert_eq!(support::verbs(&server, mark), ["get"]);
 }
 
 #[tokio::test(start_paused = true)]

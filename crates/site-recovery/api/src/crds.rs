@@ -7,19 +7,22 @@ use schemars::{Schema, SchemaGenerator, json_schema};
 
 /// Every CRD of Site Recovery. All of them are installed on the hub and on both workload clusters.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    finished(vec![
-        crate::ProtectionZone::crd(),
-        crate::DRBDReplicationPolicy::crd(),
-        crate::ProtectionRequest::crd(),
-        crate::ProtectionGroup::crd(),
-        crate::FailoverRequest::crd(),
-        crate::TestFailover::crd(),
-        crate::ReplicationGroupStatus::crd(),
-        crate::RPOEvent::crd(),
-        crate::DRBDResource::crd(),
-        crate::DRBDVolume::crd(),
-        crate::RestoreRequest::crd(),
-    ])
+    finished(
+        "site-recovery",
+        vec![
+            crate::ProtectionZone::crd(),
+            crate::DRBDReplicationPolicy::crd(),
+            crate::ProtectionRequest::crd(),
+            crate::ProtectionGroup::crd(),
+            crate::FailoverRequest::crd(),
+            crate::TestFailover::crd(),
+            crate::ReplicationGroupStatus::crd(),
+            crate::RPOEvent::crd(),
+            crate::DRBDResource::crd(),
+            crate::DRBDVolume::crd(),
+            crate::RestoreRequest::crd(),
+        ],
+    )
 }
 
 /// Schema of a Job template. Its content is opaque to rules, which compare the value of `spec` as a

@@ -6,25 +6,28 @@ use kube::CustomResourceExt;
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    finished(vec![
-        super::Cluster::crd(),
-        super::StorageRepository::crd(),
-        super::DisasterConfig::crd(),
-        super::DisasterPolicy::crd(),
-        without_restore(super::DisasterInstance::crd()),
-        super::DataSync::crd(),
-        super::ResourceSync::crd(),
-        super::AppBackup::crd(),
-        super::AppRestore::crd(),
-        super::DisasterOperation::crd(),
-        super::DisasterDrill::crd(),
-        super::DisasterGroup::crd(),
-        super::BackupRestoreStatistics::crd(),
-        super::OperatorRuntimeConfig::crd(),
-        super::legacy::BackupPolicy::crd(),
-        super::legacy::DisasterBackup::crd(),
-        super::legacy::DisasterJob::crd(),
-    ])
+    finished(
+        "testudo",
+        vec![
+            super::Cluster::crd(),
+            super::StorageRepository::crd(),
+            super::DisasterConfig::crd(),
+            super::DisasterPolicy::crd(),
+            without_restore(super::DisasterInstance::crd()),
+            super::DataSync::crd(),
+            super::ResourceSync::crd(),
+            super::AppBackup::crd(),
+            super::AppRestore::crd(),
+            super::DisasterOperation::crd(),
+            super::DisasterDrill::crd(),
+            super::DisasterGroup::crd(),
+            super::BackupRestoreStatistics::crd(),
+            super::OperatorRuntimeConfig::crd(),
+            super::legacy::BackupPolicy::crd(),
+            super::legacy::DisasterBackup::crd(),
+            super::legacy::DisasterJob::crd(),
+        ],
+    )
 }
 
 /// An instance's status names a restore as a failover.

@@ -64,7 +64,7 @@ pub fn decide(seen: &Observed, grant: &Grant, now: Timestamp) -> Decision {
     for (at, stored) in all.iter().enumerate() {
         let it = &stored.record;
         let is_wanted = match it.point.reason {
-            PointReason::Scheduled => may_schedule,
+            PointReason::Scheduled | PointReason::Requested => may_schedule,
             // Only release 0.2.0 took snapshots for an undo point.
             PointReason::BeforeRestore => false,
             PointReason::BeforeResync | PointReason::BeforeDiscard => true,
