@@ -20,7 +20,7 @@ fn the_commands_of_the_quickstart_work_as_they_stand() {
     );
     page.follow("5-failover.yaml", &[]);
     page.follow("8-rehearsal.yaml", &["db01", "web01"]);
-    page.confirm("pgctl failover", &["Completed"]);
+    page.confirm("dr failover", &["Completed"]);
     page.follow("7-site-lost.yaml", &[]);
     page.finish();
     assert!(terminal.close());

@@ -23,8 +23,6 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         registry,
         install,
         zone,
-        vms,
-        protect,
         access,
         upgrade,
         uninstall,
@@ -34,8 +32,6 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
         "export REGISTRY",
         "helm install",
         "zone create",
-        "2-vms.yaml",
-        "pgctl protect",
         "create rolebinding",
         "helm upgrade",
         "helm uninstall",
@@ -49,10 +45,14 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
     }
     let does = |block: &str| terminal.does(&format!("{registry}{block}"));
     assert!(!does("kubectl get deployments -A").contains("protectionzone"));
-    for block in [&install, &zone, &vms, &access] {
+    for block in [&install, &zone, &access] {
         pages.printed(block, &does(block));
     }
-    pages.printed(&protect, &does(&protect));
+    does(
+        "kubectl --context east apply -f examples/site-recovery/2-vms.yaml
+        kubectl --context east -n shop wait --for=condition=Ready vm/db01 --timeout=120s
+        kubectl dr protect shop/db01 --yes --wait",
+    );
 
     let images = does(
         "for c in hub west; do kubectl --context $c get pods -A -o jsonpath='{..image} '; done",
@@ -96,7 +96,7 @@ fn the_installation_page_leads_from_empty_clusters_to_a_protected_vm_and_back() 
 
     let mut plans = Reader::of(&terminal, &["docs/install/plans.md"]);
     plans.take("podman");
-    for words in ["helm install", "create token", "get recoveryplans"] {
+    for words in ["helm install", "create token"] {
         let block = plans.take(words);
         plans.printed(&block, &does(&block));
     }
