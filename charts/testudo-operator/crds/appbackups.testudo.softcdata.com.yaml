@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: testudo
   name: appbackups.testudo.softcdata.com
 spec:
   group: testudo.softcdata.com
@@ -424,6 +428,10 @@ spec:
                 items:
                   type: string
                 type: array
+              frozenPods:
+                description: The pods that a backup may have left frozen, with the commands that thaw them.
+                nullable: true
+                type: string
               hasRunInitialBackup:
                 default: false
                 description: Whether a backup was ever requested.

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: testudo
   name: backuppolicies.testudo.softcdata.com
 spec:
   group: testudo.softcdata.com
@@ -43,7 +47,7 @@ spec:
             - schedule
             type: object
           status:
-            description: Status written by an earlier operator.
+            description: The operator does not write this status.
             nullable: true
             properties:
               phase:

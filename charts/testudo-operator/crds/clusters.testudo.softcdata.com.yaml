@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: testudo
   name: clusters.testudo.softcdata.com
 spec:
   group: testudo.softcdata.com
@@ -141,7 +145,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded."
+                description: "Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded, PermissionsComplete."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -234,6 +238,13 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              staleMarks:
+                description: >-
+                  The instances that were deleted while the cluster was unreachable, so that its
+                  PVCs still have their marks.
+                items:
+                  type: string
+                type: array
               status:
                 description: Whether backups and restores can run on the cluster.
                 enum:
@@ -255,6 +266,11 @@ spec:
                 description: The Velero image that reported this version.
                 nullable: true
                 type: string
+              veleroInstallIgnored:
+                description: >-
+                  Whether spec.veleroInstall was set without effect. Nothing is installed until
+                  you remove that field and set it again.
+                type: boolean
               veleroVersion:
                 description: Version of Velero's server.
                 nullable: true

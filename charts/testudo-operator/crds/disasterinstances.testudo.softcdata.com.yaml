@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: testudo
   name: disasterinstances.testudo.softcdata.com
 spec:
   group: testudo.softcdata.com
@@ -1032,6 +1036,7 @@ spec:
                   - syncresource
                   - drill
                   - drill-cleanup
+                  - restore
                   type: string
                 type: array
               conditions:
@@ -1104,6 +1109,7 @@ spec:
                     - syncresource
                     - drill
                     - drill-cleanup
+                    - restore
                     type: string
                   uid:
                     description: UID of the operation.
@@ -1211,6 +1217,7 @@ spec:
                       description: Why it was taken.
                       enum:
                       - Scheduled
+                      - Requested
                       - BeforeResync
                       - BeforeDiscard
                       - BeforeRestore
@@ -1317,9 +1324,7 @@ spec:
                 nullable: true
                 type: string
               recoveryPointClaims:
-                description: >-
-                  The PVCs of the recovery points. Points with the same PVCs share an entry.
-                  Those of release 0.2.0 have none.
+                description: The PVCs of the recovery points. Points with the same PVCs share an entry.
                 items:
                   description: The PVCs of some recovery points, each as `namespace/name`.
                   properties:
@@ -1382,6 +1387,7 @@ spec:
                       description: Why it was taken.
                       enum:
                       - Scheduled
+                      - Requested
                       - BeforeResync
                       - BeforeDiscard
                       - BeforeRestore

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: testudo
   name: disasteroperations.testudo.softcdata.com
 spec:
   group: testudo.softcdata.com
@@ -1312,8 +1316,8 @@ spec:
                   - workload
                   type: object
                 type: array
-              restoreHooksByDefault:
-                description: "Whether it began with restore hooks as the default. One that did not runs them only with spec.runRestoreHooks: true."
+              restoreHooksEnabled:
+                description: "Whether restore hooks were enabled when it began. If not, it runs them only if the instance has runRestoreHooks: true."
                 type: boolean
               resumed:
                 default: false
@@ -1488,6 +1492,7 @@ spec:
                         description: Why it was taken.
                         enum:
                         - Scheduled
+                        - Requested
                         - BeforeResync
                         - BeforeDiscard
                         - BeforeRestore

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: testudo
   name: resourcesyncs.testudo.softcdata.com
 spec:
   group: testudo.softcdata.com
@@ -448,6 +452,46 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              laterObjects:
+                description: >-
+                  The objects from after a restored recovery point, until the former primary has
+                  none of them.
+                nullable: true
+                properties:
+                  after:
+                    description: The time of the point's backup.
+                    format: date-time
+                    type: string
+                  cluster:
+                    description: The primary at the time of the restore.
+                    type: string
+                  objects:
+                    additionalProperties:
+                      description: An object from after a restored recovery point.
+                      properties:
+                        apiVersion:
+                          description: Its API version.
+                          type: string
+                        copied:
+                          description: >-
+                            Whether a sync or the undo point has copied it. Otherwise it is reported, and
+                            not deleted.
+                          type: boolean
+                        kind:
+                          description: Its kind.
+                          type: string
+                      required:
+                      - apiVersion
+                      - copied
+                      - kind
+                      type: object
+                    description: The objects to delete, by `resource/namespace/name`.
+                    type: object
+                required:
+                - after
+                - cluster
+                - objects
+                type: object
               message:
                 description: Current progress, or why the run failed.
                 nullable: true
@@ -622,6 +666,11 @@ spec:
                 - targetCluster
                 - trigger
                 type: object
+              snapshotClusters:
+                description: The clusters that may have its snapshots, clones and source pods.
+                items:
+                  type: string
+                type: array
               state:
                 description: The state; absent before the first run.
                 enum:

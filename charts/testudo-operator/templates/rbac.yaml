@@ -10,7 +10,29 @@ rules:
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["testudo.softcdata.com"]
     resources: ["clusters/status", "disasterconfigs/status"]
-    verbs: ["update"]
+    verbs: ["update", "patch"]
+  # Helm does not upgrade CRDs, so the operator applies its own.
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    resourceNames:
+      - appbackups.testudo.softcdata.com
+      - apprestores.testudo.softcdata.com
+      - backuppolicies.testudo.softcdata.com
+      - backuprestorestatisticses.testudo.softcdata.com
+      - clusters.testudo.softcdata.com
+      - datasyncs.testudo.softcdata.com
+      - disasterbackups.testudo.softcdata.com
+      - disasterconfigs.testudo.softcdata.com
+      - disasterdrills.testudo.softcdata.com
+      - disastergroups.testudo.softcdata.com
+      - disasterinstances.testudo.softcdata.com
+      - disasterjobs.testudo.softcdata.com
+      - disasteroperations.testudo.softcdata.com
+      - disasterpolicies.testudo.softcdata.com
+      - operatorruntimeconfigs.testudo.softcdata.com
+      - resourcesyncs.testudo.softcdata.com
+      - storagerepositories.testudo.softcdata.com
+    verbs: ["get", "create", "patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -64,7 +86,7 @@ rules:
       - disastergroups/status
       - backuprestorestatisticses/status
       - operatorruntimeconfigs/status
-    verbs: ["update"]
+    verbs: ["update", "patch"]
   - apiGroups: ["testudo.softcdata.com"]
     resources: ["datasyncs", "resourcesyncs", "appbackups", "apprestores", "disasteroperations"]
     verbs: ["create", "delete"]

@@ -11,8 +11,6 @@ use super::velero;
 
 /// Condition of a DataSync and its instance: a backup ran pre hooks, and perhaps not their post hooks.
 pub const PODS_MAY_BE_FROZEN: &str = "PodsMayBeFrozen";
-/// Annotation that the operator keeps on an AppBackup: the message of [`PODS_MAY_BE_FROZEN`].
-pub const FROZEN_PODS: &str = "testudo.softcdata.com/pods-may-be-frozen";
 
 /// Takes Velero Backups on a cluster, on request or on a schedule. They outlive the AppBackup until they expire.
 #[serde_with::skip_serializing_none]
@@ -140,6 +138,8 @@ pub struct AppBackupStatus {
     pub progress: Option<Progress>,
     /// While it is queued: the bytes that Velero's other running copies have left.
     pub bytes_ahead: Option<i64>,
+    /// The pods that a backup may have left frozen, with the commands that thaw them.
+    pub frozen_pods: Option<String>,
 }
 
 /// One Velero Backup.
@@ -177,8 +177,7 @@ pub struct BackupRecord {
 impl AppBackup {
     /// The pods that a backup may have left frozen, with the commands that thaw them.
     pub fn frozen_pods(&self) -> Option<&str> {
-        let annotations = self.metadata.annotations.as_ref()?;
-        annotations.get(FROZEN_PODS).map(String::as_str)
+        self.status.as_ref()?.frozen_pods.as_deref()
     }
 
     /// The entry of a Velero Backup in the history.

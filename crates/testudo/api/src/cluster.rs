@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// Condition of a Cluster with `veleroInstall`: whether the operator installs and upgrades its Velero.
 pub const VELERO_MANAGED: &str = "VeleroManaged";
+/// Condition of a Cluster, only while it is False: its credential lacks something that `charts/testudo-access.yaml` grants.
+pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
 
 /// Registers a workload cluster.
 #[serde_with::skip_serializing_none]
@@ -143,9 +145,15 @@ pub struct ClusterStatus {
     pub ready_timestamp: Option<Time>,
     /// The generation that was probed.
     pub observed_generation: Option<i64>,
-    /// Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded.
+    /// Ready, Copied, VeleroManaged, and warnings while they apply: VeleroVersionLimited, VeleroVersionUntested, TokenExpiring, NodeAgentDegraded, PermissionsComplete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
+    /// Whether spec.veleroInstall was set without effect. Nothing is installed until you remove that field and set it again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub velero_install_ignored: bool,
+    /// The instances that were deleted while the cluster was unreachable, so that its PVCs still have their marks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_marks: Vec<String>,
 }
 
 string_enum! {

@@ -13,7 +13,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
             super::StorageRepository::crd(),
             super::DisasterConfig::crd(),
             super::DisasterPolicy::crd(),
-            without_restore(super::DisasterInstance::crd()),
+            super::DisasterInstance::crd(),
             super::DataSync::crd(),
             super::ResourceSync::crd(),
             super::AppBackup::crd(),
@@ -30,8 +30,3 @@ pub fn all() -> Vec<CustomResourceDefinition> {
     )
 }
 
-/// An instance's status names a restore as a failover.
-fn without_restore(crd: CustomResourceDefinition) -> CustomResourceDefinition {
-    let text = serde_json::json!(crd).to_string();
-    serde_json::from_str(&text.replace(r#","restore"]"#, "]")).unwrap_or(crd)
-}

@@ -1,9 +1,8 @@
 //! What a site keeps of its hub, in ConfigMaps of Velero's namespace. The operator writes the copies, and
 //! `pgctl recover` reads them. Only `pgctl recover` writes the claim.
 
-use farshore_common::hub::{Body, Hub, Slot};
+use farshore_common::hub::{Body, Slot, only};
 use farshore_common::object::annotation;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -28,16 +27,14 @@ pub const SUPERSEDED: &str = "HubSuperseded";
 
 /// Where a ConfigMap has its copy.
 pub const SLOT: Slot = Slot {
-    body: Body::Data(KEY),
+    body: Body::Data("copy"),
     saved_at: Some(SAVED_AT),
     epoch: Some(EPOCH),
 };
 
-const KEY: &str = "copy";
-
 /// What the instances of one site share.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Index {
     /// Name of the site's Cluster.
     pub cluster: String,
@@ -45,10 +42,20 @@ pub struct Index {
     pub namespace: String,
     /// The value `image` of the operator's chart.
     pub image: Value,
+    /// Its value `imagePullSecrets`.
+    pub image_pull_secrets: Value,
     /// Manifests of Clusters, StorageRepositories, configs, policies and groups.
     pub objects: Vec<Value>,
     /// The instances that have an [`InstanceCopy`].
     pub instances: Vec<String>,
+}
+
+impl Index {
+    /// The values with which the chart installs the same image again.
+    pub fn values(&self) -> Value {
+        let all = json!({ "image": self.image, "imagePullSecrets": self.image_pull_secrets });
+        only(&all, |_| true)
+    }
 }
 
 /// One DisasterInstance, with what a failover reads.
@@ -73,26 +80,7 @@ pub fn prefix(cluster: &str) -> String {
     format!("_hub/{cluster}/")
 }
 
-/// The ConfigMap that holds a copy, of a hub without an identity.
-pub fn config_map(name: &str, copy: &impl Serialize, epoch: i64) -> Value {
-    json!({
-        "apiVersion": "v1", "kind": "ConfigMap",
-        "metadata": {"name": name, "labels": {LABEL: "true"}, "annotations": {EPOCH: epoch.to_string()}},
-        "data": {KEY: SLOT.text(copy, &Hub { uid: None, epoch })},
-    })
-}
-
-/// The copy in a ConfigMap, unless it is damaged.
-pub fn read<T: DeserializeOwned>(config_map: &Value) -> Option<T> {
-    SLOT.read(config_map)?.decode()
-}
-
 /// The [`EPOCH`] of an object.
 pub fn epoch(object: &Value) -> i64 {
     annotation(object, EPOCH).parse().unwrap_or(0)
-}
-
-/// Orders two copies of the same thing: the later is the greater.
-pub fn revision(config_map: &Value) -> (i64, i64) {
-    (SLOT.read(config_map)).map_or((epoch(config_map), 0), |copy| copy.revision())
 }

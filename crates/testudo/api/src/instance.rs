@@ -216,7 +216,7 @@ pub struct DisasterInstanceStatus {
     pub lost_recovery_points: Vec<KeptPoint>,
     /// When spec.recoveryPoints was set. Earlier backups become no points, because Velero expires them.
     pub recovery_points_since: Option<Time>,
-    /// The PVCs of the recovery points. Points with the same PVCs share an entry. Those of release 0.2.0 have none.
+    /// The PVCs of the recovery points. Points with the same PVCs share an entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery_point_claims: Vec<PointClaims>,
     /// The recovery points that were taken on demand, by name. Each stays until there is a point after this time.
@@ -335,9 +335,8 @@ impl DisasterInstance {
         self.status.as_ref()?.current_operation.as_ref()
     }
 
-    /// Why this program must not request the operation, if the operator or its CRDs are of an earlier release. A request
-    /// relies on the operator's defaults, and an earlier one may lose writes or leave a drill open. What ends an outage
-    /// is never refused.
+    /// Why this program must not request the operation, if the operator's version is below its own. A request relies on
+    /// the operator's defaults, which may then lose writes or leave a drill open. What ends an outage is never refused.
     pub fn outdated_operator(&self, what: OperationType, force: bool) -> Option<String> {
         let (operation, risk) = match what {
             OperationType::Failover if !force => ("planned failover", "lose writes"),
@@ -345,11 +344,11 @@ impl DisasterInstance {
             OperationType::Drill => ("drill", "reach production"),
             _ => return None,
         };
-        // An earlier operator does not write the version, and earlier CRDs drop it.
+        // An unknown version counts as the lowest.
         let found = self.status.as_ref()?.operator_version.as_deref();
         (found.and_then(release) < release(VERSION)).then(|| {
             format!(
-                "Testudo's operator or its CRDs are older than {VERSION}, so a {operation} could {risk}. Upgrade both: docs/install/upgrade.md"
+                "Testudo's operator is older than {VERSION}, so a {operation} could {risk}. Upgrade it first: docs/install/upgrade.md"
             )
         })
     }

@@ -98,7 +98,7 @@ pub struct DisasterJobSpec {
     pub sync_type: Option<String>,
 }
 
-/// Status written by an earlier operator.
+/// The operator does not write this status.
 #[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]

@@ -379,9 +379,9 @@ pub struct DisasterOperationStatus {
     pub longest_sync_seconds: Option<i64>,
     /// While the application is stopped: when the current step times out, whatever its progress.
     pub rollback_deadline: Option<Time>,
-    /// Whether it began with restore hooks as the default. One that did not runs them only with spec.runRestoreHooks: true.
+    /// Whether restore hooks were enabled when it began. If not, it runs them only if the instance has runRestoreHooks: true.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub restore_hooks_by_default: bool,
+    pub restore_hooks_enabled: bool,
     /// The restore hooks of the pods that it has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restore_hooks: Vec<RestoreHook>,

@@ -14,10 +14,6 @@ use crate::operation::OperationType;
 use crate::operation::reason::{INVALID_STATE, STANDBY_INCOMPLETE};
 use crate::sync::{Cause, Run};
 
-/// Annotation of a DisasterDrill that repeats `spec.point`. The drill fails if its CRD has dropped that field.
-pub const POINT: &str = "testudo.softcdata.com/point";
-/// Annotation of a sync: the objects from after a restored point, which the former primary may still have.
-pub const TO_DELETE: &str = "testudo.softcdata.com/later-objects";
 /// Condition of an instance with `spec.recoveryPoints`: whether its syncs yield points.
 pub const RECOVERY_POINTS_CURRENT: &str = "RecoveryPointsCurrent";
 
@@ -50,7 +46,7 @@ impl KeptPoint {
     /// What it may lack from before its time, in a sentence each. `claims` is the instance's `status.recoveryPointClaims`.
     pub fn gaps(&self, claims: &[PointClaims]) -> Vec<String> {
         let mut gaps = Vec::new();
-        // Release 0.2.0 paired the data with a backup of the objects of any age.
+        // The last syncs of a deleted instance become a point, however far apart they were.
         if self.resource_time < self.summary.time {
             let time = words::moment(self.resource_time.0);
             gaps.push(format!(
@@ -186,8 +182,3 @@ pub fn restore_spec(instance: &str, point: &str) -> Value {
     json!({"instanceName": instance, "operationType": OperationType::Restore, "point": point})
 }
 
-/// Makes the manifest of a DisasterDrill a drill of this point.
-pub fn name_point(drill: &mut Value, point: &str) {
-    drill["spec"]["point"] = point.into();
-    drill["metadata"]["annotations"][POINT] = point.into();
-}

@@ -164,7 +164,7 @@ pub struct PatchData {
     pub patch_data: String,
 }
 
-// Softcdata's CRDs have the text itself, and release 0.1.0 has Velero's object. A schema can only allow both by allowing anything.
+// Softcdata's CRDs have the text itself, and Velero's rules have an object. A schema can only allow both by allowing anything.
 impl JsonSchema for PatchData {
     fn schema_name() -> Cow<'static, str> {
         "PatchData".into()

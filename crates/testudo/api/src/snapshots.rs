@@ -2,8 +2,6 @@
 
 /// Label of a sync's snapshots, clones and their pods: the name of its instance.
 pub const SNAPSHOT_OF: &str = "testudo.softcdata.com/snapshot-of";
-/// Annotation of a DataSync: the clusters that may have such objects, separated by commas.
-pub const SNAPSHOTS_ON: &str = "testudo.softcdata.com/snapshots-on";
 /// Condition of a DataSync: such objects could not be deleted yet.
 pub const SNAPSHOTS_LEFT: &str = "SnapshotsLeft";
 /// Reason of a run: a PVC or a hook does not allow a sync from snapshots.

@@ -1,5 +1,7 @@
 //! DataSync and ResourceSync: the periodic backup and restore of an instance's volumes and of its other objects.
 
+use std::collections::BTreeMap;
+
 use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
@@ -288,6 +290,34 @@ pub struct SyncStatus {
     /// so a sync copies each only once a pod of the application mounts it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub claims_left_behind: Vec<String>,
+    /// The clusters that may have its snapshots, clones and source pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub snapshot_clusters: Vec<String>,
+    /// The objects from after a restored recovery point, until the former primary has none of them.
+    pub later_objects: Option<LaterObjects>,
+}
+
+/// What a backup had and a restored recovery point has not.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LaterObjects {
+    /// The primary at the time of the restore.
+    pub cluster: String,
+    /// The time of the point's backup.
+    pub after: Time,
+    /// The objects to delete, by `resource/namespace/name`.
+    pub objects: BTreeMap<String, LaterObject>,
+}
+
+/// An object from after a restored recovery point.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LaterObject {
+    /// Its API version.
+    pub api_version: String,
+    /// Its kind.
+    pub kind: String,
+    /// Whether a sync or the undo point has copied it. Otherwise it is reported, and not deleted.
+    pub copied: bool,
 }
 
 /// How long the parts of a sync take, without the time in Velero's queues.

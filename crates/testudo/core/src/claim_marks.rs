@@ -16,7 +16,6 @@ use std::collections::BTreeSet;
 use farshore_common::object::{Object, annotation, name, namespace, uid};
 use farshore_common::projection::Claim;
 use farshore_common::storage::mark::{self, Engine, Mark, Owner, Role};
-use farshore_testudo_api::names;
 use farshore_testudo_api::sync::SyncStatus;
 use serde_json::{Value, json};
 
@@ -26,14 +25,6 @@ pub(crate) const FORMER_OWNER: &str = "testudo.softcdata.com/former-owner";
 
 /// Annotation of a PVC: the generations that its workloads had while they were stopped. See `application::starts`.
 pub(crate) const STOPPED_AT: &str = "testudo.softcdata.com/stopped-at";
-
-/// The annotation of a Cluster that could not be reached when this instance was deleted, and so still has its marks.
-pub fn stale_marks_key(instance: &str) -> String {
-    format!(
-        "stale-marks.testudo.softcdata.com/{}",
-        names::label(instance)
-    )
-}
 
 /// A merge patch for a PVC. It fails on another PVC of the same name.
 #[derive(Clone, Debug, PartialEq)]

@@ -6,11 +6,14 @@ use farshore_common::hub::{self, COPIED, NOT_COPIED};
 use farshore_common::meta;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
-use farshore_testudo_api::cluster::{Cluster, ClusterPhase, ClusterStatus, VELERO_MANAGED};
+use farshore_testudo_api::cluster::{
+    Cluster, ClusterPhase, ClusterStatus, PERMISSIONS_COMPLETE, VELERO_MANAGED,
+};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
+use super::permissions::Granted;
 use super::readiness::{Fault, Report, deletion_blocked};
 use super::velero_install::manifests::SERVER;
 use super::velero_install::{self, Decision, State, grant};
@@ -88,6 +91,8 @@ pub struct Probe {
     pub agents: Value,
     /// The version that Velero has just reported.
     pub velero_version: Option<String>,
+    /// What the credential may do, if that was asked this time.
+    pub granted: Option<Granted>,
 }
 
 fn count(workload: &Value, field: &str) -> i64 {
@@ -273,6 +278,20 @@ fn report_installation(report: &mut Report, install: Option<&Decision>) {
     }
 }
 
+/// Sets or removes the condition PermissionsComplete.
+fn report_permissions(report: &mut Report, name: &str, probed: &Probe) {
+    let Some(granted) = &probed.granted else {
+        return;
+    };
+    let Some(message) = granted.problem(name, &probed.namespace) else {
+        return report.warn(PERMISSIONS_COMPLETE, None);
+    };
+    let reason = credential::INSUFFICIENT_PERMISSIONS;
+    if report.set(PERMISSIONS_COMPLETE, false, reason, &message) {
+        report.notes.push(Note::warning(reason, message));
+    }
+}
+
 /// Sets the condition Copied.
 fn report_copy(
     report: &mut Report,
@@ -281,7 +300,9 @@ fn report_copy(
     copied: Option<&Result<(), Cause>>,
 ) {
     match (fault, copied) {
-        (Some(fault), _) if [hub::SUPERSEDED, hub::NOT_RECOVERED].contains(&fault.reason) => {
+        (Some(fault), _)
+            if [hub::SUPERSEDED, hub::NOT_RECOVERED, hub::NEWER_FORMAT].contains(&fault.reason) =>
+        {
             report.set(COPIED, false, fault.reason, &fault.cause.to_string());
         }
         (_, None) => {}
@@ -413,6 +434,7 @@ pub fn decide(
                 "NodeAgentDegraded",
                 (1..all).contains(&ready).then_some(degraded),
             );
+            report_permissions(&mut report, name, probed);
             probed.fault(name, status.velero_version.as_deref(), install)
         }
     };
@@ -458,6 +480,7 @@ pub fn decide(
     let notes = report.notes;
 
     status.status = Some(phase);
+    status.velero_install_ignored &= cluster.spec.velero_install.is_some();
     status.endpoint = seen.endpoint.clone().or(status.endpoint);
     status.token_expiration = seen.token_expires.map(Time);
     status.ready_timestamp = fault

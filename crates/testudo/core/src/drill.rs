@@ -19,7 +19,6 @@ use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
     DisasterOperation, DisasterOperationSpec, DrillConfig, OperationState, OperationType,
 };
-use farshore_testudo_api::points::POINT;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -169,12 +168,6 @@ impl Decision {
         let since = self.status.start_time.get_or_insert(time(now)).0;
         self.status.state = Some(state(drill));
         self.status.observed_restart = annotation(drill, RESTART_TIMESTAMP).map(Into::into);
-        if annotation(drill, POINT).is_some_and(|it| Some(it) != drill.spec.point.as_deref()) {
-            let why = format!(
-                "spec.point differs from the annotation {POINT}. If the API server has dropped the field, apply the CRDs of this release. Then create the drill again."
-            );
-            return self.fail(reason::VALIDATION_FAILED, why, now);
-        }
         let members = match &seen.members {
             Ok(members) => members,
             Err(why) => return self.fail(reason::VALIDATION_FAILED, why.clone(), now),

@@ -1,34 +1,11 @@
 //! What each site keeps of the hub's objects.
 
-use farshore_common::hub::{Stored, only, portable};
-use farshore_common::meta;
+use farshore_common::hub::{only, portable};
 use farshore_common::object::{annotation, is_deleted, items, name, text};
 use farshore_testudo_api::hub_copy::{EPOCH, Index, InstanceCopy, RECOVERING};
 use farshore_testudo_api::instance::condition::OVERLAP;
-use farshore_testudo_api::sync::{Run, SyncStatus};
 use farshore_testudo_api::{GROUP, names};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-/// The released [`Index`], and what it has gained since.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct SiteIndex {
-    /// The released fields.
-    #[serde(flatten)]
-    pub index: Index,
-    /// The value `imagePullSecrets` of the operator's chart.
-    pub image_pull_secrets: Value,
-}
-
-impl SiteIndex {
-    /// The values with which the chart installs the same image again.
-    pub fn values(&self) -> Value {
-        let all = json!({ "image": self.index.image, "imagePullSecrets": self.image_pull_secrets });
-        only(&all, |_| true)
-    }
-}
 
 /// The copies for one site.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,50 +16,6 @@ pub struct SiteCopy {
     pub instances: Vec<InstanceCopy>,
     /// Names of the StorageRepositories that it uses.
     pub repositories: Vec<String>,
-}
-
-/// A DataSync or a ResourceSync, read for its runs.
-#[derive(Clone, Debug, Deserialize)]
-pub struct Runs {
-    metadata: ObjectMeta,
-    #[serde(default)]
-    status: SyncStatus,
-}
-
-impl Runs {
-    /// Whether a run has succeeded.
-    pub fn has_synced(&self) -> bool {
-        self.status.last_success.is_some()
-    }
-
-    fn all(&self) -> impl Iterator<Item = &Run> {
-        self.status.history.iter().chain(&self.status.last_success)
-    }
-}
-
-/// Whether this hub wrote an index of release 0.1.0, given some of its `instances`, and the hub's Cluster and syncs.
-/// Only the hub that made a run has it in a status. Copies without a run need a Cluster that is older than they are.
-pub fn wrote(
-    index: &Stored,
-    instances: &[InstanceCopy],
-    cluster: Option<&ObjectMeta>,
-    own: &[Runs],
-) -> bool {
-    let copied = instances.iter().flat_map(|it| &it.syncs);
-    let copied = Vec::from_iter(copied.filter_map(|it| Runs::deserialize(it).ok()));
-    if copied.iter().all(|sync| sync.all().next().is_none()) {
-        let created = cluster.and_then(|it| it.creation_timestamp.as_ref());
-        return created.is_some_and(|at| at.0.as_second() <= index.saved_at);
-    }
-    copied.iter().any(|sync| {
-        let same = (own.iter()).filter(|it| meta::name(&it.metadata) == meta::name(&sync.metadata));
-        same.flat_map(Runs::all).any(|known| {
-            let is_it = |run: &Run| {
-                (&run.start_time, &run.backup_name) == (&known.start_time, &known.backup_name)
-            };
-            sync.all().any(is_it)
-        })
-    })
 }
 
 fn of_kind<'a>(all: &'a [Value], kind: &'a str) -> impl Iterator<Item = &'a Value> {
@@ -182,7 +115,13 @@ fn manifest(object: &Value) -> Value {
         "Cluster" => {
             let inline = ["kubeConfig", "token", "endpoint"];
             by_reference(&inline, "kubeConfigSecretRef", "kubeconfig");
-            copy["status"] = only(status, |key| matches!(key, "clusterUID" | "replacedTime"));
+            let kept = [
+                "clusterUID",
+                "replacedTime",
+                "veleroInstallIgnored",
+                "staleMarks",
+            ];
+            copy["status"] = only(status, |key| kept.contains(&key));
         }
         "StorageRepository" => {
             by_reference(&["accessKey", "secretKey"], "credentialSecretRef", "keys");
@@ -195,7 +134,7 @@ fn manifest(object: &Value) -> Value {
 }
 
 fn roles(status: &Value) -> Value {
-    const KEPT: [&str; 13] = [
+    const KEPT: [&str; 12] = [
         "primaryCluster",
         "secondaryCluster",
         "standbyLock",
@@ -208,7 +147,6 @@ fn roles(status: &Value) -> Value {
         "recoveryPointClaims",
         "onDemandPoints",
         "restoringPoint",
-        "copiesUnmountedVolumesByDefault",
     ];
     let mut kept = only(status, |key| KEPT.contains(&key));
     if let Some(overlap) = items(&status["conditions"]).find(|c| c["type"] == OVERLAP) {

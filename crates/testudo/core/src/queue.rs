@@ -106,10 +106,7 @@ pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
     Some(CurrentOperation {
         name: name(&oldest.metadata).into(),
         uid: oldest.metadata.uid.clone()?,
-        operation_type: match oldest.spec.operation_type {
-            Restore => Failover,
-            other => other,
-        },
+        operation_type: oldest.spec.operation_type,
     })
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use farshore_common::object::name as name_of;
 use farshore_common::projection::Pod;
 use farshore_common::{Problem, Seen, text, words};
-use farshore_testudo_api::app_backup::{AppBackupPhase, FROZEN_PODS};
+use farshore_testudo_api::app_backup::AppBackupPhase;
 use farshore_testudo_api::meta::annotations::FORCE_DELETE;
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppBackup, BackupRestoreStatistics, Cluster, names, velero};
@@ -17,7 +17,7 @@ use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::cluster_ref;
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::app_restore::stored;
 use crate::{ClusterClient, Context, ReconcileError, Requeue, Result, Velero, copies, in_use};
@@ -54,11 +54,6 @@ pub(crate) async fn reconcile(cx: &Context, mut app: AppBackup) -> Result<Requeu
     if decision.asks_for_pods && seen.backups.present().is_some() {
         seen.pods = pods(&remote, &seen.app).await.ok();
         decision = app_backup::decide(&seen, cx.now());
-    }
-    if decision.frozen_pods.as_deref() != seen.app.frozen_pods() {
-        let patch = json!({"metadata": {"annotations": {FROZEN_PODS: decision.frozen_pods}}});
-        let apps = cx.hub::<AppBackup>();
-        apps.patch(&mut seen.app.metadata, patch).await?;
     }
     cx.write_status(&mut seen.app, &decision.status).await?;
     cx.publish(&seen.app, &decision.notes).await;

@@ -2,19 +2,17 @@
 
 use std::time::Duration;
 
-use farshore_common::object::annotation;
 use farshore_common::projection::Claim;
 use farshore_common::storage::mark::{self, Mark, Role};
 use farshore_common::{Cause, Problem};
 use farshore_runtime::frame::Own;
 use farshore_testudo_api::app_restore::Part;
-use farshore_testudo_api::{Cluster, DisasterInstance};
-use farshore_testudo_core::claim_marks::{ClaimPatch, clusters, removals, stale_marks_key};
+use farshore_testudo_api::{Cluster, DisasterInstance, names};
+use farshore_testudo_core::claim_marks::{ClaimPatch, clusters, removals};
 use farshore_testudo_core::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use farshore_testudo_core::readiness::cluster_ref;
 use farshore_testudo_core::sync::AnySync;
 use futures::future::join_all;
-use serde_json::json;
 use tokio::time::timeout;
 
 use crate::{ClusterClient, Context, Result};
@@ -102,8 +100,8 @@ pub(crate) async fn remove<K: Own>(
 pub(crate) async fn remove_stale(cx: &Context, instance: &str, cluster: &str) -> Result<()> {
     let cx = &cx.unwatched();
     let registered = cx.hub::<Cluster>().get(cluster).await?;
-    let key = stale_marks_key(instance);
-    if registered.is_none_or(|it| annotation(&it.metadata, &key).is_empty()) {
+    let status = registered.and_then(|it| it.status);
+    if status.is_none_or(|it| !it.stale_marks.contains(&names::label(instance))) {
         return Ok(());
     }
     let remote = cx.cluster(cluster).await;
@@ -111,10 +109,21 @@ pub(crate) async fn remove_stale(cx: &Context, instance: &str, cluster: &str) ->
     set_stale(cx, instance, cluster, false).await
 }
 
+/// The only writer of a Cluster's `status.staleMarks`.
 async fn set_stale(cx: &Context, instance: &str, cluster: &str, is_stale: bool) -> Result<()> {
-    let annotations = json!({stale_marks_key(instance): is_stale.then_some("true")});
-    let patch = json!({"metadata": {"annotations": annotations}});
-    cx.hub::<Cluster>().merge(cluster, &patch).await
+    let clusters = cx.hub::<Cluster>();
+    clusters.migrate(cluster).await?;
+    let mut cluster = clusters.require(cluster).await?;
+    let (before, instance) = (cluster.status.unwrap_or_default(), names::label(instance));
+    let mut status = before.clone();
+    status.stale_marks.retain(|it| *it != instance);
+    if is_stale {
+        status.stale_marks.push(instance);
+    }
+    status.stale_marks.sort();
+    clusters
+        .patch_status(&mut cluster.metadata, &before, &status)
+        .await
 }
 
 /// In all namespaces: those of the instance may have changed.

@@ -6,6 +6,7 @@ use farshore_common::object::items;
 use farshore_common::{Cause, CauseKind};
 use farshore_runtime::kubeconfig::Stored;
 use farshore_runtime::metrics::{Figures, labels};
+use farshore_testudo_api::cluster::PERMISSIONS_COMPLETE;
 use farshore_testudo_api::meta::annotations::{ENSURE_STORAGE, ENSURE_STORAGE_SOURCE};
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{Cluster, StorageRepository, velero};
@@ -21,7 +22,7 @@ use serde_json::{Value, json};
 
 use crate::{
     ClusterClient, Context, ReconcileError, Requeue, Result, Velero, hub_copy, in_use, probe,
-    storage, velero_install,
+    served, storage, velero_install,
 };
 
 /// Longest time between probes while somebody waits for a change.
@@ -115,7 +116,12 @@ async fn observe(cx: &Context, cluster: &Cluster, namespace: &str) -> Observed {
                 None => Ok(ask(&remote, cluster).await?),
             })
         });
-        probed.await.map_err(|why| probe_failed(cluster, why))?
+        let mut probed = probed.await.map_err(|why| probe_failed(cluster, why))??;
+        let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
+        if conditions.any(|it| it.type_ == PERMISSIONS_COMPLETE) || cx.is_due(served::USUAL_AGE) {
+            probed.granted = Box::pin(served::granted(&remote)).await;
+        }
+        Ok(probed)
     };
     Observed {
         endpoint,

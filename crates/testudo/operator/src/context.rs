@@ -79,7 +79,7 @@ impl Context {
             remote_read_timeout: Duration::from_secs(10),
             // Else a misspelled hook would be dropped, and the backup taken without it.
             strict: true,
-            migrations: &[],
+            migrations: farshore_testudo_core::migrate::STEPS,
         };
         Self {
             frame: Frame::new(process, engine),

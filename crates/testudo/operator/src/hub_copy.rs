@@ -10,12 +10,12 @@ use farshore_common::object::{name, text};
 use farshore_common::{Cause, ObjectRef};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{Own, lock};
-use farshore_testudo_api::hub_copy::{self, CLAIM, INDEX, InstanceCopy, LABEL, SLOT};
+use farshore_testudo_api::hub_copy::{self, CLAIM, INDEX, Index, InstanceCopy, LABEL, SLOT};
 use farshore_testudo_api::{
     Cluster, DataSync, DisasterConfig, DisasterGroup, DisasterInstance, DisasterPolicy,
     OperatorRuntimeConfig, ResourceSync, StorageRepository, names,
 };
-use farshore_testudo_core::hub_copy::{SiteCopy, SiteIndex, copies};
+use farshore_testudo_core::hub_copy::{SiteCopy, copies};
 use farshore_testudo_core::kinds;
 use futures::future::join_all;
 use serde_json::{Value, json};
@@ -134,12 +134,12 @@ async fn save(
     let (cluster, process) = (&copy.index.cluster, cx.process());
     let key = |name: &String| (cluster.clone(), repository.map(Into::into), name.clone());
     let mut values = process.image_values();
-    let mut index = SiteIndex {
-        index: copy.index.clone(),
+    let index = Index {
+        namespace: process.namespace.clone(),
+        image: values["image"].take(),
         image_pull_secrets: values["imagePullSecrets"].take(),
+        ..copy.index.clone()
     };
-    (index.index.namespace, index.index.image) =
-        (process.namespace.clone(), values["image"].take());
     let instances = copy.instances.iter();
     let instances =
         instances.map(|it| (hub_copy::name_of(name(&it.instance)), json!(it), Some(it)));
@@ -181,7 +181,7 @@ async fn save(
             None => content.clone(),
         };
         if !place
-            .copy(&name)
+            .replaceable(&name)
             .await?
             .is_some_and(|stored| stored.is(&wanted, hub))
         {

@@ -20,6 +20,7 @@ mod in_use;
 mod instance;
 mod instance_syncs;
 mod location;
+mod migrate;
 mod operation;
 mod orphans;
 mod points;
@@ -37,11 +38,12 @@ mod sync;
 mod velero_install;
 
 use context::{Context, Velero};
+use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{self, ClusterClient, Controller};
 use farshore_runtime::metrics::{Figures, Metrics};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_runtime::{Process, ProcessError, beside, leader};
-use farshore_testudo_api::{DataSync, ResourceSync};
+use farshore_testudo_api::{DataSync, ResourceSync, crds};
 use futures::future::BoxFuture;
 
 /// Lease of the process in its own namespace.
@@ -92,6 +94,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             Metrics::new(move || read_metrics(asked.clone())),
         );
         let led = Box::pin(leader::lead(&process, LEASE, async {
+            Box::pin(define(&cx)).await;
             runtime_config::load(&cx).await;
             tokio::select! {
                 biased;
@@ -103,6 +106,12 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         }));
         frame::with_watches(&cx, beside(told, led)).await
     })
+}
+
+/// Applies the CRDs, which Helm does not upgrade.
+async fn define(cx: &Context) {
+    let definitions = Definitions::new(crds::all());
+    definitions.bootstrap(&cx.home()).await;
 }
 
 async fn read_metrics(cx: Context) -> Result<Figures> {

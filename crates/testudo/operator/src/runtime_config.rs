@@ -24,7 +24,7 @@ pub(crate) async fn load(cx: &Context) {
         match read.await {
             Ok(()) => return,
             Err(error) => {
-                tracing::warn!(%error, "cannot read the OperatorRuntimeConfig, so reconciliation has not started; check that the CRDs are installed")
+                tracing::warn!(%error, "cannot read the OperatorRuntimeConfig, so reconciliation has not started")
             }
         }
         tokio::time::sleep(PAUSE).await;

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::Cause;
-use farshore_common::inventory::Resource;
+use farshore_common::inventory::{Discovery, Resource};
+use farshore_common::kind::{Kind, kind};
 use farshore_runtime::frame::lock;
 use farshore_testudo_core::kinds::SELF_ACCESS_REVIEW;
+use farshore_testudo_core::permissions::Granted;
 use farshore_testudo_core::served::{Served, Table};
 use futures::future::{BoxFuture, try_join_all};
 use serde_json::{Value, json};
@@ -18,6 +20,12 @@ use crate::{ClusterClient, Context};
 
 /// How long the answer serves operations and checks. A restore that depends on it asks again.
 pub(crate) const USUAL_AGE: Duration = Duration::from_mins(5);
+
+const RULES_REVIEW: Kind = kind(
+    "authorization.k8s.io/v1",
+    "SelfSubjectRulesReview",
+    "selfsubjectrulesreviews",
+);
 
 pub(crate) async fn table(cx: &Context) -> Table {
     Table(cx.kind_rules().await)
@@ -88,4 +96,17 @@ pub(crate) async fn may(cluster: &ClusterClient, attributes: Value) -> Result<bo
     let reviews = cluster.json(SELF_ACCESS_REVIEW, "");
     let answer = reviews.dry_run_admitted(&review).await?;
     Ok(answer.is_some_and(|answer| answer["status"]["allowed"] == true))
+}
+
+/// All that the credential may do. None if the cluster does not tell.
+pub(crate) async fn granted(cluster: &ClusterClient) -> Option<Granted> {
+    let reviews = cluster.json(RULES_REVIEW, "");
+    let mut review = Discovery::review();
+    let mut everywhere = reviews.dry_run_admitted(&review).await.ok()??;
+    review["spec"]["namespace"] = json!(cluster.namespace);
+    let mut beside_velero = reviews.dry_run_admitted(&review).await.ok()??;
+    Some(Granted {
+        everywhere: everywhere["status"]["resourceRules"].take(),
+        beside_velero: beside_velero["status"]["resourceRules"].take(),
+    })
 }

@@ -155,8 +155,6 @@ pub struct Decision {
     pub notes: Vec<Note>,
     /// When to look again if nothing changes.
     pub requeue: Option<Duration>,
-    /// The new [`AppBackup::frozen_pods`]. It is written before the status.
-    pub frozen_pods: Option<String>,
     /// Whether to decide again, with [`Observed::pods`].
     pub asks_for_pods: bool,
     /// Whether to decide again, with [`Observed::others_wait`].
@@ -262,7 +260,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         || deadline.is_some()
         || obstacle.is_some()
         || !decision.steps.is_empty()
-        || decision.frozen_pods.is_some()
+        || status.frozen_pods.is_some()
         || decision.asks_for_queue
         || (decision.asks_for_pods && seen.pods.is_none());
     decision.requeue = deadline
@@ -287,15 +285,16 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
 
 /// Reports the pods that may be frozen, until a backup has run all its hooks or those pods are gone.
 fn report_hooks(decision: &mut Decision, seen: &Observed) {
-    let Some(record) = hooks::doubtful(&decision.status, seen) else {
+    let Some(record) = hooks::doubtful(&decision.status, seen).cloned() else {
+        decision.status.frozen_pods = None;
         return;
     };
     decision.asks_for_pods = true;
-    decision.frozen_pods = match &seen.pods {
-        Some(pods) => hooks::frozen(record, seen, pods),
+    decision.status.frozen_pods = match &seen.pods {
+        Some(pods) => hooks::frozen(&record, seen, pods),
         None => seen.app.frozen_pods().map(Into::into),
     };
-    let (name, Some(frozen)) = (record.name.clone(), &decision.frozen_pods) else {
+    let (name, Some(frozen)) = (record.name, &decision.status.frozen_pods) else {
         return;
     };
     if seen.app.frozen_pods() != Some(frozen) {

@@ -174,7 +174,7 @@ impl Observed {
     }
 
     fn frozen(&self, n: i64) -> Option<String> {
-        decide(self, minute(n)).frozen_pods
+        decide(self, minute(n)).status.frozen_pods
     }
 
     fn message(&self) -> &str {

@@ -1,5 +1,5 @@
 //! What a sync or a drill does not restore, whatever its instance says. This is decided from each backup, so it also holds for
-//! objects that appear later, and for the instances and points of earlier releases.
+//! objects that appear later, and for recovery points.
 
 use std::collections::BTreeSet;
 
@@ -130,7 +130,7 @@ pub(super) fn narrow(
     let mut sentences = Vec::new();
     if !twice.is_empty() {
         sentences.push(format!(
-            "Not restored on cluster {}, because a workload would run twice: {}. Protect VMs with Site Recovery, and leave them out of the instance with a labelSelector. Check that cluster for copies from release 0.2.0 or earlier.",
+            "Not restored on cluster {}, because a workload would run twice: {}. Protect VMs with Site Recovery, and leave them out of the instance with a labelSelector. Check that cluster for existing copies.",
             spec.cluster,
             words::list(&twice)
         ));

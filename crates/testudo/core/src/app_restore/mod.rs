@@ -138,7 +138,7 @@ pub struct Target {
     /// All PersistentVolumes if [`binding::needs_all_volumes`], else those of [`binding::volumes_to_read`] and
     /// [`placement::volumes_to_read`].
     pub volumes: Vec<Volume>,
-    /// Whether the credential may not list them, as that of release 0.1.0.
+    /// Whether the credential may not list them. Only a restore that needs a reserved PV then fails.
     pub volume_list_forbidden: bool,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
     pub routes: Vec<(Kind, Value)>,

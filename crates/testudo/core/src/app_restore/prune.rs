@@ -92,19 +92,17 @@ impl Report {
             .lines()
             .find_map(|line| line.strip_prefix(volume)?.strip_prefix(' '))?;
         let numbers: Option<Vec<i64>> = line.split(' ').map(|n| n.parse().ok()).collect();
-        // A pod that release 0.1.0 has started reports the first six.
-        let numbers = numbers.filter(|all| matches!(all.len(), 6 | 8 | 9))?;
-        let column = |at: usize| numbers.get(at).copied().unwrap_or(0);
+        let column = crate::migrate::prune_columns(numbers?)?;
         Some(Self {
-            files: column(0),
-            bytes: column(1),
-            removed: column(2),
-            left: column(3),
-            link_bytes: column(4),
-            incomplete: column(5) > 0,
-            hard_links: column(6),
-            followed_links: column(7),
-            ignore_files: column(8),
+            files: column[0],
+            bytes: column[1],
+            removed: column[2],
+            left: column[3],
+            link_bytes: column[4],
+            incomplete: column[5] > 0,
+            hard_links: column[6],
+            followed_links: column[7],
+            ignore_files: column[8],
         })
     }
 }

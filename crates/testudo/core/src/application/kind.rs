@@ -36,7 +36,7 @@ impl WorkloadKind {
         Self::CronJob,
         Self::Job,
     ];
-    /// Those that a cluster may lack, and that a credential of release 0.1.0 may not read.
+    /// Those that a cluster may lack. One that cannot be read matters only if the application has its pods.
     pub const OPTIONAL: [Self; 4] = [
         Self::ReplicaSet,
         Self::ReplicationController,

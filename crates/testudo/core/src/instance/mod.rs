@@ -45,9 +45,6 @@ use super::application::{Application, TrafficlessPod};
 use super::recoverable::Report;
 use super::settings::Settings;
 
-/// Conditions that stored instances may have, and that nothing else would remove.
-const RETIRED_CONDITIONS: [&str; 2] = ["LiveCopy", "UnmountedVolumesSkipped"];
-
 /// What the state of an instance follows from.
 #[derive(Clone, Debug)]
 pub struct Observed {
@@ -153,9 +150,6 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut report = readiness::Report::new(&mut status.conditions, metadata, now);
     report.set(condition::PROTECTED, protected, why, &message);
     let checked = recoverable::evaluate(seen, &mut status, now);
-    for retired in RETIRED_CONDITIONS {
-        conditions::remove(&mut status.conditions, retired);
-    }
     repeat_syncs(seen, &mut status, now);
     conditions::observed(&mut status.conditions, metadata.generation);
     let mut notes = Vec::from_iter(checked);

@@ -108,6 +108,13 @@ pub fn update(
                 on_demand.entry(point.name.clone()).or_insert(until);
             }
         }
+        for point in all.iter_mut().map(|it| &mut it.summary) {
+            if point.reason == PointReason::Scheduled
+                && status.on_demand_points.contains_key(&point.name)
+            {
+                point.reason = PointReason::Requested;
+            }
+        }
         kept.extend(retained(&summaries, in_force, &status.on_demand_points));
         // A lost point must not take the place of one that can be restored.
         summaries.retain(|it| !lost.contains(&it.name));

@@ -15,7 +15,7 @@ use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, refuse, wait, wa
 use super::{Observed, step_at_work};
 use crate::modifiers::{Direction, Refusal, compile};
 use crate::readiness::cluster_ref;
-use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity, without_hooks};
+use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity};
 
 const OVERRIDE: &str = "To fail over regardless, set spec.allowIncompleteStandby: true.";
 
@@ -62,7 +62,7 @@ pub(super) fn refuse_group(
 ) -> Option<(&'static str, String)> {
     let of_members = |wanted: &dyn Fn(&Report, Severity) -> bool| {
         let lines = members.iter().filter_map(|(member, report)| {
-            let own = is_lossless.then(|| without_hooks(report));
+            let own = is_lossless.then(|| report.without_hooks());
             let report = own.as_ref().unwrap_or(report);
             Some(format!(
                 "\nMember {member}: {}",
@@ -154,7 +154,7 @@ impl Step<'_> {
             return Ok(());
         };
         let report = match self.seen.lossless.wanted && self.spec.point.is_none() {
-            true => without_hooks(report),
+            true => report.without_hooks(),
             false => report.clone(),
         };
         match report.lines(|severity| severity == Severity::NotCarried) {

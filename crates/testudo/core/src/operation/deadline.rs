@@ -8,7 +8,6 @@ use farshore_testudo_api::operation::{DisasterOperationStatus, OperationType, St
 use jiff::{SignedDuration, Timestamp};
 
 use super::Observed;
-use crate::sync::downtime;
 
 pub(super) fn timeout(seen: &Observed) -> Timeout {
     let own = seen
@@ -63,13 +62,9 @@ pub(super) fn record(before: Option<&Progress>, current: Option<Progress>) -> Op
 
 /// How long a step may take while the application is stopped and can be rolled back.
 pub(super) fn while_stopped(seen: &Observed, step: StepName) -> Duration {
-    // An old CRD drops the prediction.
-    let alone = || Some(downtime::predict(seen.syncs.last_sync_seconds()?, 0));
     let status = seen.operation.status.as_ref();
     let copy = match step {
-        StepName::Sync => status
-            .and_then(|it| it.predicted_sync_seconds)
-            .or_else(alone),
+        StepName::Sync => status.and_then(|it| it.predicted_sync_seconds),
         _ => None,
     };
     let previewed = status

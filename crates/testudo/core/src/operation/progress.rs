@@ -182,7 +182,11 @@ fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
         });
     }
     out.status.steps = pending(plan(kind));
-    out.status.restore_hooks_by_default = kind.fails_over() || kind == OperationType::Drill;
+    out.status.restore_hooks_enabled = (kind.fails_over() || kind == OperationType::Drill)
+        && seen
+            .instance
+            .as_ref()
+            .is_some_and(|it| it.spec.run_restore_hooks != Some(false));
     out.start(kind, now);
     if !seen.unheld_owners.is_empty() {
         warnings::of_unheld_owners(seen, out, now);

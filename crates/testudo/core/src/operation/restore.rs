@@ -84,10 +84,6 @@ impl<'a> Step<'a> {
         let (seen, name) = (self.seen, self.spec.point.as_ref()?);
         Some(match step {
             StepName::PreCheck => self.check_restore(name),
-            // Only a restore that release 0.2.0 began has this step.
-            StepName::FinalSync => {
-                skip("A restore does not sync the present state to the standby.")
-            }
             StepName::RestoreResource => self.go_back(name, &seen.syncs.resources),
             StepName::RestoreData => self.go_back(name, &seen.syncs.data),
             StepName::ScaleDownSource => self
@@ -203,9 +199,7 @@ impl<'a> Step<'a> {
         }
         let volumes = &self.seen.syncs.data.status.undo_volumes;
         if kept.data_backup.is_some() && volumes.is_empty() {
-            return skip(format!(
-                "Cannot tell which PVCs point {point} has. Check that Testudo's CRDs are up to date."
-            ));
+            return skip(format!("Cannot tell which PVCs point {point} has."));
         }
         let mut skipped = left_behind(volumes);
         skipped.retain(|volume| volume.state != VolumeState::NotMounted);

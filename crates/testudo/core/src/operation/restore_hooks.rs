@@ -218,8 +218,8 @@ impl<'a> Step<'a> {
     fn why_skipped(&self, pod: &Pod) -> Option<String> {
         let (seen, status) = (self.seen, &self.out.status);
         // Its pods may have served clients for long, while it waited for others.
-        if !(seen.hooks.is_chosen || self.out.status.restore_hooks_by_default) {
-            return Some("this operation began before restore hooks ran by default".into());
+        if !(seen.hooks.is_chosen || self.out.status.restore_hooks_enabled) {
+            return Some("this operation began before restore hooks were enabled".into());
         }
         let started = meta::time_or(&status.start_time, self.now);
         if (status.resumed && self.spec.point.is_none())

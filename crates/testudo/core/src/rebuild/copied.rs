@@ -41,7 +41,7 @@ pub(super) fn typed<K: DeserializeOwned>(object: &Object) -> Option<K> {
 impl Copied {
     /// From the sites, the newest first.
     pub fn of(sites: &[Found], backups: &[Backups], plan: &mut Rebuild) -> Self {
-        let home = sites.first().map_or("", |it| &it.index.index.namespace);
+        let home = sites.first().map_or("", |it| &it.index.namespace);
         let mut all = Self {
             namespace: home.into(),
             ..Self::default()
@@ -50,13 +50,13 @@ impl Copied {
         let of_namespace = [REPOSITORY, POLICY, GROUP, RUNTIME_CONFIG].map(|kind| (kind, home));
         let allowed = [&of_cluster[..], &of_namespace].concat();
         for (at, site) in sites.iter().enumerate() {
-            for copied in &site.index.index.objects {
+            for copied in &site.index.objects {
                 let new = plan.admit(copied, &allowed);
                 let new =
                     new.filter(|new| all.objects.iter().all(|it| it.address() != new.address()));
                 all.objects.extend(new);
             }
-            for name in &site.index.index.instances {
+            for name in &site.index.instances {
                 let Some(mut instance) = all.instance(name, sites, plan) else {
                     continue;
                 };

@@ -22,9 +22,9 @@ use serde_json::json;
 use self::copied::{Copied, Instance};
 use self::interrupted::Backups;
 use self::site::Found;
-use crate::hub_copy::{self, Runs};
 use crate::instance::points::unfinished_restore;
 use crate::kinds::own::{CLUSTER, DATA_SYNC, INSTANCE, RESOURCE_SYNC};
+use crate::migrate::{Runs, wrote_unsigned};
 
 const OPERATOR: &str = "testudo-operator";
 
@@ -102,10 +102,10 @@ fn check_hub(
         let own = clusters.iter().map(|it| &it.metadata);
         let access = Access::to(site.cluster(), Some(&situation.hub), own, EPOCH);
         let checked = access.check(claimed, copy, || {
-            let names = site.index.index.instances.iter();
+            let names = site.index.instances.iter();
             let copies = names.filter_map(|own| site.copy(&name_of(own))?.decode());
             let cluster = meta::named(&clusters, site.cluster()).map(|it| &it.metadata);
-            hub_copy::wrote(&site.stored, &Vec::from_iter(copies), cluster, &syncs)
+            wrote_unsigned(&site.stored, &Vec::from_iter(copies), cluster, &syncs)
         });
         if matches!(checked, Err(Refusal::Superseded { .. })) && syncs.iter().any(Runs::has_synced)
         {

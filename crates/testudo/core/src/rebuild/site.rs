@@ -7,14 +7,14 @@ use farshore_common::hub::rebuild::{CLUSTER_ROLE_BINDING, Facts, Place, Rebuild,
 use farshore_common::hub::{Stored, epoch_in};
 use farshore_common::kind::{CONFIG_MAP, DEPLOYMENT};
 use farshore_common::{meta, words};
-use farshore_testudo_api::hub_copy::{CLAIM, EPOCH, INDEX, LABEL, SLOT};
+use farshore_testudo_api::hub_copy::{CLAIM, EPOCH, INDEX, Index, LABEL, SLOT};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use serde_json::json;
 
-use crate::hub_copy::SiteIndex;
 use crate::kinds::ROLE_BINDING;
+use crate::migrate::open_copy;
 use crate::velero_install::manifests::SERVER;
 
 /// Namespace and name of the ServiceAccount of `charts/testudo-access.yaml`. Its RoleBinding has the same name.
@@ -25,21 +25,22 @@ pub(super) struct Found {
     pub place: Place,
     /// Velero's namespace.
     pub velero: String,
-    /// The index as it is stored.
+    /// The index, with its writer and its time.
     pub stored: Stored,
-    pub index: SiteIndex,
+    pub index: Index,
     maps: Vec<ConfigMap>,
 }
 
 impl Found {
     /// The name of its Cluster.
     pub fn cluster(&self) -> &str {
-        &self.index.index.cluster
+        &self.index.cluster
     }
 
     /// The copy in a ConfigMap.
     pub fn copy(&self, name: &str) -> Option<Stored> {
         SLOT.read(&json!(meta::named(&self.maps, name)?))
+            .map(open_copy)
     }
 
     /// The epoch of its claim.
@@ -86,7 +87,13 @@ pub(super) fn read(facts: &Facts, place: Place, site: &Site, plan: &mut Rebuild)
     }
     let velero = trusted.pop().unwrap_or_default();
     maps.retain(|it| meta::namespace(&it.metadata) == velero);
-    let stored = meta::named(&maps, INDEX).and_then(|index| SLOT.read(&json!(index)));
+    let mut copies = maps.iter().filter_map(|map| SLOT.read(&json!(map)));
+    if copies.any(|copy| plan.refuse_newer(site, &copy)) {
+        plan.sites.push((place, site.name.clone()));
+        return None;
+    }
+    let stored =
+        meta::named(&maps, INDEX).and_then(|index| SLOT.read(&json!(index)).map(open_copy));
     let Some((index, stored)) = stored.and_then(|it| Some((it.decode()?, it))) else {
         plan.warn_of_missing_copy(site, "Testudo's hub");
         return None;

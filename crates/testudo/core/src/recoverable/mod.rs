@@ -87,18 +87,9 @@ pub struct UnpermittedHooks {
     pub are_required: bool,
 }
 
-const CANNOT_RUN_HOOKS: &str = "Testudo cannot run the restore hooks on cluster";
-
-/// A report for a lossless failover, after which no restore hook runs.
-pub(crate) fn without_hooks(report: &Report) -> Report {
-    let mut report = report.clone();
-    (report.findings).retain(|it| !it.message.starts_with(CANNOT_RUN_HOOKS));
-    report
-}
-
 /// The finding about a credential that may not run restore hooks.
-pub(crate) fn cannot_run_hooks(cluster: &str) -> String {
-    let fact = format!("{CANNOT_RUN_HOOKS} {cluster}");
+fn cannot_run_hooks(cluster: &str) -> String {
+    let fact = format!("Testudo cannot run the restore hooks on cluster {cluster}");
     let command = grant_resource(cluster, "testudo-exec", "get,create", "pods/exec");
     let problem = Problem::new(fact, "its credential may not create pods/exec")
         .advise("Grant that, or set spec.runRestoreHooks: false in the instance");
@@ -196,7 +187,7 @@ fn examine(seen: &Observed, standby: &Standby, report: &mut Report) {
         } else {
             Severity::Denied
         };
-        report.add(severity, cannot_run_hooks(seen.target));
+        report.add_for_hooks(severity, cannot_run_hooks(seen.target));
     }
     lost(seen, standby, report);
     references::judge(seen, standby, report);

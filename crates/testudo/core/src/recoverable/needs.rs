@@ -102,7 +102,7 @@ pub struct BackupNeeds {
     /// The fields that its custom resources use.
     #[serde(skip_serializing_if = "UsedFields::is_empty")]
     pub fields: UsedFields,
-    /// The resources of which it takes any object. Empty in the record of release 0.2.0.
+    /// The resources of which it takes any object.
     pub resources: BTreeSet<String>,
     /// The Helm releases whose records it lacks.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]

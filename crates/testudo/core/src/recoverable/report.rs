@@ -58,6 +58,8 @@ pub struct Finding {
     pub severity: Severity,
     /// The fact, its cause and the next command.
     pub message: String,
+    /// Whether it matters only if restore hooks run.
+    is_for_hooks: bool,
 }
 
 /// All findings about a standby.
@@ -74,12 +76,34 @@ pub struct Report {
 impl Report {
     /// Adds a finding, unless it is there.
     pub fn add(&mut self, severity: Severity, message: impl Into<String>) {
-        let finding = Finding {
+        self.insert(Finding {
             severity,
             message: message.into(),
-        };
+            is_for_hooks: false,
+        });
+    }
+
+    /// Adds a finding that matters only if restore hooks run.
+    pub(crate) fn add_for_hooks(&mut self, severity: Severity, message: String) {
+        self.insert(Finding {
+            severity,
+            message,
+            is_for_hooks: true,
+        });
+    }
+
+    /// The report for a lossless failover, after which no restore hook runs.
+    pub(crate) fn without_hooks(&self) -> Self {
+        let mut report = self.clone();
+        report.findings.retain(|it| !it.is_for_hooks);
+        report
+    }
+
+    fn insert(&mut self, finding: Finding) {
         if !self.findings.contains(&finding) {
-            let at = self.findings.partition_point(|f| f.severity <= severity);
+            let at = self
+                .findings
+                .partition_point(|f| f.severity <= finding.severity);
             self.findings.insert(at, finding);
         }
     }

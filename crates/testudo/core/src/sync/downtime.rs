@@ -57,9 +57,9 @@ pub(super) fn measure(
             timing.first_backup_seconds = before.first_backup_seconds;
             timing.backup_seconds = backup;
         }
-        // An earlier release did not record the first backup, and this one was incremental.
         (None, Some(last)) if last.source_cluster == run.source_cluster => {
-            timing.first_backup_seconds = backup.max(timing.restore_seconds / 2);
+            timing.first_backup_seconds =
+                crate::migrate::first_backup_seconds(backup, restore_seconds);
             timing.backup_seconds = backup;
         }
         _ => timing.first_backup_seconds = backup,

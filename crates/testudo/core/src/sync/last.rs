@@ -107,11 +107,7 @@ pub(super) fn select_source_pods(backup: &mut BackupSpec, instance: &str) {
 /// Labels and names are adapted in rules for `pods`. A rule by `matches` or for a wildcard resource sees these pods as they are.
 pub fn adapt_restore(restore: &mut AppRestoreSpec, plan: &Plan) {
     let has_none = (plan.contents.of(POD).iter()).all(|pod| label(pod, LAST_SYNC_LABEL).is_empty());
-    // Release 0.1.0 stored the adapted spec.
-    if restore.standby.is_none()
-        || has_none
-        || json!(*restore).to_string().contains(LAST_SYNC_LABEL)
-    {
+    if restore.standby.is_none() || has_none || crate::migrate::is_adapted(restore) {
         return;
     }
     let rules = std::mem::take(&mut restore.resource_modifier_rules);

@@ -526,10 +526,10 @@ fn a_repository_that_velero_cannot_maintain_is_named_and_the_run_goes_on() {
 }
 
 #[test]
-fn a_schedule_that_was_invalid_before_the_upgrade_starts() {
+fn a_valid_schedule_starts_despite_a_stored_refusal() {
     let mut env = SyncEnv::new();
     env.0.sync.metadata.generation = Some(1);
-    // Leaves the condition that release 0.1.0 wrote for `@every`.
+    // Leaves the condition InvalidTrigger for this generation.
     env.0.sync.trigger.schedule = Some("never".into());
     env.run(succeeded(&[]));
     env.0.sync.trigger.schedule = Some("@every 1m".into());

@@ -7,12 +7,12 @@ pub mod manifests;
 #[cfg(test)]
 mod tests;
 
-use farshore_common::conditions::{self, Truth};
+use farshore_common::conditions::Truth;
 use farshore_common::object::{self, items, text, true_condition};
 use farshore_common::projection::Pod;
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, ObjectRef, Problem, Seen, meta, words};
-use farshore_testudo_api::cluster::{Cluster, VELERO_MANAGED};
+use farshore_testudo_api::cluster::Cluster;
 use farshore_testudo_api::velero;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
@@ -26,7 +26,6 @@ use super::location::version;
 const JOB_TIMEOUT: SignedDuration = SignedDuration::from_mins(15);
 /// How long a Job that has ended without the CRDs is kept before it is repeated.
 const JOB_RETRY: SignedDuration = SignedDuration::from_mins(5);
-const NOT_ENABLED: &str = "NotEnabled";
 
 /// What is known of a reachable cluster.
 #[derive(Clone, Debug)]
@@ -101,7 +100,7 @@ pub enum State {
     InstalledByOthers,
     /// A change could be a downgrade.
     NewerVersion,
-    /// Release 0.1.0 stored the Cluster.
+    /// The Cluster has `status.veleroInstallIgnored`.
     NotEnabled,
     /// The credential lacks the installer's permissions.
     PermissionDenied,
@@ -120,7 +119,7 @@ impl State {
             Self::WaitingForIdle => (Truth::True, "WaitingForIdle"),
             Self::InstalledByOthers => (Truth::False, "InstalledByOthers"),
             Self::NewerVersion => (Truth::False, "NewerVersion"),
-            Self::NotEnabled => (Truth::False, NOT_ENABLED),
+            Self::NotEnabled => (Truth::False, "NotEnabled"),
             Self::PermissionDenied => (Truth::False, "PermissionDenied"),
             Self::Failed => (Truth::False, "InstallVeleroFailed"),
             Self::ClusterUnavailable => (Truth::Unknown, "ClusterUnavailable"),
@@ -163,19 +162,12 @@ fn report(state: State, message: impl Into<String>) -> Decision {
 }
 
 /// Whether a Cluster asks for an installation.
-///
-/// In release 0.1.0 `veleroInstall` installed nothing. This operator sets its condition in every status of a Cluster with
-/// that field, so a status of the current spec without the condition is that release's. That lasts until the field is removed.
 pub fn is_enabled(cluster: &Cluster) -> bool {
-    let is_new = cluster.status.as_ref().is_none_or(|status| {
-        match conditions::get(&status.conditions, VELERO_MANAGED) {
-            Some(condition) => condition.reason != NOT_ENABLED,
-            None => status
-                .observed_generation
-                .is_some_and(|seen| Some(seen) < cluster.metadata.generation),
-        }
-    });
-    cluster.spec.velero_install.is_some() && is_new
+    let is_ignored = cluster
+        .status
+        .as_ref()
+        .is_some_and(|it| it.velero_install_ignored);
+    cluster.spec.velero_install.is_some() && !is_ignored
 }
 
 /// Whether a Deployment runs a Velero server, under whatever name.
@@ -257,7 +249,7 @@ pub fn decide(
     let name = meta::name(&cluster.metadata);
     if !is_enabled(cluster) {
         let message = format!(
-            r#"Velero is not installed or upgraded, because spec.veleroInstall was set under release 0.1.0, where it had no effect. Remove the field. Setting it again installs Velero. Run: kubectl patch clusters.testudo.softcdata.com {} --type=merge -p '{{"spec":{{"veleroInstall":null}}}}'"#,
+            r#"Velero is not installed or upgraded, because spec.veleroInstall may have been set when it had no effect. Remove the field. Setting it again installs Velero. Run: kubectl patch clusters.testudo.softcdata.com {} --type=merge -p '{{"spec":{{"veleroInstall":null}}}}'"#,
             shell(name)
         );
         return Some(report(State::NotEnabled, message));

@@ -227,24 +227,15 @@ fn the_velero_of_others_is_left_alone() {
 }
 
 #[test]
-fn a_cluster_of_the_first_release_installs_nothing() {
+fn a_field_that_is_ignored_installs_nothing() {
     let mut cluster = cluster();
     assert!(is_enabled(&cluster));
-    cluster.status.get_or_insert_default().observed_generation = Some(1);
-    assert!(is_enabled(&cluster), "the field has just been added");
-    let status = cluster.status.get_or_insert_default();
-    status.observed_generation = Some(2);
+    cluster
+        .status
+        .get_or_insert_default()
+        .velero_install_ignored = true;
     let decision = decide(&cluster, None, None, NOW).unwrap();
     assert_eq!(decision.state, State::NotEnabled);
-
-    let (truth, reason) = decision.state.condition();
-    let all = &mut cluster.status.get_or_insert_default().conditions;
-    conditions::set(all, VELERO_MANAGED, truth, reason, "", Some(2), NOW);
-    cluster.metadata.generation = Some(3);
-    assert!(
-        !is_enabled(&cluster),
-        "an edit of another field turns nothing on"
-    );
 }
 
 #[test]

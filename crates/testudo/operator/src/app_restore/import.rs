@@ -3,21 +3,19 @@
 use farshore_common::object::name;
 use farshore_testudo_api::{names, velero};
 use farshore_testudo_core::app_restore::import::{self, Import};
-use farshore_testudo_core::kinds::{self, SELF_ACCESS_REVIEW};
+use farshore_testudo_core::kinds;
 use serde_json::{Value, json};
 
-use crate::{ClusterClient, Result, Velero};
+use crate::{ClusterClient, Result, Velero, served};
 
-/// Whether the credential allows an import. That of release 0.1.0 could create the Backup, but not complete it.
+/// Whether the credential allows a whole import. Half of one would hide the backup from Velero's own sync.
 pub(super) async fn is_allowed(cluster: &ClusterClient) -> Result<bool> {
     for (verb, of) in [
         ("create", kinds::POD_VOLUME_BACKUP),
         ("patch", kinds::BACKUP),
     ] {
         let attributes = json!({"group": "velero.io", "resource": of.plural, "verb": verb, "namespace": cluster.namespace});
-        let review = json!({"apiVersion": SELF_ACCESS_REVIEW.api_version, "kind": SELF_ACCESS_REVIEW.kind, "spec": {"resourceAttributes": attributes}});
-        let reviews = cluster.json(SELF_ACCESS_REVIEW, "");
-        if reviews.create_new(&review).await?["status"]["allowed"] != true {
+        if !served::may(cluster, attributes).await? {
             return Ok(false);
         }
     }

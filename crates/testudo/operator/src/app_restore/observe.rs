@@ -283,7 +283,7 @@ async fn read_vm_routes(
                 .or_default()
                 .extend(found),
             Seen::Unknown(why) if why.kind != CauseKind::Forbidden => return Err(why.into()),
-            // An outdated role must not end the syncs.
+            // What cannot be checked is left out, so that the syncs go on.
             Seen::Unknown(_) => {
                 target.vm_routes_forbidden.insert(kind.name());
             }

@@ -6,22 +6,18 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use farshore_common::hub::{Access, Refusal, Stored};
+use farshore_common::hub::{Access, Refusal};
 use farshore_common::{Cause, CauseKind, meta};
 use farshore_runtime::frame::{ClusterClient, Frame, lock};
 use farshore_testudo_api::Cluster;
-use farshore_testudo_api::hub_copy::{self, CLAIM, EPOCH, INDEX, Index};
-use farshore_testudo_core::hub_copy::{Runs, wrote};
-use farshore_testudo_core::kinds::own::{DATA_SYNC, RESOURCE_SYNC};
-use kube::api::ObjectMeta;
+use farshore_testudo_api::hub_copy::{self, CLAIM, EPOCH, INDEX};
 use tokio::time::Instant;
 
 pub(crate) use self::place::Place;
+use crate::migrate;
 
 /// How long a cluster is used before its claim is read again: so long a newer hub can go unnoticed.
 const TRUSTED_FOR: Duration = Duration::from_secs(10);
-/// The instances of a released copy that are read to tell who wrote it.
-const SAMPLE: usize = 8;
 
 /// What is known of each cluster's copies, by the name of the cluster.
 #[derive(Default)]
@@ -81,29 +77,10 @@ pub(crate) async fn check(
     let wrote_it = match index.as_ref().filter(|it| it.writer.uid.is_none()) {
         Some(index) => {
             let own = clusters.iter().find(|it| meta::name(it) == cluster);
-            wrote_released(cx, place, index, own).await?
+            migrate::wrote(cx, place, index, own).await?
         }
         None => false,
     };
     Ok(access.check(claimed, index.as_ref(), || wrote_it).err())
 }
 
-async fn wrote_released(
-    cx: &Frame,
-    place: &Place,
-    index: &Stored,
-    cluster: Option<&ObjectMeta>,
-) -> Result<bool, Cause> {
-    let (hub, mut syncs) = (cx.unwatched().cached(), Vec::new());
-    for kind in [DATA_SYNC, RESOURCE_SYNC] {
-        let all = hub.local::<Runs>(kind, &cx.process().namespace);
-        syncs.extend(all.list("").await?);
-    }
-    let mut instances = Vec::new();
-    let names = index.decode::<Index>().unwrap_or_default().instances;
-    for name in names.iter().take(SAMPLE) {
-        let copy = place.copy(&hub_copy::name_of(name)).await?;
-        instances.extend(copy.and_then(|it| it.decode()));
-    }
-    Ok(wrote(index, &instances, cluster, &syncs))
-}

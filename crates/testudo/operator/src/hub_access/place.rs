@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use farshore_common::Cause;
 use farshore_common::hub::Stored;
 use farshore_common::object::name;
+use farshore_common::{Cause, migrate};
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_testudo_api::hub_copy::{INDEX, Index, SLOT, name_of};
 use farshore_testudo_core::kinds;
@@ -39,6 +39,14 @@ impl Place {
         Ok(SLOT.read(&self.get(name).await?))
     }
 
+    /// As [`Self::copy`], before it is overwritten or deleted. One of a newer format must stay.
+    pub async fn replaceable(&self, name: &str) -> Result<Option<Stored>, Cause> {
+        let copy = self.copy(name).await?;
+        migrate::check(copy.as_ref().map_or(0, |it| it.format))
+            .map_err(|newer| format!("the copy {name} {newer}"))?;
+        Ok(copy)
+    }
+
     pub async fn put(&self, map: &Value) -> Result<(), Cause> {
         match self {
             Self::Site(maps) => Ok(maps.apply(map).await.map(drop)?),
@@ -61,9 +69,11 @@ impl Place {
     /// Deletes the instances of the stored index that are not to be kept. The credential may not list ConfigMaps.
     pub async fn prune(&self, keep: &[String]) -> Result<(), Cause> {
         let before: Index =
-            (self.copy(INDEX).await?.and_then(|it| it.decode())).unwrap_or_default();
+            (self.replaceable(INDEX).await?.and_then(|it| it.decode())).unwrap_or_default();
         for gone in before.instances.iter().filter(|name| !keep.contains(name)) {
-            self.delete(&name_of(gone)).await?;
+            let name = name_of(gone);
+            self.replaceable(&name).await?;
+            self.delete(&name).await?;
         }
         Ok(())
     }

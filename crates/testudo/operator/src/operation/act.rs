@@ -46,7 +46,7 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
             if let Some(status) = patch.get("status") {
                 let status = json!({"status": status});
                 match workloads.merge_status(&workload.name, &status).await {
-                    // The credential of an earlier release must still start the application.
+                    // A side task must not keep the application from starting.
                     Err(why) if why.0.kind == CauseKind::Forbidden => {
                         let message = format!(
                             "{workload} may repeat its last run: Testudo may not patch its status. Apply charts/testudo-access.yaml on cluster {cluster}."

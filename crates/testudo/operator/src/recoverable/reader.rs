@@ -1,4 +1,4 @@
-//! Reads of a workload cluster that go on without a permission: a credential of an older release lacks some.
+//! Reads of a workload cluster that go on without a permission: a check that cannot be made must not block a failover.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

@@ -5,16 +5,15 @@ use farshore_common::projection::Claim;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_testudo_api::app_restore::reason::BACKUP_UNAVAILABLE;
 use farshore_testudo_api::app_restore::{Part, RestorePhase, Volume, VolumeState};
-use farshore_testudo_api::points::TO_DELETE;
 use farshore_testudo_api::sync::Run;
 use farshore_testudo_api::sync::condition::STALE_OBJECTS;
 use farshore_testudo_core::app_restore::{Contents, Plan};
-use farshore_testudo_core::kinds::{self, PERSISTENT_VOLUME_CLAIM as CLAIM};
+use farshore_testudo_core::kinds::PERSISTENT_VOLUME_CLAIM as CLAIM;
 use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::sync::follow::Id;
 use farshore_testudo_core::sync::follow::later::{Later, left};
 use farshore_testudo_core::sync::{AnySync, Observed};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::app_restore::stored::Stored;
 use crate::restored_objects::read_record;
@@ -23,15 +22,14 @@ use crate::{ClusterClient, Context, Result};
 /// Runs before the first restore to the former primary, whose quota may have no room for both its later objects and the point's.
 /// Whatever fails here is tried again and reported by [`after_restore`].
 pub(super) async fn before_restore(cx: &Context, seen: &Observed) {
-    let (Some(run), Some(mut later)) = (&seen.sync.status.run, Later::of(&seen.sync.metadata))
-    else {
+    let (Some(run), Some(mut later)) = (&seen.sync.status.run, Later::of(&seen.sync.status)) else {
         return;
     };
     let is_to_standby = seen
         .direction()
-        .is_some_and(|(_, standby)| standby == later.cluster);
+        .is_some_and(|(_, standby)| standby == later.0.cluster);
     if !is_to_standby
-        || run.target_cluster != later.cluster
+        || run.target_cluster != later.0.cluster
         || run.is_of_point()
         || seen.is_locked()
         || !seen.is_about_to_restore(run)
@@ -55,7 +53,7 @@ pub(super) async fn before_restore(cx: &Context, seen: &Observed) {
     .await;
 }
 
-/// Runs when a run's restore has succeeded. Updates the sync's metadata, and returns the message about what is left.
+/// Runs when a run's restore has succeeded. Updates the sync's status, and returns the message about what is left.
 pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<Option<String>> {
     let (Some(run), Some((primary, standby))) = (seen.sync.status.run.clone(), seen.direction())
     else {
@@ -64,17 +62,12 @@ pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<O
     let is_restored = run.backup_name.is_none()
         || (seen.restore.as_ref()).is_some_and(|it| it.phase() == RestorePhase::Succeeded);
     let is_point = seen.points.wants(&run);
-    let mut later = match Later::of(&seen.sync.metadata) {
+    let mut later = match Later::of(&seen.sync.status) {
         _ if !is_restored || run.target_cluster != standby => return Ok(None),
-        _ if is_point => Later::new(
-            &seen.sync.metadata,
-            primary,
-            &run,
-            &seen.sync.status.volumes,
-        ),
+        _ if is_point => Later::new(&seen.sync.status, primary, &run, &seen.sync.status.volumes),
         _ if run.is_of_point() => return Ok(None),
         // The restore was rolled back or undone.
-        Some(later) if later.cluster == primary => {
+        Some(later) if later.0.cluster == primary => {
             return record(cx, &mut seen.sync, None).await.map(|()| None);
         }
         Some(later) if !seen.is_locked() => later,
@@ -103,7 +96,7 @@ pub(super) async fn after_restore(cx: &Context, seen: &mut Observed) -> Result<O
 }
 
 /// Runs when the backup of an undo point is complete. It alone has what was created since the last sync, which the reprotect
-/// must delete too. Updates the sync's metadata and points.
+/// must delete too. Updates the sync's status and points.
 pub(super) async fn after_undo_backup(cx: &Context, seen: &mut Observed) -> Result<()> {
     let Some(run) = seen.undo_backup() else {
         return Ok(());
@@ -111,7 +104,7 @@ pub(super) async fn after_undo_backup(cx: &Context, seen: &mut Observed) -> Resu
     cx.confirm().await;
     let cx = &cx.unwatched();
     let point = seen.sync.status.last_success.as_ref().unwrap_or(run);
-    let mut later = Later::new(&seen.sync.metadata, &run.source_cluster, point, &[]);
+    let mut later = Later::new(&seen.sync.status, &run.source_cluster, point, &[]);
     let volumes = compare_undo(cx, seen, run, point, &mut later).await;
     if volumes.is_ok() && !later.objects().is_empty() {
         record(cx, &mut seen.sync, Some(&later)).await?;
@@ -207,12 +200,8 @@ async fn delete(
 }
 
 async fn record(cx: &Context, sync: &mut AnySync, later: Option<&Later>) -> Result<()> {
-    if Later::of(&sync.metadata).as_ref() == later {
-        return Ok(());
-    }
-    let text = later.map(|it| json!(it).to_string());
-    let patch = json!({"metadata": {"annotations": {TO_DELETE: text}}});
-    cx.hub_json(kinds::sync(sync.part))
-        .patch(&mut sync.metadata, patch)
-        .await
+    super::store(cx, sync, |status| {
+        status.later_objects = later.map(|it| it.0.clone())
+    })
+    .await
 }

@@ -23,10 +23,7 @@ pub(super) async fn prepare(cx: &Context, seen: &mut Observed) -> Result<Decisio
         let pods = remote.json(kinds::POD, &pod.namespace);
         pods.delete_uid(&pod.name, &pod.uid).await?;
     }
-    let mut clusters = seen.sync.snapshot_clusters();
-    if !decision.create.is_empty() && clusters.insert(cluster.clone()) {
-        snapshots::record(cx, &mut seen.sync, &clusters).await?;
-    }
+    snapshots::record(cx, &mut seen.sync, &cluster, &mut decision).await?;
     let mut notes = Vec::new();
     for (kind, pod) in &decision.create {
         if let Err(error) = remote.json(*kind, namespace(pod)).create(pod).await

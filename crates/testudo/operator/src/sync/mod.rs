@@ -116,14 +116,27 @@ where
     K: Own + HasStatus<Status = SyncStatus> + Into<AnySync>,
 {
     let mut sync: AnySync = object.clone().into();
-    let before = sync.status.conditions.clone();
-    let (notes, again) = snapshots::delete_unused(cx, &mut sync).await?;
-    object.meta_mut().clone_from(&sync.metadata);
-    if sync.status.conditions != before {
+    let before = sync.status.clone();
+    let (notes, again) = snapshots::delete_unused(cx, &mut sync).await;
+    if sync.status != before {
         cx.write_status(object, &sync.status).await?;
     }
     cx.publish(&*object, &notes).await;
     Ok(again)
+}
+
+/// Stores a change of the status at once, for what must be on record before the next write to a cluster.
+async fn store(
+    cx: &Context,
+    sync: &mut AnySync,
+    change: impl FnOnce(&mut SyncStatus),
+) -> Result<()> {
+    let before = sync.status.clone();
+    change(&mut sync.status);
+    let syncs = cx.hub_json(kinds::sync(sync.part));
+    syncs
+        .patch_status(&mut sync.metadata, &before, &sync.status)
+        .await
 }
 
 async fn restores(cx: &Context, sync: &AnySync) -> Result<Vec<AppRestore>> {

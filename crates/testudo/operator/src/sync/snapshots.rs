@@ -7,8 +7,8 @@ use farshore_common::object::{name, namespace, uid};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
 use farshore_common::storage::Snapshot;
 use farshore_common::{Cause, CauseKind, Note};
-use farshore_testudo_api::snapshots::{SNAPSHOT_OF, SNAPSHOTS_ON};
-use farshore_testudo_api::{Cluster, DataSync, DisasterInstance};
+use farshore_testudo_api::snapshots::SNAPSHOT_OF;
+use farshore_testudo_api::{Cluster, DisasterInstance};
 use farshore_testudo_core::kinds;
 use farshore_testudo_core::readiness::cluster_ref;
 use farshore_testudo_core::sync::snapshots::{Source, clean_up, with_permissions};
@@ -33,11 +33,8 @@ pub(super) async fn take(cx: &Context, seen: &mut Observed) -> Result<Decision> 
     let explained = |cause: Cause| with_permissions(cause, &cluster, &remote.namespace);
     let source = read(cx, &remote, instance).await;
     seen.source = Some(source.map_err(|error| explained(error.0)));
-    let decision = decide(seen);
-    let mut clusters = seen.sync.snapshot_clusters();
-    if !decision.create.is_empty() && clusters.insert(cluster.clone()) {
-        record(cx, &mut seen.sync, &clusters).await?;
-    }
+    let mut decision = decide(seen);
+    record(cx, &mut seen.sync, &cluster, &mut decision).await?;
     for (kind, object) in &decision.create {
         if let Err(error) = remote.json(*kind, namespace(object)).create(object).await {
             seen.source = Some(Err(explained(error.0)));
@@ -90,45 +87,45 @@ async fn read(cx: &Context, remote: &ClusterClient, instance: &DisasterInstance)
     Ok(source)
 }
 
+/// Notes a cluster before the decision creates anything there, so that the clean-up looks there after a crash too.
 pub(super) async fn record(
     cx: &Context,
     sync: &mut AnySync,
-    clusters: &BTreeSet<String>,
+    cluster: &str,
+    decision: &mut Decision,
 ) -> Result<()> {
-    let listed = Vec::from_iter(clusters.iter().cloned()).join(",");
-    let listed = (!listed.is_empty()).then_some(listed);
-    let patch = json!({"metadata": {"annotations": {SNAPSHOTS_ON: listed}}});
-    cx.hub::<DataSync>().patch(&mut sync.metadata, patch).await
+    let clusters = &mut decision.status.snapshot_clusters;
+    if decision.create.is_empty() || clusters.iter().any(|it| it == cluster) {
+        return Ok(());
+    }
+    clusters.push(cluster.into());
+    super::store(cx, sync, |it| it.snapshot_clusters.clone_from(clusters)).await
 }
 
-/// Deletes what no run needs, and updates the sync's metadata and conditions. Returns the events, and when to look again if
-/// anything is left.
+/// Deletes what no run needs, and updates the sync's status. Returns the events, and when to look again if anything is left.
 pub(super) async fn delete_unused(
     cx: &Context,
     sync: &mut AnySync,
-) -> Result<(Vec<Note>, Option<Duration>)> {
-    let before = sync.snapshot_clusters();
-    let (mut clusters, mut again, mut left, mut in_use) = (before.clone(), None, None, false);
+) -> (Vec<Note>, Option<Duration>) {
+    let before = sync.status.snapshot_clusters.clone();
+    let (mut again, mut left, mut in_use) = (None, None, false);
     for cluster in &before {
         if sync.uses_snapshots_on(cluster) {
             in_use = true;
             continue;
         }
         match delete_on(cx, cluster, &sync.instance).await {
-            Ok(true) => _ = clusters.remove(cluster),
+            Ok(true) => sync.status.snapshot_clusters.retain(|it| it != cluster),
             Ok(false) => again = Some(SOON),
             Err(why) => left = Some((cluster.as_str(), why)),
         }
     }
-    if clusters != before {
-        record(cx, sync, &clusters).await?;
-    }
     let again = again.or(left.is_some().then_some(LATER));
     // The condition may be about the cluster that was not looked at.
     if in_use && left.is_none() {
-        return Ok((Vec::new(), again));
+        return (Vec::new(), again);
     }
-    Ok((sync.report_snapshots(left, cx.now()), again))
+    (sync.report_snapshots(left, cx.now()), again)
 }
 
 /// Returns whether all is gone.

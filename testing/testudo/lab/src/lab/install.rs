@@ -238,9 +238,12 @@ async fn operator(lab: &Lab) -> Result<()> {
                 .map(|crd| json!(crd)),
         )
     });
-    lab.apply_each("hub", &CRDS).await?;
-    lab.until_all("hub", "CustomResourceDefinition", "Established")
-        .await?;
+    // Helm installs CRDs, but leaves their upgrade to the operator.
+    if !lab.is_resumed() {
+        lab.apply_each("hub", &CRDS).await?;
+        lab.until_all("hub", "CustomResourceDefinition", "Established")
+            .await?;
+    }
     lab.install_chart(
         "hub",
         "testudo-operator",

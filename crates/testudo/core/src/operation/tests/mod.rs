@@ -512,13 +512,13 @@ fn a_failover_names_automation_that_it_could_not_read_on_the_source() {
 
 #[test]
 fn a_missing_permission_for_restore_hooks_blocks_no_lossless_failover() {
-    use crate::recoverable::{Report, Severity, cannot_run_hooks};
+    use crate::recoverable::{Report, Severity};
     for (switches, summary) in [
         (&[][..], "Active west 0:3"),
         (&["!lossless"], "Protected east 3:0"),
     ] {
         let (mut env, mut report) = (OperationEnv::protected(), Report::default());
-        report.add(Severity::Missing, cannot_run_hooks("west"));
+        report.add_for_hooks(Severity::Missing, "No permission.".into());
         env.standby = Some(report);
         env.run("failover", switches);
         assert_eq!(env.summary(), summary);
@@ -544,16 +544,16 @@ fn before_restore_hook() -> OperationEnv {
 
 #[test]
 fn a_failover_that_began_without_restore_hooks_runs_none() {
-    for by_default in [true, false] {
+    for enabled in [true, false] {
         let mut env = before_restore_hook();
         env.operations[0]
             .status
             .as_mut()
             .unwrap()
-            .restore_hooks_by_default &= by_default;
+            .restore_hooks_enabled &= enabled;
         env.settle();
         let message = env.status(0).message.unwrap();
-        assert_eq!(message.contains("began before"), !by_default, "{message}");
+        assert_eq!(message.contains("began before"), !enabled, "{message}");
     }
 }
 

@@ -1,19 +1,17 @@
 //! The objects that were created after a restored point. Velero deletes none, and any of them may be the damage.
 //!
 //! They are deleted on the standby before it starts, and on the former primary by the first sync to it. Until then the sync
-//! keeps them in an annotation, which the sites' copies carry. Only what a sync has copied, or the undo point holds, is
+//! keeps them in its status, which the sites' copies carry. Only what a sync has copied, or the undo point holds, is
 //! ever deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use farshore_common::object::{creation_time, finalizers, is_deleted, owners, uid};
-use farshore_common::{Cause, CauseKind, Seen, meta};
+use farshore_common::{Cause, CauseKind, Seen};
 use farshore_testudo_api::app_restore::{AppRestoreSpec, Volume};
-use farshore_testudo_api::points::TO_DELETE;
-use farshore_testudo_api::sync::Run;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use serde::{Deserialize, Serialize};
+use farshore_testudo_api::sync::{LaterObject, LaterObjects, Run, SyncStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::record::{self, Id, NAMESPACES, Record};
@@ -26,18 +24,9 @@ use crate::sync::points::is_deletable;
 /// How far a cluster's clock may be behind the hub's.
 const SKEW: Duration = Duration::from_mins(1);
 
-/// What a backup had and a point has not.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Later {
-    /// The primary at the time of the restore.
-    pub cluster: String,
-    /// The time of the point's backup.
-    after: Time,
-    objects: BTreeMap<Id, Entry>,
-}
-
-/// An object's apiVersion and kind, and whether a sync has copied it. A tuple, because an annotation is small.
-type Entry = (String, String, bool);
+/// The rules for a sync's `status.laterObjects`.
+#[derive(Clone, Debug)]
+pub struct Later(pub LaterObjects);
 
 fn claim(volume: &Volume) -> Id {
     Id {
@@ -49,17 +38,17 @@ fn claim(volume: &Volume) -> Id {
 
 impl Later {
     /// What a sync has recorded.
-    pub fn of(sync: &ObjectMeta) -> Option<Self> {
-        serde_json::from_str(meta::annotation(sync, TO_DELETE)).ok()
+    pub fn of(sync: &SyncStatus) -> Option<Self> {
+        sync.later_objects.clone().map(Self)
     }
 
     /// For the run of a point, with the sync's `volumes`. An earlier attempt may have deleted its objects on the standby.
-    pub fn new(sync: &ObjectMeta, primary: &str, run: &Run, volumes: &[Volume]) -> Self {
-        let mut later = Self {
+    pub fn new(sync: &SyncStatus, primary: &str, run: &Run, volumes: &[Volume]) -> Self {
+        let mut later = Self(LaterObjects {
             cluster: primary.into(),
             after: run.backup_time.clone(),
-            objects: Self::of(sync).map(|it| it.objects).unwrap_or_default(),
-        };
+            objects: Self::of(sync).map(|it| it.0.objects).unwrap_or_default(),
+        });
         later.add_claims(volumes.iter().filter(|it| is_deletable(it, run)));
         later
     }
@@ -80,8 +69,14 @@ impl Later {
 
     /// Adds PVCs whose data a backup holds.
     pub fn add_claims<'a>(&mut self, volumes: impl Iterator<Item = &'a Volume>) {
-        let entry = || (CLAIM.api_version.into(), CLAIM.kind.into(), true);
-        self.objects.extend(volumes.map(|it| (claim(it), entry())));
+        let entry = || LaterObject {
+            api_version: CLAIM.api_version.into(),
+            kind: CLAIM.kind.into(),
+            copied: true,
+        };
+        self.0
+            .objects
+            .extend(volumes.map(|it| (claim(it).into(), entry())));
     }
 
     fn extend(&mut self, record: Record, is_copied: impl Fn(&Id) -> bool) {
@@ -89,9 +84,13 @@ impl Later {
             // An operator's own bookkeeping, which no credential is expected to reach.
             let is_derived = id.is_custom() && entry.controller.is_some();
             if id.resource != NAMESPACES && !is_derived {
-                let entry = (entry.api_version, entry.kind, is_copied(&id));
+                let entry = LaterObject {
+                    api_version: entry.api_version,
+                    kind: entry.kind,
+                    copied: is_copied(&id),
+                };
                 // The record forgets what an earlier attempt has deleted.
-                self.objects.entry(id).or_insert(entry);
+                self.0.objects.entry(id.into()).or_insert(entry);
             }
         }
     }
@@ -100,14 +99,17 @@ impl Later {
     pub fn spare(&mut self, contents: &Contents, volumes: &[Volume]) {
         let mut restored: BTreeSet<Id> = record::saved(contents);
         restored.extend(volumes.iter().map(claim));
-        self.objects.retain(|id, _| !restored.contains(id));
+        self.0
+            .objects
+            .retain(|id, _| !restored.contains(&id.clone().into()));
     }
 
     /// Each object, with enough of its manifest to address it.
     pub fn objects(&self) -> Vec<(Id, Value)> {
-        let all = self.objects.iter().map(|(id, (version, kind, _))| {
-            let manifest = json!({"apiVersion": version, "kind": kind, "metadata": {"namespace": id.namespace}});
-            (id.clone(), manifest)
+        let all = self.0.objects.iter().map(|(id, object)| {
+ let id = Id::from(id.clone());
+            let manifest = json!({"apiVersion": object.api_version, "kind": object.kind, "metadata": {"namespace": id.namespace}});
+            (id, manifest)
         });
         all.collect()
     }
@@ -123,11 +125,12 @@ impl Later {
             return Ok(None);
         };
         // An older one is missing from the point for another reason, such as a filter.
-        let is_older = creation_time(&live).is_some_and(|at| at + SKEW < self.after.0);
+        let is_older = creation_time(&live).is_some_and(|at| at + SKEW < self.0.after.0);
+        let listed = self.0.objects.get(&String::from(id.clone()));
         let has_owner = id.resource != CLAIM.plural && !owners(&live).is_empty();
         if is_older || has_owner || is_deleted(&live) {
             Ok(None)
-        } else if matches!(self.objects.get(id), Some((_, _, false))) {
+        } else if listed.is_some_and(|it| !it.copied) {
             Err("no sync is known to have created it".into())
         } else if id.resource == CLAIM.plural
             && (claim_marks::own_mark(&live, instance).is_none() || protector(&live).is_some())
@@ -165,9 +168,10 @@ mod tests {
 
     #[test]
     fn an_object_stays_if_it_is_older_or_not_copied_or_has_an_owner_or_an_operators_finalizer() {
-        let objects = json!({"secrets/shop/foreign": ["v1", "Secret", false]});
-        let later: Later =
-            typed(json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": objects}));
+        let objects = json!({"secrets/shop/foreign": {"apiVersion": "v1", "kind": "Secret", "copied": false}});
+        let later = Later(typed(
+            json!({"cluster": "east", "after": "2027-01-01T12:00:00Z", "objects": objects}),
+        ));
         let deletes = |id: &str, metadata: Value| {
             let judged = later.judge(
                 "shop",

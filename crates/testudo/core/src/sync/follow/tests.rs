@@ -322,7 +322,7 @@ fn an_original_is_deleted_after_a_failover_only_if_it_is_the_one_that_was_copied
         ("", |p| _ = p.sync()),
         ("Widget shop/a. ", |p| p.seen.deletes = false),
         ("not created by", |p| original(p)["uid"] = "another".into()),
-        // The failover was before an upgrade from release 0.2.0.
+        // The record had no room for the originals.
         ("not created by", |p| entry(p).originals.clear()),
         // It never arrived.
         ("not created by", |p| entry(p).created_on.clear()),

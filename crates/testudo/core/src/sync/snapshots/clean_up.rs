@@ -1,13 +1,12 @@
 //! The deletion of snapshots, clones and their pods. It goes by labels and not by a run, so it follows every kind of end,
 //! the return of a lost cluster, and the rebuild of a hub.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::object::{deletion_time, is_deleted, name, namespace, path, text, uid};
 use farshore_common::snapshot::{SNAPSHOT, is_named_after};
 use farshore_common::{Cause, Note, ObjectRef, Problem, meta};
-use farshore_testudo_api::snapshots::{SNAPSHOTS_LEFT, SNAPSHOTS_ON};
+use farshore_testudo_api::snapshots::SNAPSHOTS_LEFT;
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -22,12 +21,6 @@ pub const KINDS: [Kind; 3] = [POD, CLAIM, SNAPSHOT];
 const LIMIT: Duration = Duration::from_mins(5);
 
 impl AnySync {
-    /// The clusters that may have its snapshots.
-    pub fn snapshot_clusters(&self) -> BTreeSet<String> {
-        let listed = meta::annotation(&self.metadata, SNAPSHOTS_ON).split(',');
-        listed.filter(|it| !it.is_empty()).map(Into::into).collect()
-    }
-
     /// Whether a backup may still read the clones on a cluster.
     pub fn uses_snapshots_on(&self, cluster: &str) -> bool {
         let backs_up = self

@@ -78,7 +78,7 @@ impl Pass<'_> {
             && action.is_none_or(|it| it.request_at < run.backup_time)
     }
 
-    /// The stored progress of a run's clones, until its backup has begun. An old CRD drops it.
+    /// The stored progress of a run's clones, until its backup has begun.
     pub(super) fn clone_progress(&self, run: &Run) -> Option<&Progress> {
         let observed = self.observed;
         let name = run.backup_name.as_deref()?;

@@ -318,14 +318,6 @@ async fn only_backups_after_the_opt_in_are_points_and_a_pause_is_reported() -> R
         let is_so = |it: &Value| condition(it, "RecoveryPointsCurrent")["reason"] == reason;
         user.until_object(user.hub(INSTANCE), "shop", &is_so).await
     };
-    // As a CRD without spec.point stores it.
-    let metadata = json!({"name": "try", "annotations": {"testudo.softcdata.com/point": "p"}});
-    let spec = json!({"instanceName": "shop", "namespaceMapping": {"shop": "copy"}});
-    user.hub("DisasterDrill")
-        .create(json!({"metadata": metadata, "spec": spec}))
-        .await?;
-    user.in_state("DisasterDrill", "try", "Failed").await?;
-
     pass(2).await;
     user.change(INSTANCE, "shop", on()).await?;
     reports("NoPointYet").await?;
@@ -412,6 +404,7 @@ async fn a_point_on_demand_is_marked_to_stay_for_its_own_retention() -> Result<(
     )
     .await?;
     let point = newest(&user).await?;
+    assert_eq!(point["reason"], "Requested");
     let taken: jiff::Timestamp = text(&point["time"]).parse()?;
     let until = taken + std::time::Duration::from_hours(90 * 24);
     let status = user.status(INSTANCE, "shop").await?;

@@ -138,6 +138,8 @@ async fn thinning_goes_on_and_spares_a_kept_point() -> Result<()> {
         };
         let is = user.status("DisasterInstance", "shop").await?;
         ensure!(names(was) == names(&is), "the points are now {is}");
+        let is_requested = |it: &Value| it["name"] == kept && it["reason"] == "Requested";
+        ensure!(items(&is["recoveryPoints"]).any(is_requested), "{is}");
 
         let sync = json!({ "instanceName": "shop", "operationType": "synconce" });
         user.create("DisasterOperation", "next", sync).await?;

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use farshore_lab::upgrade::{
-    OBSERVATION, Recorder, created, ending, ensure_survived, metrics, recorded, restart_operators,
-    states,
+    OBSERVATION, Recorder, created, ending, ensure_second_run_writes_nothing, ensure_survived,
+    kill_after_each_migration_write, metrics, recorded, restart_operators, states,
 };
 
 const ENGINE: &str = "testudo";
@@ -90,6 +90,114 @@ async fn no_pod_restarts_no_sync_repeats_and_failovers_end_and_work() -> Result<
     }
     recorded::assert_kept("metrics-testudo", &served);
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn the_operator_may_die_after_each_write_of_the_migration() -> Result<()> {
+    for release in recorded::releases() {
+        let states = states(&release, ENGINE)?;
+        let (file, protected) = &states[0];
+        Box::pin(upgrade_with_deaths(protected))
+            .await
+            .context(file.clone())?;
+    }
+    Ok(())
+}
+
+async fn upgrade_with_deaths(before: &Recording) -> Result<()> {
+    let user = resume(before).await?;
+    // No recording has these annotations, which only a restore or a lost cluster leaves.
+    let objects = json!({"secrets/shop/later": ["v1", "Secret", true]});
+    let later = json!({"cluster": "west", "after": user.clock.now(), "objects": objects});
+    for (kind, name, key, value) in [
+        (
+            "ResourceSync",
+            "dr-rs-shop",
+            "testudo.softcdata.com/later-objects",
+            later.to_string(),
+        ),
+        (
+            "Cluster",
+            "east",
+            "stale-marks.testudo.softcdata.com/blog",
+            "true".into(),
+        ),
+    ] {
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        user.hub(kind).patch(name, patch).await?;
+    }
+    let crashes = kill_after_each_migration_write(&user.lab);
+    restart_operators(&user.lab, before).await?;
+    for (kind, name, field) in [
+        ("ResourceSync", "dr-rs-shop", "laterObjects"),
+        ("Cluster", "east", "staleMarks"),
+    ] {
+        let is_moved = |object: &Value| {
+            let annotations = object["metadata"]["annotations"].to_string();
+            !object["status"][field].is_null() && !annotations.contains("testudo.softcdata.com/")
+        };
+        user.until_object(user.hub(kind), name, &is_moved).await?;
+    }
+    Box::pin(upgrade(&user, before, before)).await?;
+    ensure!(crashes.count() > 4, "only {} deaths", crashes.count());
+    ensure_second_run_writes_nothing(&user.lab).await?;
+    Box::pin(goes_on(&user, before)).await
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn a_primary_that_is_down_blocks_no_failover_and_catches_up() -> Result<()> {
+    for release in recorded::releases() {
+        let states = states(&release, ENGINE)?;
+        let (file, protected) = &states[0];
+        Box::pin(upgrade_without_east(protected))
+            .await
+            .context(file.clone())?;
+    }
+    Ok(())
+}
+
+async fn upgrade_without_east(before: &Recording) -> Result<()> {
+    let user = resume(before).await?;
+    user.testudo.allow_forbidden(true);
+    // The lab has upgraded the roles of both sites.
+    let mut upgraded = Vec::new();
+    for (kind, namespace) in [("ClusterRole", ""), ("Role", "velero")] {
+        let roles = user.objects("east", kind, namespace);
+        let mut recorded = before.objects("east", kind).into_iter();
+        let old = recorded
+            .find(|it| it["metadata"]["name"] == "testudo")
+            .context(kind)?;
+        let rules = roles.get("testudo").await?["rules"].take();
+        roles
+            .patch("testudo", json!({"rules": old["rules"]}))
+            .await?;
+        upgraded.push((roles, rules));
+    }
+    user.lab.set_site("east", false).await?;
+    restart_operators(&user.lab, before).await?;
+    user.operate("shop", "failover", json!({"force": true}))
+        .await?;
+    ensure!(user.places("shop").contains(&"west"), "it is not on west");
+
+    user.lab.set_site("east", true).await?;
+    let verdict = |cluster: &Value| condition(cluster, "PermissionsComplete")["status"].clone();
+    let is_outdated = |cluster: &Value| verdict(cluster) == "False";
+    user.until_object(user.hub("Cluster"), "east", &is_outdated)
+        .await?;
+    for (roles, rules) in upgraded {
+        roles.patch("testudo", json!({"rules": rules})).await?;
+    }
+    let is_current = |cluster: &Value| verdict(cluster).is_null();
+    user.until_object(user.hub("Cluster"), "east", &is_current)
+        .await?;
+    user.in_state("Cluster", "east", "Ready").await?;
+    user.operate("shop", "reprotect", json!({})).await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    ensure!(user.places("shop") == ["west"], "it is not only on west");
+    user.check_invariants()
 }
 
 async fn upgrade(user: &User, before: &Recording, ending: &Recording) -> Result<Recording> {
