@@ -9,8 +9,6 @@ image:
 imagePullSecrets: []
 # Log filter, as in RUST_LOG.
 logLevel: info
-# Set by a zone controller whose own role is from a release without RestoreRequests, and so cannot grant them.
-withoutRestoreRequests: false
 # Admission webhooks. If off, invalid input is reported in conditions instead of being refused.
 webhook:
   enabled: false

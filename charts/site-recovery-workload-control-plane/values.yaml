@@ -49,10 +49,8 @@ webhook:
   # If empty, every user is treated as the zone manager.
   managerUsers: ""
   managerGroups: ""
-  # The webhooks for the manifests, snapshots and clones of protected VMs. A zone whose credential lacks their permissions turns them off.
+  # The webhooks for the manifests, snapshots and clones of protected VMs.
   mutating: true
-  # The permission to read VirtualMachineClones. Without it, a clone of a protected VM is refused.
-  clones: true
 # Listen address for Prometheus metrics, over HTTP; the port stays 8080. Empty turns them off.
 metrics:
   address: 0.0.0.0:8080

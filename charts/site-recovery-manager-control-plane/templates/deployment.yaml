@@ -45,10 +45,6 @@ spec:
               value: "[::]:8081"
             - name: RUST_LOG
               value: {{ .Values.logLevel | default "info" | quote }}
-            {{- if .Values.withoutRestoreRequests }}
-            - name: WITHOUT_RESTORE_REQUESTS
-              value: "true"
-            {{- end }}
             {{- with (.Values.metrics).address }}
             - name: METRICS_ADDRESS
               value: {{ . | quote }}

@@ -34,7 +34,6 @@ rules:
       - testfailovers/status
       - replicationgroupstatuses/status
     verbs: ["patch"]
-  {{- if not .Values.withoutRestoreRequests }}
   # A restore and a group's rule create ProtectionRequests, and a rule deletes its failed ones whose VMs are gone.
   # The zone's status lists the points of deleted groups.
   - apiGroups: ["siterecovery.trilio.io"]
@@ -50,12 +49,11 @@ rules:
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["failoverrequests"]
     verbs: ["create"]
-  # Your table of kinds. A controller whose role lacks RestoreRequests cannot grant this either.
+  # Your table of kinds.
   - apiGroups: [""]
     resources: ["configmaps"]
     resourceNames: ["farshore-kinds"]
     verbs: ["get"]
-  {{- end }}
   # To own what they make: Kubernetes asks for this verb of whoever blocks an owner's deletion.
   - apiGroups: ["siterecovery.trilio.io"]
     resources:

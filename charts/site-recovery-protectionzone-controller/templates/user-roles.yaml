@@ -58,6 +58,10 @@
 - apiGroups: ["siterecovery.trilio.io"]
   resources: ["protectionzones"]
   verbs: ["create", "update", "patch", "delete"]
+# `kubectl dr check --link` stores the throughput.
+- apiGroups: ["siterecovery.trilio.io"]
+  resources: ["protectionzones/status"]
+  verbs: ["patch"]
 - apiGroups: [""]
   resources: ["secrets"]
   verbs: ["get", "list", "create", "update", "patch", "delete"]

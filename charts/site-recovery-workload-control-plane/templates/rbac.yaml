@@ -33,7 +33,7 @@ rules:
   # To choose a node that can reach the volumes.
   - apiGroups: [""]
     resources: ["nodes"]
-    verbs: ["get", "list"]
+    verbs: ["get", "list", "watch"]
   - apiGroups: [""]
     resources: ["persistentvolumes"]
     verbs: ["get"]
@@ -57,11 +57,9 @@ rules:
   - apiGroups: ["snapshot.kubevirt.io"]
     resources: ["virtualmachinesnapshots"]
     verbs: ["get", "create"]
-  {{- if .Values.webhook.clones }}
   - apiGroups: ["clone.kubevirt.io"]
     resources: ["virtualmachineclones"]
     verbs: ["get"]
-  {{- end }}
   - apiGroups: ["cdi.kubevirt.io"]
     resources: ["storageprofiles"]
     verbs: ["list"]
@@ -108,7 +106,7 @@ metadata:
 rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
-    verbs: ["get", "create", "update"]
+    verbs: ["get", "list", "watch", "create", "update"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hub::{Body, Hub, Slot, only};
+use farshore_common::migrate::{self, NewerFormat};
 use farshore_common::{conditions, meta};
 use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
-use farshore_site_recovery_api::recovery_points::PointSettings;
 use farshore_site_recovery_api::restore::POINT_RESTORED;
 use farshore_site_recovery_api::zone_settings::annotations::{ADOPTED_FROM, HUB_COPY};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
@@ -53,7 +53,12 @@ impl ZoneCopy {
         Some(SLOT.text(self, hub)).filter(|text| text.len() <= LIMIT)
     }
 
-    /// The copy in that value, unless it is damaged.
+    /// Refuses the copy in that value if it has a newer format. The site's other copies then have one too.
+    pub fn check_format(annotation: &str) -> Result<(), NewerFormat> {
+        migrate::check(SLOT.parse(annotation).map_or(0, |copy| copy.format))
+    }
+
+    /// The copy in that value, unless it is damaged or has a newer format.
     pub fn of(annotation: &str) -> Option<Self> {
         SLOT.parse(annotation)?.decode()
     }
@@ -125,9 +130,9 @@ pub fn of_request(request: &ProtectionRequest) -> Option<String> {
 }
 
 /// The copy of a group, for its mirrors. The sites also take their recovery points by it.
-pub fn of_group(group: &ProtectionGroup, points: Option<&PointSettings>) -> Option<String> {
+pub fn of_group(group: &ProtectionGroup) -> Option<String> {
     let mut spec = fields(json!({
-        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points,
+        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": group.spec.recovery_points,
         "rule": group.spec.rule, "witness": group.spec.witness, "nodeFailover": group.spec.node_failover,
     }));
     spec.retain(|_, value| !value.is_null() && *value != "running");

@@ -127,9 +127,15 @@ pub fn rebuild(sites: &[Site]) -> Result<Rebuilt, String> {
     })
 }
 
-/// A site that release 0.1.0 has managed last has no copy. Its DRBDResources still name the zone and both clusters.
+/// A site may have no copy, as when that would be too long. Its DRBDResources still name the zone and both clusters.
 fn zone_copy(site: &Site, warnings: &mut Vec<String>) -> Result<ZoneCopy, String> {
     if let Some(text) = &site.record.hub_copy {
+        ZoneCopy::check_format(text).map_err(|newer| {
+            format!(
+                "the copy of zone {} {newer}. Rebuild the hub with the release that wrote it",
+                site.zone
+            )
+        })?;
         return ZoneCopy::of(text)
             .ok_or_else(|| format!("the copy of zone {} is damaged", site.zone));
     }

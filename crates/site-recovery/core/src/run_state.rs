@@ -12,7 +12,6 @@ use std::fmt;
 use farshore_common::kubevirt::{Vm, Vmi};
 use farshore_common::object::is_deleted;
 use farshore_site_recovery_api::meta::annotations;
-use farshore_site_recovery_api::protection_group::{CurrentState, GroupVmStatus};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -25,7 +24,7 @@ const ONCE: &str = "Once";
 const RERUN: &str = "RerunOnFailure";
 /// In the annotation, in place of a choice and before a time.
 const EVICTED: &str = "evicted:";
-/// An instance that runs after this time is not the evicted one. Release 0.2.0 also recorded evictions that were then refused.
+/// An instance that runs after this time is not the evicted one.
 const EVICTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(120);
 
 /// What the instance of a VM is doing.
@@ -299,20 +298,12 @@ pub fn withheld_strategy(machine: &Value) -> Option<String> {
     (kept.needs_instance() && !kept.on).then_some(kept.strategy)?
 }
 
-/// Marks a halted VM of which nothing is remembered as one to start, which is what release 0.1.0 meant by that.
+/// Marks a halted VM of which nothing is remembered as one to start.
 pub fn assume_running(machine: &mut Value) {
     if vm::is_halted(machine) && Choice::remembered(machine).is_none() {
         let strategy = Vm(machine).run_strategy_name().map(|_| ALWAYS.into());
         remember(machine, Some(&Choice { strategy, on: true }));
     }
-}
-
-/// A group's message for a VM that it leaves off.
-pub(crate) const OFF: &str = "its owner keeps it powered off";
-
-/// Whether a running group leaves this VM off, because its owner does.
-pub fn is_off(vm: &GroupVmStatus) -> bool {
-    vm.state == CurrentState::Stopped && vm.message.as_deref() == Some(OFF)
 }
 
 #[cfg(test)]

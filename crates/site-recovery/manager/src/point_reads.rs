@@ -121,6 +121,7 @@ async fn read(
 ) -> Result<Option<Contents>, Cause> {
     let (records, selector) = (records(cluster), record::selector(group, point));
     let found = records.look(&record::id(group, point)).await.known()?;
+    found.iter().try_for_each(record::check_format)?;
     let Some(config_map) = found.filter(|it| ready(it).is_some()) else {
         return Ok(None);
     };

@@ -9,6 +9,7 @@ use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::GROUP;
 use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, labels, managers};
 use farshore_site_recovery_core::admission::protection_group::is_label;
+use farshore_site_recovery_core::migrate;
 use farshore_site_recovery_core::placement::METADATA_MIN_BYTES;
 use farshore_site_recovery_core::points::record;
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
@@ -39,7 +40,7 @@ impl Context {
             kubeconfig: None,
             remote_read_timeout: READ_TIMEOUT,
             strict: false,
-            migrations: &[],
+            migrations: migrate::STEPS,
         };
         Self {
             frame: Frame::new(process, engine),
@@ -67,7 +68,8 @@ fn watch(read: &Collection) -> Option<Watch> {
             "/status/interfaces",
             "/status/guestOSInfo",
         ])),
-        "Pod" if read.namespace == WORKLOAD_NAMESPACE => Some(Watch::cache(read.clone())),
+        "Node" => Some(all.without(&["/status/images"])),
+        "Lease" | "Pod" if read.namespace == WORKLOAD_NAMESPACE => Some(Watch::cache(read.clone())),
         // The records of points, without those of their VMs.
         "ConfigMap" if read.namespace == record::NAMESPACE => {
             Some(Watch::cache(read.clone()).labels(labels::PROTECTION_GROUP))

@@ -9,7 +9,6 @@ use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, annotations};
 use farshore_site_recovery_api::names;
 use farshore_site_recovery_core::drbd::node_report::{EXPIRY, NodeReport};
 use farshore_site_recovery_core::zone::nodes::Node;
-use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -17,9 +16,6 @@ use kube::ResourceExt;
 use serde_json::json;
 
 use crate::Result;
-
-/// Reads of one API server at the same time.
-const AT_ONCE: usize = 16;
 
 /// By node, the last renewal of its agent's Lease, and when that was first seen here.
 type Renewed = BTreeMap<String, (Option<MicroTime>, Timestamp)>;
@@ -29,8 +25,7 @@ type Renewed = BTreeMap<String, (Option<MicroTime>, Timestamp)>;
 pub struct Renewals(Mutex<BTreeMap<String, Renewed>>);
 
 impl Renewals {
-    /// Gives each node the report of its agent, and returns the Leases of those that are alive. They are read by name: a
-    /// credential of release 0.1.0 may not list them.
+    /// Gives each node the report of its agent, and returns the Leases of those that are alive.
     pub async fn read(
         &self,
         client: &ClusterClient,
@@ -38,22 +33,23 @@ impl Renewals {
         nodes: &mut [Node],
         now: Timestamp,
     ) -> Result<Vec<Lease>> {
-        let leases = &client.unwatched().objects::<Lease>(WORKLOAD_NAMESPACE);
-        let names: Vec<String> = nodes
-            .iter()
-            .map(|node| names::agent_lease(&node.name))
-            .collect();
-        let found: Vec<Option<Lease>> = stream::iter(names)
-            .map(|name| async move { leases.get(&name).await })
-            .buffered(AT_ONCE)
-            .try_collect()
-            .await?;
+        let leases = client
+            .cached()
+            .unwatched()
+            .objects::<Lease>(WORKLOAD_NAMESPACE);
+        let mut found = BTreeMap::from_iter(
+            leases
+                .filter_map("", |it| Some((it.name_any(), it)))
+                .await?,
+        );
         let mut all = lock(&self.0);
         let renewed = all.entry(cluster_uid.into()).or_default();
         let before = std::mem::take(renewed);
         let mut alive = Vec::new();
-        for (node, lease) in nodes.iter_mut().zip(found) {
-            let Some(lease) = lease else { continue };
+        for node in nodes {
+            let Some(lease) = found.remove(&names::agent_lease(&node.name)) else {
+                continue;
+            };
             let time = lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
             let same = before.get(&node.name).filter(|(seen, _)| *seen == time);
             let since = same.map_or(now, |(_, since)| *since);

@@ -1,6 +1,7 @@
 //! The exclusivity claim: two annotations on the product's namespace of a workload cluster, written
 //! with optimistic concurrency and taken from another holder only by a confirmed hand-over.
 
+use farshore_common::crds::LABEL;
 use farshore_common::meta;
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
@@ -12,7 +13,8 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
-use crate::{Result, crds};
+use crate::Result;
+use crate::context::PRODUCT;
 
 /// Tries against others who write the namespace at the same time.
 const TRIES: usize = 5;
@@ -60,7 +62,7 @@ pub async fn take(
     let metadata = json!({
         "name": WORKLOAD_NAMESPACE,
         // Its pods are privileged.
-        "labels": {crds::LABEL.0: crds::LABEL.1, "pod-security.kubernetes.io/enforce": "privileged"},
+        "labels": {LABEL: PRODUCT, "pod-security.kubernetes.io/enforce": "privileged"},
         "annotations": owner.annotations(record),
     });
     // In a new object, null would be an empty annotation.

@@ -2,28 +2,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 
 use farshore_chart::ChartError;
 use farshore_common::Note;
-use farshore_common::kind::{NAMESPACE, SELF_ACCESS_REVIEW};
+use farshore_common::crds::LABEL;
+use farshore_common::kind::NAMESPACE;
 use farshore_common::object::text;
+use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{Collection, Engine, Frame, Watch};
 use farshore_runtime::{Process, ProcessError};
 use farshore_site_recovery_api::meta::{CONTROLLER_LEASE, WORKLOAD_NAMESPACE, managers};
 use farshore_site_recovery_api::zone::ProtectionZoneStatus;
-use farshore_site_recovery_api::{GROUP, ProtectionZone};
+use farshore_site_recovery_api::{GROUP, ProtectionZone, crds};
+use farshore_site_recovery_core::migrate;
 use farshore_site_recovery_core::zone::permissions::{self, Permission};
 use farshore_site_recovery_core::zone::{READ_TIMEOUT, Site};
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use crate::Result;
 use crate::agents::Renewals;
 use crate::certificate::Trusted;
 use crate::cycles::Cycles;
 use crate::values::StackValues;
 use crate::wanted::Wanted;
-use crate::{Result, crds};
+
+/// The value of [`LABEL`] on what the zone creates.
+pub const PRODUCT: &str = "site-recovery";
 
 /// What a stack is rendered from: the zone's name and namespace, the site, and whether that is OpenShift.
 type StackOf = (String, String, Site, bool);
@@ -35,10 +41,10 @@ pub struct Zones {
 }
 
 pub struct State {
-    pub definitions: crds::Definitions,
+    pub definitions: Definitions,
     pub renewals: Renewals,
     pub cycles: Cycles,
-    /// What the credential of a workload cluster should be allowed to do, with the optional permissions.
+    /// What the credential of a workload cluster should be allowed to do.
     pub needed: BTreeSet<Permission>,
     pub values: StackValues,
     /// What was rendered, by site.
@@ -47,16 +53,18 @@ pub struct State {
     pub trusted: Mutex<BTreeMap<(String, Site), Trusted>>,
     /// For what reason and since when a zone fails, by its UID.
     pub failing: Mutex<BTreeMap<String, (String, Timestamp)>>,
-    /// Set once [`Zones::has_restore_requests`] was true.
-    has_restore_requests: OnceLock<()>,
 }
 
-/// Caches serve only counts and the versions of the CRDs. Secrets on the workload clusters are not watched, since
+/// Caches serve only counts, reports and the versions of the CRDs. Secrets on the workload clusters are not watched, since
 /// nothing else there needs that permission: each cycle reads them.
 fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
     let (cache, metadata) = (Watch::cache(read.clone()), Watch::metadata(read.clone()));
     match (cluster, &*read.kind) {
-        (_, "CustomResourceDefinition") => Some(cache.labels(crds::selector()).without(&["/spec"])),
+        (_, "CustomResourceDefinition") => Some(
+            cache
+                .labels(format!("{LABEL}={PRODUCT}"))
+                .without(&["/spec"]),
+        ),
         (None, "ProtectionZone") => Some(Watch::cache(read.everywhere())),
         (None, "ProtectionRequest") => Some(cache.without(&["/status/conditions"])),
         (None, "DRBDReplicationPolicy") => Some(cache.without(&["/status"])),
@@ -67,6 +75,7 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
         (Some(_), "DRBDResource") => {
             Some(cache.without(&["/spec", "/status", "/metadata/annotations"]))
         }
+        (Some(_), "Lease") => Some(cache),
         (Some(_), "LVMCluster") => Some(cache.without(&["/status"])),
         (Some(_), "Node") => {
             Some(cache.without(&["/spec", "/status/images", "/metadata/annotations"]))
@@ -78,9 +87,7 @@ fn watch(cluster: Option<&str>, read: &Collection) -> Option<Watch> {
 /// What the credential of a workload cluster must be allowed to do there, as its administrator grants it:
 /// asked of every cluster by SelfSubjectAccessReview.
 pub fn required_permissions() -> Result<BTreeSet<Permission>, ChartError> {
-    let mut required = permissions::of_roles(&farshore_chart::zone_access()?);
-    required.retain(|permission| permission.optional_for().is_none());
-    Ok(required)
+    Ok(permissions::of_roles(&farshore_chart::zone_access()?))
 }
 
 impl Zones {
@@ -93,20 +100,19 @@ impl Zones {
             kubeconfig: None,
             remote_read_timeout: READ_TIMEOUT,
             strict: false,
-            migrations: &[],
+            migrations: migrate::STEPS,
         };
-        let access =
-            farshore_chart::zone_access().map_err(|error| ProcessError::new(error.to_string()))?;
+        let needed =
+            required_permissions().map_err(|error| ProcessError::new(error.to_string()))?;
         let state = State {
-            definitions: crds::Definitions::default(),
+            definitions: Definitions::new(crds::all()),
             renewals: Renewals::default(),
             cycles: Cycles::default(),
-            needed: permissions::of_roles(&access),
+            needed,
             values: StackValues::read(process)?,
             stacks: Mutex::default(),
             trusted: Mutex::default(),
             failing: Mutex::default(),
-            has_restore_requests: OnceLock::new(),
         };
         Ok(Self {
             frame: Frame::new(process, engine),
@@ -130,24 +136,6 @@ impl Zones {
             .await?;
         zone.status = Some(status.clone());
         Ok(())
-    }
-
-    /// Whether this controller's role has RestoreRequests. That of release 0.2.0 cannot grant them to a manager.
-    pub async fn has_restore_requests(&self) -> Result<bool> {
-        let known = &self.state.has_restore_requests;
-        if known.get().is_none() {
-            let asked = json!({"group": GROUP, "resource": "restorerequests", "verb": "watch"});
-            let review =
-                SELF_ACCESS_REVIEW.manifest(json!({"spec": {"resourceAttributes": asked}}));
-            let answer = self
-                .local::<Value>(SELF_ACCESS_REVIEW, "")
-                .dry_run_admitted(&review)
-                .await?;
-            if answer.is_some_and(|it| it["status"]["allowed"] == true) {
-                known.get_or_init(|| ());
-            }
-        }
-        Ok(known.get().is_some())
     }
 
     pub async fn namespace_uid(&self, name: &str) -> Result<String> {

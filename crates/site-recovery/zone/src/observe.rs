@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::context::Zones;
 use crate::counts::Requests;
-use crate::{Result, probe};
+use crate::{Result, migrate, probe};
 
 /// A zone as it was seen. The maps are by name of the cluster.
 pub struct Seen {
@@ -62,6 +62,7 @@ impl Zones {
             .map(|spec| probe::look(self, zone, spec, uid));
         let (mut clients, mut leases) = (BTreeMap::new(), BTreeMap::new());
         for (mut cluster, client) in try_join_all(probes).await? {
+            migrate::open_claim(&observed.zone, &mut cluster);
             if let Some(client) = client {
                 if cluster.claim() == Some(&Claim::Held) {
                     let (uid, details) = (
@@ -69,13 +70,13 @@ impl Zones {
                         &mut cluster.details,
                     );
                     let read = async {
+                        details.replicas =
+                            probe::replicas(&client.cached().unwatched(), &name).await?;
                         let alive =
                             self.state
                                 .renewals
                                 .read(&client, uid, &mut details.nodes, self.now());
                         leases.insert(cluster.name.clone(), alive.await?);
-                        details.replicas =
-                            probe::replicas(&client.cached().unwatched(), &name).await?;
                         Result::<()>::Ok(())
                     };
                     if let Err(error) = read.await {

@@ -8,7 +8,6 @@ use farshore_site_recovery_api::replication_policy::{
     DRBDReplicationPolicy, DRBDReplicationPolicySpec,
 };
 use farshore_site_recovery_api::{ProtectionZone, names};
-use farshore_site_recovery_core::protection::policy::recommended;
 use kube::{Resource, ResourceExt};
 
 use crate::Result;
@@ -20,7 +19,7 @@ pub async fn ensure(client: &ClusterClient, zone: &ProtectionZone) -> Result<boo
     if let Some(live) = api.get(&name).await? {
         return Ok(live.spec.is_default);
     }
-    let seed = zone.spec.default_policy.clone().unwrap_or_else(recommended);
+    let seed = zone.spec.default_policy.clone().unwrap_or_default();
     let mut policy = DRBDReplicationPolicy::new(
         &name,
         DRBDReplicationPolicySpec {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use farshore_common::kind::{Kind, NODE, SECRET, SELF_ACCESS_REVIEW, kind};
 use farshore_common::object::{self, items, text};
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::{Cause, CauseKind};
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, ClusterRef};
 use farshore_site_recovery_api::ProtectionZone;
@@ -116,13 +116,19 @@ pub async fn look(
         Some(client) => ask(client, namespace_uid, &zones.state.needed, &mut results).await,
         None => Details::default(),
     };
+    results.needs_all =
+        known_uid(zone, spec).is_none() && results.claim == Some(Answer::Given(Claim::Free));
+    let probe = verdict(zone, spec, &results).and_then(|facts| {
+        details.record.check_format(&spec.name)?;
+        Ok(facts)
+    });
     let cluster = Cluster {
         name: spec.name.clone(),
         secret_resource_version: secret_version,
         not_after: credential::not_after(&kubeconfig),
         user: credential::account(&kubeconfig),
         uid: results.told_uid(),
-        probe: verdict(zone, spec, &results),
+        probe,
         details,
     };
     Ok((cluster, client))
@@ -140,6 +146,7 @@ pub async fn look_at_claim(
         client,
         ..
     } = connect(zones, zone, spec).await?;
+    looked.needs_all = true;
     // What a removal does not depend on counts as passed.
     looked.version = Some(Answer::Given(String::new()));
     looked.denied = Some(Answer::Given(Vec::new()));
@@ -152,9 +159,7 @@ pub async fn look_at_claim(
     if let Some(client) = &client {
         looked.claim = Some(claim(client, namespace_uid).await.map(|(claim, _)| claim));
         if looked.claim == Some(Answer::Given(Claim::Held)) {
-            let mut required = zones.state.needed.clone();
-            required.retain(|permission| permission.optional_for().is_none());
-            looked.denied = Some(denied(client, &required).await);
+            looked.denied = Some(denied(client, &zones.state.needed).await);
         }
     }
     let judged = verdict(zone, spec, &looked);
@@ -175,14 +180,12 @@ async fn ask(
     if !matches!(looked.version, Some(Answer::Given(_))) {
         return details;
     }
-    looked.denied = Some(denied(client, needed).await.map(|denied| {
-        let (optional, required): (Vec<_>, Vec<_>) =
-            denied.into_iter().partition(|p| p.optional_for().is_some());
-        details.lacking = optional;
-        required
-    }));
-    if !matches!(&looked.denied, Some(Answer::Given(denied)) if denied.is_empty()) {
-        return details;
+    looked.denied = Some(denied(client, needed).await);
+    match &looked.denied {
+        Some(Answer::Given(denied)) if !denied.iter().any(Permission::is_essential) => {
+            details.lacking.clone_from(denied)
+        }
+        _ => return details,
     }
     let mut has_lvms = false;
     let apis = answer(apis(client).await).map(|(apis, served, monitoring)| {
@@ -190,11 +193,9 @@ async fn ask(
         details.monitoring_apis = monitoring;
         apis
     });
-    // This permission matters only with LVMS, which has a condition of its own.
-    let may_read_lvms = details.lacking.iter().all(|p| p.group != lvms::GROUP);
-    details.lacking.retain(|p| p.group != lvms::GROUP);
     if has_lvms {
-        details.lvm_clusters = Some(lvm_clusters(client, may_read_lvms).await);
+        let all = client.cached().json(lvms::LVM_CLUSTER, "");
+        details.lvm_clusters = Some(all.wake_on(&["/spec"]).look_if_served("").await);
     }
     let openshift = matches!(&apis, Answer::Given(apis) if apis.openshift);
     looked.apis = Some(apis);
@@ -203,15 +204,7 @@ async fn ask(
     }
     let system = client.objects::<Namespace>("").require("kube-system").await;
     looked.uid = Some(answer(system).map(|ns| ns.uid().unwrap_or_default()));
-    let nodes = if details
-        .lacking
-        .contains(&Permission::new("", "nodes", "watch"))
-    {
-        client.unwatched()
-    } else {
-        client.cached()
-    };
-    let nodes = nodes.view(NODE, "").wake_on(&["/metadata/uid"]);
+    let nodes = client.cached().view(NODE, "").wake_on(&["/metadata/uid"]);
     let number = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     looked.nodes = Some(
         answer(nodes.filter_map("", |n| Some(Node::of(&n))).await).map(|all| {
@@ -226,15 +219,6 @@ async fn ask(
         claim
     }));
     details
-}
-
-async fn lvm_clusters(client: &ClusterClient, may_read: bool) -> Seen<Vec<Value>> {
-    if !may_read {
-        let why = "the credential may not list and watch LVMClusters";
-        return Seen::Unknown(Cause::new(CauseKind::Forbidden, why));
-    }
-    let all = client.cached().json(lvms::LVM_CLUSTER, "");
-    all.wake_on(&["/spec"]).look_if_served("").await
 }
 
 async fn claim(client: &ClusterClient, namespace_uid: &str) -> Answer<(Claim, Record)> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use farshore_common::conditions;
 use farshore_runtime::failure::timed_out;
 use farshore_runtime::frame::{ClusterClient, Pace, lock};
-use farshore_runtime::reconcile::Requeue;
+use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::ProtectionZone;
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::finalizers;
@@ -15,7 +15,9 @@ use farshore_site_recovery_core::zone::certificate::Certificate;
 use farshore_site_recovery_core::zone::conclude::{
     self, Conclusion, Crds, Outcomes, Policy, Stack,
 };
-use farshore_site_recovery_core::zone::{self, Claim, Cluster, Observed, Site, Step, settings};
+use farshore_site_recovery_core::zone::{
+    self, Claim, Cluster, Observed, Site, Step, permissions, settings,
+};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt;
@@ -87,8 +89,7 @@ pub async fn reconcile(zones: &Zones, mut zone: ProtectionZone) -> Result<Requeu
         .as_ref()
         .is_none_or(|status| status.phase.is_none())
     {
-        let names: Vec<&str> = zone.spec.clusters.iter().map(|c| c.name.as_str()).collect();
-        let status = conclude::beginning(zone.metadata.generation, &names);
+        let status = conclude::beginning(&zone);
         zones.report(&mut zone, &status, &[]).await?;
     }
     let mut seen = zones.observe(zone).await?;
@@ -123,6 +124,23 @@ async fn annotate(client: &ClusterClient, seen: &Seen, cluster: &Cluster) -> Res
     let target = settings::probe_target(&seen.observed, cluster);
     match target.zip(seen.leases.get(&cluster.name)) {
         Some((target, leases)) => agents::set_probe_target(client, leases, &target).await,
+        None => Ok(()),
+    }
+}
+
+/// Kubernetes lets nobody grant what they do not hold. The site's processes run on unchanged rather than with half of a new chart.
+fn check_grants(cluster: &Cluster, wanted: &Wanted) -> Result<()> {
+    let granted = permissions::of_roles(&wanted.manifests);
+    match cluster
+        .details
+        .lacking
+        .iter()
+        .find(|it| granted.contains(it))
+    {
+        Some(lacking) => Err(ReconcileError::new(format!(
+            "its credential may not {lacking}. See the condition {}",
+            types::PERMISSIONS_COMPLETE
+        ))),
         None => Ok(()),
     }
 }
@@ -240,18 +258,23 @@ impl Zones {
             return (Crds::Failed("it has no usable kubeconfig".into()), None);
         };
         let work = async {
-            let crds = self.state.definitions.outcome(&client).await;
+            let crds = match self.state.definitions.apply(&client).await {
+                Ok(applied) if applied.outdated.is_empty() => Crds::Applied(applied.replaced),
+                Ok(applied) => Crds::Failed(applied.outdated.join("; ")),
+                Err(error) => Crds::Failed(error.to_string()),
+            };
             if matches!(crds, Crds::Failed(_)) {
                 return (crds, None);
             }
             let (certificate, bundle) = self.certify(&client, seen, site).await;
-            let wanted = self.wanted(&seen.observed, site, bundle).await;
+            let wanted = self.wanted(&seen.observed, site, bundle);
             let zone = seen.observed.zone.name_any();
             let now = self.now();
             let cluster = cluster_of(&seen.observed, site);
             let excused = cluster.map_or(0, settings::without_module);
             let install = async {
                 let wanted = wanted?;
+                cluster.map_or(Ok(()), |it| check_grants(it, &wanted))?;
                 Box::pin(self.migrate_access(&client, &seen.observed.zone, &wanted)).await?;
                 release::install(&client, &wanted, &zone, excused, now).await
             };
@@ -289,7 +312,7 @@ impl Zones {
         }
     }
 
-    async fn wanted(
+    fn wanted(
         &self,
         observed: &Observed,
         site: &Site,
@@ -300,8 +323,7 @@ impl Zones {
         let cluster = cluster_of(observed, site);
         let asked = match cluster {
             Some(cluster) => settings::values(observed, cluster),
-            None if self.has_restore_requests().await? => serde_json::json!({}),
-            None => serde_json::json!({"withoutRestoreRequests": true}),
+            None => serde_json::json!({}),
         };
         let facts = cluster.and_then(|c| c.probe.as_ref().ok());
         let openshift = facts.is_some_and(|facts| facts.openshift);

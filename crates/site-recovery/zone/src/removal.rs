@@ -83,9 +83,7 @@ impl Zones {
                     self.release::<ProtectionGroup>(&namespace).await?;
                     self.release::<FailoverRequest>(&namespace).await?;
                     self.release::<TestFailover>(&namespace).await?;
-                    if self.has_restore_requests().await? {
-                        self.release::<RestoreRequest>(&namespace).await?;
-                    }
+                    self.release::<RestoreRequest>(&namespace).await?;
                 }
                 Step::DropFinalizer => {
                     self.remove_finalizer(&mut zone, finalizers::ZONE_CLEANUP)
@@ -113,9 +111,7 @@ impl Zones {
         let mut unfinished = Vec::new();
         unfinished.extend(self.unfinished::<FailoverRequest>(namespace).await?);
         unfinished.extend(self.unfinished::<TestFailover>(namespace).await?);
-        if self.has_restore_requests().await? {
-            unfinished.extend(self.unfinished::<RestoreRequest>(namespace).await?);
-        }
+        unfinished.extend(self.unfinished::<RestoreRequest>(namespace).await?);
         unfinished.extend(self.unfinished::<ProtectionGroup>(namespace).await?);
         let mut clusters = Vec::new();
         let mut clients = BTreeMap::new();

@@ -33,7 +33,7 @@ pub struct Inputs {
     pub openshift: bool,
     /// What the chart may create of the kinds that not every cluster has.
     pub api_versions: Vec<String>,
-    /// The values that follow from the zone's spec, and from this controller's permissions.
+    /// The values that follow from the zone's spec.
     pub asked: Value,
 }
 

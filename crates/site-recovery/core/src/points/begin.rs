@@ -104,7 +104,9 @@ impl Begin<'_> {
             return;
         };
         let mut records = self.all.iter().map(|it| &it.record);
-        if records.any(|it| it.point.name == name || (it.on_demand && it.state == State::Taking)) {
+        if records
+            .any(|it| it.point.name == name || (it.is_requested() && it.state == State::Taking))
+        {
             return;
         }
         // The hub refuses one that is invalid.
@@ -112,10 +114,7 @@ impl Begin<'_> {
         let retention = asked
             .or(settings.map(|it| it.retention.length()))
             .unwrap_or(ON_DEMAND);
-        let mut new = Record {
-            on_demand: true,
-            ..self.record(name, Scheduled, retention)
-        };
+        let mut new = self.record(name, PointReason::Requested, retention);
         if let Some(refusal) = self.make_room(&mut new) {
             new.state = State::Failed(refusal);
         }
@@ -124,9 +123,7 @@ impl Begin<'_> {
 
     fn last(&self, reason: PointReason) -> Option<&Stored> {
         let is_same = |it: &Record| {
-            it.point.reason == reason
-                && !it.on_demand
-                && (it.state != State::Deleting || it.snapshots > 0)
+            it.point.reason == reason && (it.state != State::Deleting || it.snapshots > 0)
         };
         self.all.iter().copied().rfind(|it| is_same(&it.record))
     }
@@ -150,7 +147,7 @@ impl Begin<'_> {
     /// Returns the refusal if there is no room.
     fn make_room(&self, new: &mut Record) -> Option<PointFailure> {
         let (limit, cause) = preview::limit(self.seen.costs.as_ref());
-        match expiry::room(self.all, limit, new.on_demand, self.now) {
+        match expiry::room(self.all, limit, new.is_requested(), self.now) {
             Room::Free => {}
             Room::Displacing(point) => new.displaces = Some(point),
             Room::Full => {

@@ -19,7 +19,7 @@ use super::work::Stored;
 /// and the points of that VM are no replacement.
 const AFTER_RECREATION: SignedDuration = SignedDuration::from_hours(30 * 24);
 
-/// For each VM, the marks of the replicas that later points can restore. Those of release 0.2.0 are empty.
+/// For each VM, the marks of the replicas that later points can restore. A mark that was not recorded is empty.
 type Restorable<'a> = BTreeMap<&'a VmRef, BTreeSet<&'a str>>;
 
 /// When each point expires. None while no later point takes its place, and for what is not a ready snapshot point.
@@ -33,7 +33,7 @@ pub(super) fn ends(all: &[&Stored]) -> Vec<Option<Timestamp>> {
         if it.state != State::Ready || it.replaced {
             continue;
         }
-        let is_scheduled = it.point.reason == PointReason::Scheduled;
+        let is_scheduled = it.is_scheduled() || it.is_requested();
         let is_complete = is_scheduled && !it.point.partial && !stored.has_lost_snapshots();
         // A disconnected replica is behind production, so its point replaces no scheduled one.
         let later = if is_scheduled { &in_scheduled } else { &in_any };
@@ -143,7 +143,13 @@ pub(super) fn room(all: &[&Stored], limit: usize, on_demand: bool, now: Timestam
         return Room::Free;
     }
     // Points on demand are never displaced, so they must not crowd out the schedule.
-    if on_demand && kept.iter().filter(|(it, _)| it.record.on_demand).count() >= limit.div_ceil(4) {
+    if on_demand
+        && kept
+            .iter()
+            .filter(|(it, _)| it.record.is_requested())
+            .count()
+            >= limit.div_ceil(4)
+    {
         return Room::Full;
     }
     let verified = kept

@@ -97,7 +97,7 @@ fn details(seen: &Observed, listed: &[&Stored]) -> Vec<PointDetails> {
     let mut all: Vec<(PointDetails, Vec<String>)> = Vec::new();
     for stored in listed {
         let mut own = PointDetails {
-            on_demand: stored.record.on_demand,
+            on_demand: stored.record.is_requested(),
             problem: problem(stored),
             ..PointDetails::default()
         };
@@ -128,7 +128,7 @@ pub(super) fn failure(seen: &Observed, all: &[&Stored]) -> Option<PointFailure> 
     let mut ended = all
         .iter()
         .rev()
-        .filter(|it| it.record.has_ended() && !it.record.on_demand);
+        .filter(|it| it.record.has_ended() && !it.record.is_requested());
     let scheduled = ended.clone().find(|it| it.record.is_scheduled());
     let newest = ended.next().and_then(|it| failure_of(&it.record));
     newest.or(scheduled.and_then(|it| loss_of(it).or(failure_of(&it.record))))

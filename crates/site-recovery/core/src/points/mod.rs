@@ -3,7 +3,7 @@
 //! | module | what |
 //! | --- | --- |
 //! | [`record`] | what a site stores |
-//! | [`vm_record`], [`dependencies`] | how it records a VM, and adopts the records of release 0.2.0 |
+//! | [`vm_record`], [`dependencies`] | how it records a VM |
 //! | [`keeping`], [`reclaim`] | how the storage outlives the VM's namespace, and is freed |
 //! | [`restorable`] | whether a VM can be restored now |
 //! | [`clone`], [`rebind`] | how a disk gets from a point to a claim |

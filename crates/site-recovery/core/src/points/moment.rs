@@ -20,7 +20,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use crate::activity::{Activities, Activity};
-use crate::drbd::options::Options;
 use crate::drbd::point_due::Due;
 use farshore_common::digest;
 
@@ -72,7 +71,7 @@ pub(super) fn method(
         return Ok(Method::AtRest(due.attempt()));
     }
     let needs_hold = several && !may_group;
-    if needs_hold && Options::of(resource).strict {
+    if needs_hold && resource.spec.options.strict {
         let cause = "it has several disks in strict mode, so holding its replication would freeze it. It needs a VolumeGroupSnapshotClass";
         return Err(Obstacle::Never(cause));
     }

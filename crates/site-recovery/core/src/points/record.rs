@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::meta;
-use farshore_common::object::{annotation, text};
+use farshore_common::object::{annotation, name, text};
 use farshore_common::points::{Point, PointReason};
+use farshore_common::{meta, migrate};
 use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use crate::binding::HOSTNAME;
 use crate::drbd::options::VolumeOptions;
 use crate::hub_copy;
+use crate::migrate::points::open_record;
 
 /// The namespace of the records. `charts/zone-points-access.yaml` creates and guards it.
 pub const NAMESPACE: &str = "site-recovery-points";
@@ -96,9 +97,6 @@ pub struct Record {
     /// The site's copy of the hub's group, to recreate it.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub group_copy: Value,
-    /// Whether it was requested. Its reason is `Scheduled`, because that type is released.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub on_demand: bool,
     /// The point that expires once this one is ready, because the group is at its limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub displaces: Option<String>,
@@ -152,7 +150,6 @@ impl Record {
             inventory: None,
             replaced: false,
             waived: false,
-            on_demand: false,
             displaces: None,
             replicas: BTreeMap::new(),
             turns: Turns::default(),
@@ -162,7 +159,12 @@ impl Record {
 
     /// Whether the schedule has begun it.
     pub fn is_scheduled(&self) -> bool {
-        self.point.reason == PointReason::Scheduled && !self.on_demand
+        self.point.reason == PointReason::Scheduled
+    }
+
+    /// Whether it is a point on demand.
+    pub fn is_requested(&self) -> bool {
+        self.point.reason == PointReason::Requested
     }
 
     /// Whether it has its result.
@@ -176,10 +178,9 @@ impl Record {
     }
 
     /// Whether its inventory is missing or out of date. The VMs of an undo point add their `claims` one by one.
-    pub fn needs_inventory(&self, may_keep: bool, claims: usize) -> bool {
+    pub fn needs_inventory(&self, claims: usize) -> bool {
         let is_behind = |it: &Inventory| {
-            (may_keep && !it.kept)
-                || it.locations.iter().map(|at| at.disks.len()).sum::<usize>() < claims
+            !it.kept || it.locations.iter().map(|at| at.disks.len()).sum::<usize>() < claims
         };
         !self.waived && self.inventory.as_ref().is_none_or(is_behind)
     }
@@ -271,7 +272,7 @@ pub struct VmRecord {
     /// The labels of its namespace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub namespace_labels: BTreeMap<String, String>,
-    /// None while the site may not read them.
+    /// None until the site has completed the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dependencies: Option<Dependencies>,
 }
@@ -320,7 +321,7 @@ pub struct Disk {
     pub options: VolumeOptions,
     /// The VolumeSnapshot of its backing claim, in the VM's namespace. It serves only to find `data`.
     pub snapshot: String,
-    /// None until the site has adopted a record of release 0.2.0, and if the snapshot was lost before that.
+    /// None until the site has identified that snapshot, and if it was lost before that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
     /// The manifest of its backing claim on this site, or null.
@@ -414,14 +415,26 @@ pub struct Location {
     pub affinity: Vec<NodeSelectorTerm>,
 }
 
-/// The [`Record`] or [`VmRecord`] in a ConfigMap, unless it is damaged.
+/// The [`Record`] or [`VmRecord`] in a ConfigMap, unless it is damaged or has a newer format. Such a point is never deleted.
 pub fn read<T: DeserializeOwned>(config_map: &Value) -> Option<T> {
-    serde_json::from_str(text(&config_map["data"][KEY])).ok()
+    check_format(config_map).ok()?;
+    let stored = text(&config_map["data"][KEY]);
+    match open_record(stored) {
+        Some(opened) => T::deserialize(opened).ok(),
+        None => serde_json::from_str(stored).ok(),
+    }
+}
+
+/// Refuses the record in a ConfigMap by name if it has a newer format.
+pub fn check_format(config_map: &Value) -> Result<(), String> {
+    let format = text(&config_map["data"][migrate::FIELD]).parse();
+    migrate::check(format.unwrap_or(0))
+        .map_err(|newer| format!("ConfigMap {NAMESPACE}/{} {newer}", name(config_map)))
 }
 
 /// The `data` of a ConfigMap with this record.
 pub fn data(record: &impl Serialize) -> Value {
-    json!({KEY: json!(record).to_string()})
+    json!({KEY: json!(record).to_string(), migrate::FIELD: migrate::FORMAT.to_string()})
 }
 
 pub(super) fn pin_key(holder: &str) -> String {

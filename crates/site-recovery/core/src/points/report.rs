@@ -160,11 +160,10 @@ fn judge(
         return NewCondition::unmet(&failure.reason, &failure.message);
     }
     let limit = time_limit(status.point_costs.as_ref());
-    let newest = status.recovery_points.iter().rfind(|p| {
-        p.reason == PointReason::Scheduled
-            && !p.partial
-            && !status.details(&p.name).is_some_and(|it| it.on_demand)
-    });
+    let newest = status
+        .recovery_points
+        .iter()
+        .rfind(|p| p.reason == PointReason::Scheduled && !p.partial);
     let late = |what: String| {
         let message = format!("{what} Check the standby's cluster and its workload manager.");
         NewCondition::unmet(condition::POINT_LATE, message)

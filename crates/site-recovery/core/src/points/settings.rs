@@ -43,10 +43,6 @@ impl Settings {
         let copy = hub_copy::read(&mirror.metadata)?;
         let given: PointSettings =
             serde_json::from_value(copy["spec"]["recoveryPoints"].clone()).ok()?;
-        // The hub respells all that it accepts, so it has refused any other form.
-        if respelled(&given) != given {
-            return None;
-        }
         Self::parse(&given).ok()
     }
 
@@ -71,23 +67,6 @@ pub(super) fn parse_retention(path: &str, text: &str) -> Result<SignedDuration, 
     Ok(length)
 }
 
-fn respelled(given: &PointSettings) -> PointSettings {
-    let mut new = given.clone();
-    new.schedule = schedule::for_go(&given.schedule);
-    new.retention = time::go_duration(&given.retention).unwrap_or(new.retention);
-    new
-}
-
-/// The settings for the mirrors, in the form that the sites of every release read. Refused ones stay unreadable.
-pub(crate) fn for_sites(given: &PointSettings) -> PointSettings {
-    let new = respelled(given);
-    if new == *given || Settings::parse(given).is_ok() {
-        new
-    } else {
-        given.clone()
-    }
-}
-
 /// How long a point may take, from the last turn of one of its VMs. Waiting in the queue does not count.
 pub(super) const TIMEOUT: SignedDuration = SignedDuration::from_mins(4);
 
@@ -105,8 +84,8 @@ mod tests {
     #[test]
     fn a_site_keeps_points_for_days() {
         let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
-        let sent = for_sites(&given("@every 1d", "30d"));
-        let copy = hub_copy::of_group(&group, Some(&sent)).unwrap();
+        group.spec.recovery_points = Some(given("@every 1d", "30d"));
+        let copy = hub_copy::of_group(&group).unwrap();
         group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
         let on_site = Settings::of_mirror(&group).unwrap();
         assert_eq!(on_site.retention.length().as_hours(), 720);

@@ -65,13 +65,13 @@ pub fn decide(seen: &Observed, grant: &Grant, now: Timestamp) -> Decision {
         let it = &stored.record;
         let is_wanted = match it.point.reason {
             PointReason::Scheduled | PointReason::Requested => may_schedule,
-            // Only release 0.2.0 took snapshots for an undo point.
+            // An undo point consists of volumes, not of snapshots.
             PointReason::BeforeRestore => false,
             PointReason::BeforeResync | PointReason::BeforeDiscard => true,
         };
         match &it.state {
             State::Taking if is_wanted => taking::advance(seen, stored, grant, now, &mut decision),
-            State::Taking if it.on_demand => decision.work.push(interrupt(stored)),
+            State::Taking if it.is_requested() => decision.work.push(interrupt(stored)),
             State::Taking => decision.work.push(stored.delete()),
             State::Failed(_) if !is_reported(seen, it, &all[at + 1..]) => {
                 decision.write(work::delete_record(name(&stored.object)))
@@ -152,13 +152,13 @@ fn interrupt(stored: &Stored) -> Work {
 
 /// Whether the record of a failed point is still needed for its message.
 fn is_reported(seen: &Observed, failed: &Record, later: &[&Stored]) -> bool {
-    if failed.on_demand {
+    if failed.is_requested() {
         return seen.requested() == Some(failed.point.name.as_str());
     }
     let mut ended = later
         .iter()
         .map(|it| &it.record)
-        .filter(|it| it.has_ended() && !it.on_demand);
+        .filter(|it| it.has_ended() && !it.is_requested());
     !ended.any(|it| it.is_scheduled() || it.point.reason == failed.point.reason)
 }
 

@@ -484,3 +484,19 @@ fn a_local_point_needs_its_data_its_class_its_node_and_the_replica_there() {
     let stranded = restorable::stranded_by_move(&healthy, [&point], &of.vm, Some("a"));
     assert_eq!(Vec::from_iter(stranded), [("b".to_owned(), 1)]);
 }
+
+#[test]
+fn a_record_of_a_newer_format_is_refused_by_name_and_keeps_its_storage() {
+    use farshore_common::points::{Point, PointReason};
+    use jiff::Timestamp;
+
+    let failure = json!({"Failed": {"reason": "", "message": ""}});
+    let point = Point::new("p", Timestamp::UNIX_EPOCH, PointReason::Scheduled, "west");
+    let failed = record::Record::new(point, from_value(failure).unwrap(), Timestamp::UNIX_EPOCH);
+    let mut stored = json!({"metadata": {"name": "point"}, "data": record::data(&failed)});
+    assert!(!keeping::keeps_storage(&stored));
+    stored["data"]["format"] = "99".into();
+    assert!(keeping::keeps_storage(&stored) && record::read::<record::Record>(&stored).is_none());
+    let refusal = record::check_format(&stored).unwrap_err();
+    assert!(refusal.starts_with("ConfigMap site-recovery-points/point has format 99"));
+}

@@ -17,7 +17,6 @@ use super::settings::{Settings, TIMEOUT};
 use super::turn::{Lack, Taking};
 use super::work::{self, Decision, Observed, Stored, Work};
 use super::{expiry, group_snapshot};
-use crate::drbd::options::Options;
 use crate::drbd::point_due::{ANSWER, Due};
 
 /// How long a point waits for further VMs to disconnect: their connections time out one by one.
@@ -71,7 +70,14 @@ pub(super) fn advance(
             resource.and_then(|r| Some((r, Due::of(r).filter(|due| due.reason == point.reason)?)));
         let taken = match (recorded.get(vm).copied(), resource) {
             (Some(record), _) => round.taking.usable(record).map(|()| record),
-            (None, _) if point.reason != PointReason::Scheduled && due.is_none() => continue,
+            (None, _)
+                if !matches!(
+                    point.reason,
+                    PointReason::Scheduled | PointReason::Requested
+                ) && due.is_none() =>
+            {
+                continue;
+            }
             (None, Some(resource)) => Err(round.take(resource)),
             (None, None) => Err(Lack::Yet("it has no DRBDResource".into())),
         };
@@ -128,7 +134,7 @@ pub(super) fn advance(
 
 fn rank(record: &Record) -> Rank {
     match record.point.reason {
-        PointReason::Scheduled if record.on_demand => Rank::OnDemand,
+        PointReason::Requested => Rank::OnDemand,
         PointReason::Scheduled => Rank::Begun,
         _ => Rank::Agent,
     }
@@ -161,7 +167,7 @@ impl<'a> Round<'a> {
                     then: None,
                 });
                 self.turns.ungrouped = true;
-                if !Options::of(resource).strict {
+                if !resource.spec.options.strict {
                     return Lack::Queued;
                 }
             }
@@ -174,7 +180,7 @@ impl<'a> Round<'a> {
     fn enqueue(&mut self, resource: &DRBDResource) -> Lack {
         let (vm, record) = (resource.vm(), &self.stored.record);
         let may_group = group_snapshot::class(&self.seen.classes, resource).is_some()
-            && (!self.turns.ungrouped || Options::of(resource).strict);
+            && (!self.turns.ungrouped || resource.spec.options.strict);
         let method = match self.taking.method(resource, may_group) {
             Ok(method) => method,
             Err(lack) => return lack,
@@ -218,7 +224,7 @@ impl<'a> Round<'a> {
             it.state == State::Taking
                 && rank(it) != Rank::Agent
                 && it.point.name != self.stored.record.point.name
-                && (it.on_demand || it.turns.begun.contains_key(&vm.to_string()))
+                && (it.is_requested() || it.turns.begun.contains_key(&vm.to_string()))
                 && other.vms.values().all(|recorded| recorded.vm != *vm)
         })
     }

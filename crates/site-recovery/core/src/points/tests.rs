@@ -2,7 +2,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use farshore_common::points::{Point, PointReason};
-use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use farshore_site_recovery_api::recovery_points::{REQUEST, RequestPhase};
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDResource, VmRef};
@@ -308,7 +307,9 @@ fn a_stuck_vm_leaves_the_window_and_is_not_held_a_second_time() {
 fn a_group_snapshot_that_fails_gives_way_to_a_hold_unless_the_vm_is_strict() {
     for strict in [false, true] {
         let mut seen = standby(2, Vec::new());
-        annotate(&mut seen, OPTIONS, &json!({"strict": strict}).to_string());
+        for resource in seen.resources.values_mut() {
+            Arc::make_mut(resource).spec.options.strict = strict;
+        }
         let classes = Arc::make_mut(&mut seen.classes);
         (classes.groups, classes.group_version) =
             (classes.snapshots.clone(), Some(group_snapshot::VERSIONS[1]));
@@ -402,7 +403,7 @@ fn in_a_tight_pool_a_new_point_displaces_one_other_once_it_is_ready() {
     seen.points[4].record.state = State::Ready;
     assert_eq!(listed(&seen, 61), ["a", "b", "d", "e"]);
     for it in &mut seen.points {
-        it.record.on_demand = true;
+        it.record.point.reason = PointReason::Requested;
     }
     assert_eq!(
         decide(&seen, at(61))
@@ -423,7 +424,9 @@ fn the_second_point_of_an_hour_is_thinned_out_unless_it_was_requested() {
             panic!("no record")
         };
         seen.points[0].vms.insert("db".into(), *recorded);
-        seen.points[0].record.on_demand = on_demand;
+        if on_demand {
+            seen.points[0].record.point.reason = PointReason::Requested;
+        }
         seen.points.push(point("first", 1, State::Ready));
         for it in &mut seen.points {
             it.record.expires_at = at(10 + 720 * 3600);

@@ -20,7 +20,6 @@ use super::record::{Disk, POINT, Turn, VmRecord};
 use super::settings::TIMEOUT;
 use super::work::{self, Observed, Step, Stored, Work};
 use super::{group_snapshot, vm_record};
-use crate::drbd::options::Options;
 
 /// The longest hold, should this process die. It includes the time that the agent takes to disconnect.
 const HOLD: SignedDuration = SignedDuration::from_secs(120);
@@ -311,7 +310,7 @@ impl<'a> Taking<'a> {
         snapshots: &[&Value],
         held: bool,
     ) -> Step {
-        let options = Options::of(resource).volumes;
+        let options = &resource.spec.options.volumes;
         let disks = resource
             .spec
             .volumes

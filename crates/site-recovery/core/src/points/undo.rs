@@ -20,7 +20,6 @@ use super::reclaim::{self, FOR_REBIND};
 use super::record::{self, Data, Disk, Location, NAMESPACE, Record, Source, State, VmRecord};
 use super::settings::Settings;
 use super::{keeping, vm_record, work};
-use crate::drbd::options::Options;
 
 /// How long a VM whose exchange never ends keeps the point from expiring.
 const PIN: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -172,9 +171,12 @@ impl Undo {
         let Some(volume) = reads.get::<Volume>(PERSISTENT_VOLUME, "", bound)? else {
             return Err(Pending::Failed(format!("PVC {home}/{name} has no volume")));
         };
-        let options = Options::of(resource)
+        let options = resource
+            .spec
+            .options
             .volumes
-            .remove(name)
+            .get(name)
+            .cloned()
             .unwrap_or_default();
         Ok(Disk {
             data: Some(Data {

@@ -44,13 +44,8 @@ pub(super) fn manifest(reads: &Reads, vm: &VmRef) -> Decided<Value> {
     Ok(manifest)
 }
 
-/// The writes that record a VM whose snapshots are cut. Unless the site `may_keep` them, they are only named.
-pub fn create(
-    reads: &Reads,
-    config_map: &Value,
-    of: &VmRecord,
-    may_keep: bool,
-) -> Decided<Vec<Write>> {
+/// The writes that record a VM whose snapshots are cut.
+pub fn create(reads: &Reads, config_map: &Value, of: &VmRecord) -> Decided<Vec<Write>> {
     let Some(point) = reads.get::<Value>(CONFIG_MAP, NAMESPACE, label(config_map, POINT))? else {
         return Ok(Vec::new());
     };
@@ -58,19 +53,16 @@ pub fn create(
         manifest: manifest(reads, &of.vm)?,
         ..of.clone()
     };
-    let mut writes = Vec::new();
-    if may_keep {
-        writes = complete(reads, &point, config_map, &mut new)?;
-        if let Some(disk) = new
-            .disks
-            .iter()
-            .find(|it| it.data.as_ref().is_none_or(|it| it.volume.is_empty()))
-        {
-            return Err(Pending::Failed(format!(
-                "VolumeSnapshot {}/{} does not hold the volume of PVC {}",
-                of.vm.namespace, disk.snapshot, disk.volume.pvc_name
-            )));
-        }
+    let mut writes = complete(reads, &point, config_map, &mut new)?;
+    if let Some(disk) = new
+        .disks
+        .iter()
+        .find(|it| it.data.as_ref().is_none_or(|it| it.volume.is_empty()))
+    {
+        return Err(Pending::Failed(format!(
+            "VolumeSnapshot {}/{} does not hold the volume of PVC {}",
+            of.vm.namespace, disk.snapshot, disk.volume.pvc_name
+        )));
     }
     let object =
         json!({"metadata": metadata(&point, name(config_map)), "data": record::data(&new)});
@@ -78,7 +70,7 @@ pub fn create(
     Ok(writes)
 }
 
-/// The same for a stored record that lacks something, as those of release 0.2.0 do. Also returns the complete record.
+/// The same for a stored record that lacks something, as that of an undo point does. Also returns the complete record.
 pub fn adopt(
     reads: &Reads,
     point: &Value,
@@ -214,6 +206,10 @@ pub fn find(reads: &Reads, group: &str, point: &str, resource: &DRBDResource) ->
         // Under another hub, the VM's DRBDResource had another name.
         None => reads.list(CONFIG_MAP, NAMESPACE, &selector)?,
     };
+    candidates
+        .iter()
+        .try_for_each(record::check_format)
+        .map_err(Pending::Failed)?;
     let mut all = candidates
         .iter()
         .filter_map(|it| Some((it, record::read::<VmRecord>(it)?)));

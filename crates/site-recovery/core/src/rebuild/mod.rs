@@ -17,10 +17,12 @@ use farshore_site_recovery_api::zone_settings::gates::HUB_ON_SITE;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone, names};
 use k8s_openapi::api::core::v1::Namespace;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::group::hub::GROUP_UID;
 use crate::group::mirror_selector;
+use crate::migrate;
 use crate::recovery::{self, Rebuilt};
 use crate::zone::hand_over::{Confirmation, Record};
 use crate::zone::{self, Claim};
@@ -47,11 +49,25 @@ struct Found<'a> {
     zone: recovery::Site,
 }
 
+/// The objects in the current format. A site may not have been upgraded.
+fn list_opened<T: DeserializeOwned>(
+    facts: &Facts,
+    all: &Address,
+    labels: &str,
+) -> Result<Vec<T>, Cause> {
+    let open = |mut object: Value| {
+        farshore_common::migrate::open(migrate::STEPS, all.kind.kind, &mut object);
+        T::deserialize(object)
+            .map_err(|why| Cause::from(format!("a {} is damaged: {why}", all.kind.kind)))
+    };
+    facts.list(all, labels)?.into_iter().map(open).collect()
+}
+
 /// None if the site belongs to no zone.
 fn read<'a>(facts: &Facts, place: Place, site: &'a Site) -> Result<Option<Found<'a>>, Cause> {
     let namespace = facts.get::<Namespace>(&place.object(NAMESPACE, "", WORKLOAD_NAMESPACE));
-    let resources = facts.list(&place.all(RESOURCE, ""), "");
-    let mirrors = facts.list(&place.all(GROUP, ""), &mirror_selector());
+    let resources = list_opened(facts, &place.all(RESOURCE, ""), "");
+    let mirrors = list_opened(facts, &place.all(GROUP, ""), &mirror_selector());
     let claim = match namespace {
         Seen::Present(namespace) => namespace.metadata.annotations.unwrap_or_default(),
         Seen::Absent => BTreeMap::new(),
@@ -282,10 +298,9 @@ fn move_mirrors(home: &str) -> Step {
             new.metadata.labels.clone_from(&old.metadata.labels);
             let marks = (new.metadata.annotations)
                 .insert(old.metadata.annotations.clone().unwrap_or_default());
-            // Release 0.1.0 wrote none; with it the new group adopts the mirror only if that changes nothing.
             marks
                 .entry(GROUP_UID.into())
-                .or_insert_with(|| "unknown".into());
+                .or_insert_with(|| migrate::group::UNKNOWN_GROUP.into());
             moved.push(Object::new(GROUP, json!(new)));
             let address = Place::Hub.object(GROUP, &all.namespace, name);
             deletions.push(Step::Delete(address, old.metadata.uid.unwrap_or_default()));

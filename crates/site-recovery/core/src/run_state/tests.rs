@@ -151,7 +151,7 @@ fn requests_and_crashes_tell_what_the_owner_wants() {
 }
 
 #[test]
-fn what_the_first_release_halted_without_a_note_starts() {
+fn a_halted_vm_that_is_assumed_to_run_starts() {
     for (halted, started) in [(HALTED, ALWAYS), ("false", "true")] {
         let mut vm = machine(halted);
         assume_running(&mut vm);

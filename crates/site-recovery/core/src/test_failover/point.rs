@@ -40,7 +40,7 @@ impl Target {
             }
             vms.insert(vm.clone(), then.manifest.clone());
             resource.spec.volumes = then.disks.iter().map(|it| it.volume.clone()).collect();
-            let options = Options {
+            resource.spec.options = Options {
                 volumes: then
                     .disks
                     .iter()
@@ -49,8 +49,6 @@ impl Target {
                 ..Options::default()
             };
             let replica = resource.spec.node_name.clone();
-            let notes = resource.annotations_mut();
-            notes.insert(annotations::OPTIONS.into(), json!(options).to_string());
             // Node-local snapshots stay where they were taken when the replica moves.
             if point.restorable(vm, replica.as_deref()).is_err()
                 && let Ok(node) = point.restorable(vm, None)
@@ -60,7 +58,7 @@ impl Target {
                     .iter()
                     .find(|it| object::name(it.as_ref()) == node)
             {
-                notes.insert(
+                resource.annotations_mut().insert(
                     annotations::NODE_HOSTNAME.into(),
                     object::label(node.as_ref(), HOSTNAME).into(),
                 );

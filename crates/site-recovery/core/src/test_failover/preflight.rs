@@ -18,7 +18,6 @@ use super::{
 use crate::activity::{Activities, Activity, Lock, Running};
 use crate::drbd::hold::held_by_test;
 use crate::drbd::node_move::MOVING_NODE;
-use crate::drbd::options::Options;
 use crate::failover::resolve_members;
 
 /// The cluster that runs the group.
@@ -240,7 +239,7 @@ fn lacks(ctx: &TestContext, decision: &Decision) -> Next {
             );
             return Next::Fail(Failure::new(REPLICAS_DIFFER, message));
         }
-        if Options::of(resource).strict {
+        if resource.spec.options.strict {
             let message = format!(
                 "Cannot test VM {vm}: it is in strict mode, so its writes would freeze while replication is held for the snapshots. Turn off spec.strict of its DRBDReplicationPolicy for the test, then create a new TestFailover."
             );

@@ -38,14 +38,15 @@ pub(super) fn name(ctx: &TestContext, resource: &DRBDResource, volume: &DRBDVolu
     )
 }
 
-/// Name of the snapshot of a volume that was cut within a hold. Release 0.1.0 appended no attempt.
+/// Name of the snapshot of a volume that was cut within a hold.
 pub(super) fn taken(status: &TestFailoverStatus, vm: &VmRef, name: &str) -> Option<String> {
     let path = format!("{}/{name}", vm.namespace);
     let mut attempts = status
         .snapshots
         .iter()
         .filter_map(|s| s.strip_prefix(path.as_str()));
-    let attempt = attempts.rfind(|rest| rest.is_empty() || rest.starts_with('-'))?;
+    // A further digit would belong to the index of another volume.
+    let attempt = attempts.rfind(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()))?;
     Some(format!("{name}{attempt}"))
 }
 

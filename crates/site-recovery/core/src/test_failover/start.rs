@@ -76,13 +76,8 @@ fn vm_status(
     let mut all = status.vm_statuses.iter();
     let old = all.find(|it| it.vm_name == of.name && it.vm_namespace == of.namespace);
     let now = Time(whole_second(ctx.now));
-    // An earlier release has recorded when the VM was powered on.
-    let is_measured =
-        has_ended(status) || conditions::get(&status.conditions, condition::GUESTS_SEEN).is_some();
-    let end_time = match old.and_then(|it| it.end_time.clone()) {
-        Some(time) if is_measured => Some(time),
-        _ => matches!(state, State::Up).then(|| now.clone()),
-    };
+    let seen_at = old.and_then(|it| it.end_time.clone());
+    let end_time = seen_at.or_else(|| matches!(state, State::Up).then(|| now.clone()));
     let (phase, message) = match state {
         _ if !ctx.seen.test.spec.start_vms => (VmFailoverPhase::Stopped, None),
         State::NotRunning(_) => (VmFailoverPhase::Starting, None),

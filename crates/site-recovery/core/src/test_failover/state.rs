@@ -9,13 +9,13 @@ use farshore_site_recovery_api::{DRBDResource, VmRef};
 use k8s_openapi::api::storage::v1::StorageClass;
 
 use super::{Decision, TestContext, set};
-use crate::drbd::options::{Options, Origin};
+use crate::drbd::options::Origin;
 use crate::message;
 use crate::new_condition::NewCondition;
 
 /// The volume that holds the state.
 pub(super) fn volume(resource: &DRBDResource) -> Option<&DRBDVolumeSpec> {
-    let options = Options::of(resource);
+    let options = &resource.spec.options;
     let mut all = resource.spec.volumes.iter();
     all.find(|v| matches!(options.origin(&v.pvc_name), Some(Origin::State { .. })))
 }

@@ -16,7 +16,6 @@ use super::objects::{ACCOUNT, CLAIM, CONTENT, NAMESPACE, SNAPSHOT, TestObjects, 
 use super::{
     Decision, Next, Step, TestContext, isolation, network, snapshots, state, test_networks,
 };
-use crate::drbd::options::Options;
 use crate::needs::{self, Need};
 use crate::placement::{self, HOSTNAME, SELECTED_NODE};
 use crate::points::record::{self, Data, Snapshot, Source};
@@ -248,7 +247,7 @@ fn disks_of(
     resource: &DRBDResource,
 ) -> Result<Vec<Value>, String> {
     let mut all = vec![];
-    let options = Options::of(resource);
+    let options = &resource.spec.options;
     for volume in &resource.spec.volumes {
         let is_state = state::volume(resource) == Some(volume);
         if is_state && state::obstacle(ctx, of, volume).is_some() {

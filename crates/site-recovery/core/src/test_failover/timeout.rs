@@ -9,15 +9,12 @@ use super::{Decision, TestContext};
 /// The default of `spec.ttlSeconds`.
 const DEFAULT_TTL: SignedDuration = SignedDuration::from_hours(1);
 
-/// Only stored progress counts, because an older CRD drops the field.
 fn deadline(ctx: &TestContext, decision: &Decision, timeout: Timeout) -> Timestamp {
-    let stored = ctx
-        .seen
-        .test
+    let last = decision
         .status
+        .progress
         .as_ref()
-        .and_then(|it| it.progress.as_ref());
-    let last = stored.map(Progress::last_progress);
+        .map(Progress::last_progress);
     timeout.deadline(ctx.since(decision), last)
 }
 

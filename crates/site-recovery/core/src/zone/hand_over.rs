@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use farshore_common::hub::Hub;
+use farshore_common::hub::{Hub, NEWER_FORMAT, Refusal};
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
 use farshore_site_recovery_api::meta::annotations::ZONE_IDENTITY;
 use farshore_site_recovery_api::names;
@@ -15,17 +15,17 @@ use farshore_site_recovery_api::zone_settings::annotations::{
 };
 use serde_json::{Value, json};
 
-use super::{Claim, Cluster, Observed};
+use super::{Claim, Cluster, Fault, Observed};
 use crate::hub_copy::ZoneCopy;
 
 /// Annotations of the product's namespace on a workload cluster, beside the two that name the holder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// The epoch of the hub when it took the cluster. It rises with each new holder, and is 0 for a claim of release 0.1.0.
+    /// The epoch of the hub when it took the cluster. It rises with each new holder. 0 if none is recorded.
     pub epoch: u32,
     /// The zone's identity, unless that is the holder's namespace UID.
     pub identity: Option<String>,
-    /// The replication network that release 0.1.0 stored without effect.
+    /// See [`super::Details::inactive_network`].
     pub inactive_network: Option<String>,
     /// Whether the cluster hosts the hub, or has: a hub that was replaced may still have its groups there.
     pub hosted_hub: bool,
@@ -52,6 +52,18 @@ impl Record {
             true => WORKLOAD_NAMESPACE.into(),
             false => names::zone_namespace(zone),
         }
+    }
+
+    /// The fault of a cluster whose copy this release would overwrite with less.
+    pub fn check_format(&self, cluster: &str) -> Result<(), Fault> {
+        let copy = self.hub_copy.as_deref().unwrap_or_default();
+        ZoneCopy::check_format(copy).map_err(|newer| {
+            let cause = Refusal::NewerFormat(newer).cause(cluster);
+            let command =
+                format!("kubectl --context {cluster} get namespace {WORKLOAD_NAMESPACE} -o yaml");
+            Fault::new(NEWER_FORMAT, cause, command)
+                .advise("Upgrade this hub to the release that wrote the copy")
+        })
     }
 
     /// The annotations, for a merge patch.
@@ -231,10 +243,6 @@ pub fn identity(observed: &Observed) -> String {
 /// What is to be recorded on a cluster that the zone holds, claims or takes over.
 pub fn record(observed: &Observed, cluster: &Cluster) -> Record {
     let old = &cluster.details.record;
-    let cidr = observed.cidr(cluster);
-    let of_first_release = old.epoch == 0 && cluster.claim() != Some(&Claim::Free);
-    let inactive =
-        cidr.filter(|cidr| of_first_release || old.inactive_network.as_deref() == Some(cidr));
     // Both claims get one epoch, so that a hand-over from either is newer than both.
     let held = observed.clusters.iter();
     let held = held.filter(|c| c.claim() == Some(&Claim::Held));
@@ -256,7 +264,7 @@ pub fn record(observed: &Observed, cluster: &Cluster) -> Record {
     Record {
         epoch,
         identity: Some(identity(observed)).filter(|identity| *identity != observed.namespace_uid),
-        inactive_network: inactive.map(str::to_owned),
+        inactive_network: cluster.details.inactive_network.clone(),
         hosted_hub: old.hosted_hub || observed.hosts_hub(cluster),
         hub_copy: zone_copy(observed, cluster).annotation(&writer),
     }

@@ -49,8 +49,7 @@ fn reported(zone: &ProtectionZone) -> Option<&Condition> {
     conditions::get(all, types::DEVICE_DISCOVERY_SAFE).filter(|c| c.status == "False")
 }
 
-/// Why no further disk may be protected in a zone. LVMS that was never read stops nothing: an older credential cannot
-/// read it.
+/// Why no further disk may be protected in a zone. LVMS that was never read stops nothing.
 pub fn obstacle(zone: &ProtectionZone) -> Option<Problem> {
     let (cause, command) = split_command(&reported(zone)?.message);
     Some(Problem::new("Protection is waiting", cause).run(command.unwrap_or_default()))

@@ -241,7 +241,9 @@ impl Cluster {
 pub struct Details {
     /// What is recorded with the claim.
     pub record: hand_over::Record,
-    /// Optional permissions that the credential lacks.
+    /// Its `replicationNetwork.cidr`, if that stays without effect until you set it again.
+    pub inactive_network: Option<String>,
+    /// The permissions of `charts/zone-access.yaml` that the credential lacks.
     pub lacking: Vec<permissions::Permission>,
     /// Its nodes, by name.
     pub nodes: Vec<nodes::Node>,

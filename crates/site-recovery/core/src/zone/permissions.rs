@@ -7,15 +7,18 @@ use k8s_openapi::api::authorization::v1::ResourceRule;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The resource of the anchors' priority.
-pub const PRIORITY_CLASSES: &str = "priorityclasses";
-/// The resource that a site reads before it takes a clone's snapshot.
-pub const CLONES: &str = "virtualmachineclones";
-/// The resources that the sites' mutating webhooks need.
-pub const MUTATING_WEBHOOKS: [&str; 3] = [
-    "mutatingwebhookconfigurations",
-    "storageprofiles",
-    "virtualmachinesnapshots",
+/// The resources that a failover reads or writes.
+const OF_FAILOVER: [&str; 10] = [
+    "drbdresources",
+    "jobs",
+    "namespaces",
+    "nodes",
+    "persistentvolumeclaims",
+    "pods",
+    "protectiongroups",
+    "secrets",
+    "virtualmachineinstances",
+    "virtualmachines",
 ];
 
 /// The compared resources of which a zone also reads or writes single objects.
@@ -65,25 +68,11 @@ impl Permission {
         }
     }
 
-    /// What does not work without it, if a zone can do without: a credential of an earlier release lacks these.
-    pub fn optional_for(&self) -> Option<&'static str> {
-        Some(match (&*self.resource, &*self.subresource, &*self.verb) {
-            ("virtualmachines", "status", _) => "cancelling a standby VM's pending start",
-            ("nodes", _, "watch") => "watching nodes in place of listing them",
-            ("leases", _, "list" | "watch") => {
-                "starting a planned failover without a wait of up to 10 s for signs of life"
-            }
-            ("services", _, "list" | "watch") => "checking and copying a VM's Services",
-            (PRIORITY_CLASSES, _, "get") => "checking a VM's PriorityClass",
-            (PRIORITY_CLASSES, ..) => "the PriorityClass that protects anchor pods from preemption",
-            ("controllerrevisions", ..) => "copying a VM's instance type revision",
-            (resource, ..) if MUTATING_WEBHOOKS.contains(&resource) => {
-                "GitOps, snapshots and clones of protected VMs"
-            }
-            (CLONES, ..) => "cloning a protected VM",
-            ("lvmclusters", ..) => "checking that LVMS takes no protected disk",
-            _ => return None,
-        })
+    /// Whether a failover may need it. Any other that is missing is only reported, so that it holds up no failover.
+    pub fn is_essential(&self) -> bool {
+        OF_FAILOVER.contains(&self.resource.as_str())
+            && self.subresource.is_empty()
+            && self.verb != "watch"
     }
 
     /// Whether it only serves to compare or copy the objects around VMs. Nothing probes for it: a kind that may not be

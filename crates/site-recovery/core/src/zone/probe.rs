@@ -97,6 +97,9 @@ pub struct ProbeResults {
     /// The claim on the cluster.
     #[serde(default)]
     pub claim: Option<Answer<Claim>>,
+    /// Whether every permission is needed: a first installation or a removal must not stop halfway.
+    #[serde(default)]
+    pub needs_all: bool,
 }
 
 impl ProbeResults {
@@ -111,6 +114,7 @@ impl ProbeResults {
             uid: None,
             nodes: None,
             claim: None,
+            needs_all: false,
         }
     }
 
@@ -162,7 +166,10 @@ pub fn judge(
         Credential::Invalid(why) => return Err(judge.secret(reasons::KUBECONFIG_INVALID, why)),
     }
     let server_version = judge.answer("GET /version", &looked.version)?.clone();
-    judge.permissions(judge.answer("SelfSubjectAccessReview", &looked.denied)?)?;
+    let denied = judge.answer("SelfSubjectAccessReview", &looked.denied)?;
+    if looked.needs_all || denied.iter().any(Permission::is_essential) {
+        judge.permissions(denied)?;
+    }
     let apis = judge.answer("discovery", &looked.apis)?;
     let Some(kubevirt) = apis.kubevirt.clone() else {
         let cause = format!("KubeVirt is not installed on cluster {cluster}");

@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 
 use super::network::Cidr;
 use super::nodes::Node;
-use super::permissions::{CLONES, MUTATING_WEBHOOKS, PRIORITY_CLASSES};
-use super::{Cluster, Observed, hand_over};
+use super::{Cluster, Observed};
 
 /// The PriorityClass that the workload chart creates for anchors.
 pub const ANCHOR_PRIORITY_CLASS: &str = "site-recovery-anchor";
@@ -22,12 +21,10 @@ fn loader_image(distribution: Distribution) -> &'static str {
 
 /// The replication network that is in force on a cluster.
 pub fn network(observed: &Observed, cluster: &Cluster) -> Option<Cidr> {
-    let inactive = hand_over::record(observed, cluster).inactive_network;
-    observed
-        .cidr(cluster)
-        .filter(|_| inactive.is_none())?
-        .parse()
-        .ok()
+    if cluster.details.inactive_network.is_some() {
+        return None;
+    }
+    observed.cidr(cluster)?.parse().ok()
 }
 
 /// The address over which a node replicates.
@@ -93,26 +90,11 @@ pub fn values(observed: &Observed, cluster: &Cluster) -> Value {
     if let Some(resources) = anchor.resources {
         values["anchor"]["resources"] = json!(resources);
     }
-    let may_create = |resource: &str| {
-        cluster
-            .details
-            .lacking
-            .iter()
-            .all(|p| p.resource != resource)
-    };
-    if !MUTATING_WEBHOOKS.into_iter().all(may_create) {
-        values["webhook"]["mutating"] = json!(false);
-    } else if !may_create(CLONES) {
-        values["webhook"]["clones"] = json!(false);
-    }
     let class = anchor
         .priority_class_name
         .as_deref()
         .unwrap_or(ANCHOR_PRIORITY_CLASS);
-    // A pod that names a missing class is refused.
-    if class != ANCHOR_PRIORITY_CLASS || may_create(PRIORITY_CLASSES) {
-        values["anchor"]["priorityClassName"] = json!(class);
-        values["anchor"]["createPriorityClass"] = json!(class == ANCHOR_PRIORITY_CLASS);
-    }
+    values["anchor"]["priorityClassName"] = json!(class);
+    values["anchor"]["createPriorityClass"] = json!(class == ANCHOR_PRIORITY_CLASS);
     values
 }

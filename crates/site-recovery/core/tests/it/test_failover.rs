@@ -530,7 +530,7 @@ fn a_second_attempt_does_not_wait_for_snapshots_that_are_being_deleted() {
 }
 
 #[test]
-fn snapshots_that_an_earlier_release_has_taken_still_count() {
+fn snapshots_whose_names_have_no_attempt_count() {
     let mut world = World::new(json!({}));
     while world.objects(SNAPSHOT).is_empty() {
         world.round(usize::MAX);
@@ -948,8 +948,7 @@ impl World {
             panic!("no VMs")
         };
         let resource = self.resources.values_mut().next().unwrap();
-        resource.metadata.annotations =
-            Some([("siterecovery.trilio.io/options".into(), options.to_string())].into());
+        resource.spec.options = serde_json::from_value(options).unwrap();
         change(vms.values_mut().next().unwrap(), resource);
     }
 }

@@ -1,6 +1,6 @@
 //! Reads what decides whether test VMs get networks for tests.
 
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::{Cause, Seen};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone};
@@ -53,8 +53,6 @@ async fn on_cluster(
         match needs::look_at(cluster, &Need::network(&network)).await {
             Seen::Present(_) => {}
             Seen::Absent => drop(found.missing.insert(network)),
-            // An older credential may not read networks. A test VM on a missing one only fails to start.
-            Seen::Unknown(cause) if cause.kind == CauseKind::Forbidden => {}
             Seen::Unknown(cause) => return Err(cause),
         }
     }

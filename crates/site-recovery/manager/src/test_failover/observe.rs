@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use farshore_common::kind::{PERSISTENT_VOLUME, SERVICE};
 use farshore_common::object::text;
-use farshore_common::{Cause, CauseKind, Seen};
+use farshore_common::{Cause, Seen};
 use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::test_failover::TestPhase;
@@ -209,26 +209,20 @@ async fn namespace_labels(
     Seen::Present(all)
 }
 
-/// The Services and NetworkPolicies in these namespaces. A credential of release 0.1.0 may not list Services.
+/// The Services and NetworkPolicies in these namespaces.
 async fn network(cluster: &ClusterClient, names: &BTreeSet<String>) -> Result<Vec<Value>, Cause> {
     let (cluster, mut all) = (cluster.unwatched().live(), Vec::new());
     for name in names {
         for kind in [POLICY, SERVICE] {
-            match cluster.json(kind, name).look_all("").await.known() {
-                Ok(found) => all.extend(found.into_iter().flatten().map(|it| kind.manifest(it))),
-                Err(cause) if cause.kind == CauseKind::Forbidden => {}
-                Err(cause) => return Err(cause),
-            }
+            let found = cluster.json(kind, name).look_all("").await.known()?;
+            all.extend(found.into_iter().flatten().map(|it| kind.manifest(it)));
         }
     }
     Ok(all)
 }
 
 async fn created(cluster: &ClusterClient, selector: &str) -> Seen<TestObjects> {
-    // An older credential may not watch policies.
-    let unwatched = cluster.unwatched().live();
-    let on = |kind| if kind == POLICY { &unwatched } else { cluster };
-    let kinds = Vec::from_iter(KINDS.iter().map(|kind| on(*kind).json(*kind, "")));
+    let kinds = Vec::from_iter(KINDS.iter().map(|kind| cluster.json(*kind, "")));
     let mut all = vec![];
     for found in join_all(kinds.iter().map(|kind| kind.look_if_served(selector))).await {
         match found {

@@ -1,6 +1,7 @@
-//! Which version of `charts/zone-points-access.yaml` this site has, if any.
+//! Whether this site has the permissions of `charts/zone-points-access.yaml`.
 
 use farshore_common::kind::SELF_ACCESS_REVIEW;
+use farshore_common::{Cause, CauseKind};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_core::points::record;
@@ -11,9 +12,16 @@ pub(super) async fn may_record(frame: &Frame) -> Result<bool, ReconcileError> {
     may(frame, "watch", "configmaps").await
 }
 
-/// Whether it may also retain their storage, which the file of release 0.2.0 does not allow. This is the file's last new rule.
-pub(super) async fn may_keep(frame: &Frame) -> Result<bool, ReconcileError> {
-    may(frame, "create", "secrets").await
+/// Fails unless the site may also complete a point. Otherwise each point would hold replication in vain.
+pub(super) async fn require_all(frame: &Frame) -> Result<(), ReconcileError> {
+    if may(frame, "create", "secrets").await? {
+        return Ok(());
+    }
+    let why = format!(
+        "its workload manager may not create Secrets in namespace {}",
+        record::NAMESPACE
+    );
+    Err(Cause::new(CauseKind::Forbidden, why).into())
 }
 
 async fn may(frame: &Frame, verb: &str, resource: &str) -> Result<bool, ReconcileError> {

@@ -10,8 +10,6 @@ use farshore_site_recovery_core::points::work::{Step, Work};
 use futures::StreamExt;
 use serde_json::Value;
 
-use super::access;
-
 /// Steps at a time.
 const WRITES: usize = 16;
 
@@ -56,11 +54,7 @@ async fn run(frame: &Frame, step: &Step) -> Result<(), ReconcileError> {
             frame.local::<Value>(*kind, namespace).delete(name).await
         }
         Step::RecordVm(object, of) => {
-            let may_keep = access::may_keep(&frame).await?;
-            let writes = finish(&frame, |reads| {
-                vm_record::create(reads, object, of, may_keep)
-            })
-            .await?;
+            let writes = finish(&frame, |reads| vm_record::create(reads, object, of)).await?;
             write(&frame, &writes).await
         }
     }

@@ -19,7 +19,7 @@ use k8s_openapi::api::storage::v1::StorageClass;
 
 use crate::indexes::BY_VM;
 
-/// Nodes and classes are not watched. An old list of them may clear a point, but only a recent one counts against it.
+/// Classes are not watched. An old list of them may clear a point, but only a recent one counts against it.
 const LISTS_VALID: [Duration; 2] = [Duration::from_secs(300), Duration::from_secs(5)];
 
 /// Sets `usable` and `obstacles` of a point that is ready.
@@ -79,7 +79,7 @@ pub(super) async fn judge(frame: &Frame, point: &mut Stored) -> Result<(), Recon
         replicas.extend(all.filter_map("", node).await?);
     }
     for age in LISTS_VALID {
-        let nodes = frame.local::<Node>(NODE, "").max_age(age).shared();
+        let nodes = frame.local::<Node>(NODE, "").unwatched().shared();
         let classes = frame.own::<StorageClass>("").max_age(age).shared();
         let classes = classes
             .filter_map("", |it| it.metadata.name.clone())

@@ -41,7 +41,6 @@ const VMS_IN_A_ROUND: usize = 100;
 struct Keeper {
     /// None until it was asked.
     may_record: Option<bool>,
-    may_keep: bool,
     /// The IDs of the points that kept their storage in the last round.
     known: BTreeSet<String>,
     /// A sweep reads every content, so it runs only then, and when a point has gone.
@@ -60,7 +59,7 @@ pub(crate) async fn follow(cx: &Context) {
             Err(error) if error.is_conflict() => Duration::ZERO,
             Err(error) => {
                 tracing::warn!(%error, "cannot keep or free the storage of recovery points; retrying");
-                (keeper.may_record, keeper.may_keep) = (None, false);
+                keeper.may_record = None;
                 SOON
             }
         };
@@ -82,9 +81,6 @@ impl Keeper {
         let records = frame.cached().local::<Value>(CONFIG_MAP, NAMESPACE);
         let mut records = records.list(PROTECTION_GROUP).await?;
         records.sort_by_cached_key(|it| Reverse(creation_time(it)));
-        if !self.may_keep {
-            self.may_keep = access::may_keep(frame).await?;
-        }
         // A point whose writes fail does not stop the others.
         let (mut result, mut again) = (Ok(()), IDLE);
         let mut room = VMS_IN_A_ROUND;
@@ -122,7 +118,7 @@ impl Keeper {
         let end = old.end_of_volumes(object);
         if end.is_some_and(|at| at <= frame.now()) {
             new.state = State::Deleting;
-        } else if old.needs_inventory(self.may_keep, claims) {
+        } else if old.needs_inventory(claims) {
             if *room == 0 {
                 return Ok(Duration::ZERO);
             }
@@ -140,14 +136,13 @@ impl Keeper {
             )
             .await?;
         }
-        let again = if self.may_keep { IDLE } else { 4 * SOON };
-        Ok(end.map_or(again, |at| schedule::until(at, frame.now()).min(again)))
+        Ok(end.map_or(IDLE, |at| schedule::until(at, frame.now()).min(IDLE)))
     }
 
     async fn adopt(&self, frame: &Frame, point: &Value) -> Result<Inventory, ReconcileError> {
         let (live, selector) = (frame.live().unwatched(), format!("{POINT}={}", name(point)));
         let mut inventory = Inventory {
-            kept: self.may_keep,
+            kept: true,
             ..Inventory::default()
         };
         let (mut used, mut is_damaged) = (BTreeSet::new(), false);
@@ -156,16 +151,15 @@ impl Keeper {
             .list(&selector)
             .await?
         {
-            let Some(mut vm) = record::read::<VmRecord>(&object) else {
+            let Some(stored) = record::read::<VmRecord>(&object) else {
                 is_damaged = true;
                 continue;
             };
-            if self.may_keep {
-                let (complete, writes) =
-                    finish(frame, |reads| vm_record::adopt(reads, point, &object, &vm)).await?;
-                write(frame, &writes).await?;
-                vm = complete;
-            }
+            let (vm, writes) = finish(frame, |reads| {
+                vm_record::adopt(reads, point, &object, &stored)
+            })
+            .await?;
+            write(frame, &writes).await?;
             inventory.add(&vm);
             used.extend(
                 vm.disks
@@ -173,7 +167,7 @@ impl Keeper {
                     .filter_map(|it| Some(it.identity()?.content.clone())),
             );
         }
-        if self.may_keep && !is_damaged {
+        if !is_damaged {
             // A VM can fail after its snapshots were retained.
             for content in live
                 .local::<Content>(SNAPSHOT_CONTENT, "")
@@ -196,10 +190,7 @@ impl Keeper {
     ) -> Result<Duration, ReconcileError> {
         let (cached, live) = (frame.cached().unwatched(), frame.live().unwatched());
         let (mut volumes, mut result, mut again) = (BTreeSet::new(), Ok(()), IDLE);
-        for kind in [CLAIM]
-            .into_iter()
-            .chain(self.may_keep.then_some(SNAPSHOT_CONTENT))
-        {
+        for kind in [CLAIM, SNAPSHOT_CONTENT] {
             let home = if kind == CLAIM { NAMESPACE } else { "" };
             let left_over = |it: Value| {
                 volumes.insert(label(&it, keeping::OF_VOLUME).to_owned());
@@ -230,19 +221,17 @@ impl Keeper {
                 }
             }
         }
-        if self.may_keep {
-            for volume in live
-                .local::<Volume>(PERSISTENT_VOLUME, "")
-                .list(reclaim::FOR_POINTS)
-                .await?
+        for volume in live
+            .local::<Volume>(PERSISTENT_VOLUME, "")
+            .list(reclaim::FOR_POINTS)
+            .await?
+        {
+            if phase(&volume) == "Released"
+                || !volumes.contains(&keeping::volume_mark(name(&volume)))
             {
-                if phase(&volume) == "Released"
-                    || !volumes.contains(&keeping::volume_mark(name(&volume)))
-                {
-                    result = result.and(
-                        finish(frame, |reads| keeping::release_volume(reads, name(&volume))).await,
-                    );
-                }
+                result = result.and(
+                    finish(frame, |reads| keeping::release_volume(reads, name(&volume))).await,
+                );
             }
         }
         result.map(|()| again)

@@ -30,11 +30,9 @@ use crate::indexes::BY_VM;
 type Resources = BTreeMap<VmRef, Arc<DRBDResource>>;
 type Result<T> = std::result::Result<T, ReconcileError>;
 
-/// How old the classes, a pool's free space and the state of a ready point may be while points are taken.
+/// How old the classes and the state of a ready point may be while points are taken.
 const RECENT: Duration = Duration::from_secs(10);
 const CLASSES_VALID: Duration = Duration::from_secs(300);
-/// An older Lease only delays a point.
-const LEASE_VALID: Duration = Duration::from_secs(2);
 
 /// The DRBDResources of a mirror's members.
 pub(super) async fn resources(frame: &Frame, mirror: &ProtectionGroup) -> Result<Resources> {
@@ -118,11 +116,7 @@ impl Reader {
             costs: None,
         };
         if seen.is_standby() {
-            let nodes = frame
-                .cached()
-                .local::<Node>(NODE, "")
-                .max_age(RECENT)
-                .shared();
+            let nodes = frame.cached().local::<Node>(NODE, "").unwatched().shared();
             for pool in limits::pools(&seen).into_keys() {
                 let free = nodes
                     .get(&pool.node)
@@ -141,10 +135,8 @@ impl Reader {
             .iter()
             .filter(|(vm, _)| turns.contains(&vm.to_string()));
         let nodes = BTreeSet::from_iter(in_turn.filter_map(|(_, it)| it.spec.node_name.clone()));
-        let leases = frame
-            .cached()
-            .own::<Lease>(WORKLOAD_NAMESPACE)
-            .max_age(LEASE_VALID);
+        // A stale Lease only delays a point.
+        let leases = frame.cached().own::<Lease>(WORKLOAD_NAMESPACE).unwatched();
         for node in nodes {
             let lease = leases.get(&names::agent_lease(&node)).await?;
             seen.renewed
@@ -158,6 +150,7 @@ impl Reader {
         let records = frame.cached().local::<Value>(CONFIG_MAP, NAMESPACE);
         let mut points = Vec::new();
         for object in records.list(&record::of_group(group)).await? {
+            record::check_format(&object).map_err(ReconcileError::new)?;
             // A damaged record is left alone, with its snapshots.
             let Some(record) = record::read::<Record>(&object) else {
                 continue;
@@ -257,6 +250,7 @@ impl Reader {
         if self.classes_read.is_some_and(|at| at.elapsed() < valid) {
             return Ok(());
         }
+        access::require_all(frame).await?;
         let live = frame.live().unwatched();
         let mut classes = Classes {
             storage: live.own::<StorageClass>("").list("").await?,
@@ -266,21 +260,19 @@ impl Reader {
                 .await?,
             ..Classes::default()
         };
-        if access::may_keep(frame).await? {
-            for version in group_snapshot::VERSIONS {
-                let found = live
-                    .local::<Value>(group_snapshot::class_kind(version), "")
-                    .look_if_served("")
-                    .await;
-                // An optional kind that cannot be read, as without its conversion webhook, must not end all points.
-                if found.unknown().is_some() {
-                    (classes.groups, classes.group_version) =
-                        (self.classes.groups.clone(), self.classes.group_version);
-                } else if let Some(all) = found.present() {
-                    (classes.groups, classes.group_version) =
-                        (all.clone(), (!all.is_empty()).then_some(version));
-                    break;
-                }
+        for version in group_snapshot::VERSIONS {
+            let found = live
+                .local::<Value>(group_snapshot::class_kind(version), "")
+                .look_if_served("")
+                .await;
+            // An optional kind that cannot be read, as without its conversion webhook, must not end all points.
+            if found.unknown().is_some() {
+                (classes.groups, classes.group_version) =
+                    (self.classes.groups.clone(), self.classes.group_version);
+            } else if let Some(all) = found.present() {
+                (classes.groups, classes.group_version) =
+                    (all.clone(), (!all.is_empty()).then_some(version));
+                break;
             }
         }
         (self.classes, self.classes_read) = (Arc::new(classes), Some(Instant::now()));

@@ -1,7 +1,6 @@
 //! Writes what a mirror's status shows of its points.
 
-use farshore_common::CauseKind;
-use farshore_common::meta;
+use farshore_common::{CauseKind, merge_patch, meta};
 use farshore_runtime::frame::Frame;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::ProtectionGroup;
@@ -12,7 +11,6 @@ use farshore_site_recovery_api::protection_group::{
 use farshore_site_recovery_api::recovery_points::{REQUEST, RequestPhase, RequestedPoint};
 use farshore_site_recovery_core::points::settings::Settings;
 use farshore_site_recovery_core::points::work::Decision;
-use farshore_site_recovery_core::vm;
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
@@ -64,7 +62,7 @@ pub(super) async fn write(
             held: false,
         });
     }
-    match vm::difference(&old, &fields(&new)) {
+    match merge_patch::difference(&old, &fields(&new)) {
         Some(patch) => {
             frame
                 .beside(mirror)

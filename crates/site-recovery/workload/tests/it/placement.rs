@@ -7,7 +7,6 @@ use std::time::Duration;
 use farshore_common::conditions;
 use farshore_runtime::reconcile::Requeue;
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use farshore_workload::placement;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

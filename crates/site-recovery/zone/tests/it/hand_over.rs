@@ -202,7 +202,7 @@ async fn a_replica_without_a_request_is_named_and_keeps_a_deleted_zone_from_remo
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_network_under_a_claim_of_the_first_release_is_unused_until_it_is_set_again() {
+async fn a_network_under_a_claim_without_an_epoch_is_unused_until_it_is_set_again() {
     let world = World::running().await;
     world.zone("dr-metro1", "metro1", &SITES).await;
     world.ready().await;
@@ -242,4 +242,22 @@ async fn a_network_under_a_claim_of_the_first_release_is_unused_until_it_is_set_
     assert_eq!(state("InForce").await, [false, true]);
     patch_zone(&world, json!({"spec": {"clusters": clusters}})).await;
     assert_eq!(state("InForce").await, [true, true]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_of_a_newer_format_is_refused_by_name_and_stays() {
+    const COPY: &str = "siterecovery.trilio.io/hub-copy";
+    let world = World::running().await;
+    world.zone("dr-metro1", "metro1", &SITES).await;
+    world.ready().await;
+    let newer = json!({"name": "metro1", "format": 99}).to_string();
+    annotate_site(&world, "east", json!({COPY: newer})).await;
+    let told = world.refused("dr-metro1", "metro1", "NewerFormat").await;
+    assert!(
+        told.message.contains("on cluster east has format 99"),
+        "{}",
+        told.message
+    );
+    world.pass(Duration::from_secs(200)).await;
+    assert_eq!(annotation(&world, "east", COPY).await, Some(newer));
 }

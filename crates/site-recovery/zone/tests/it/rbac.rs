@@ -16,26 +16,18 @@ use crate::support::{World, condition, phase};
 /// Whom the kubeconfigs authenticate as.
 const ACCOUNT: &str = "system:serviceaccount:site-recovery-access:site-recovery";
 
-/// Installs the controller's own chart on the hub as its operator would, but without the permissions for one resource.
-async fn install_chart(world: &World, without: Option<&str>) {
+/// Installs the controller's own chart on the hub as its operator would.
+async fn install_chart(world: &World) {
     let release = Release {
         name: "site-recovery".into(),
         namespace: "site-recovery-system".into(),
     };
-    for mut manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)
+    for manifest in Chart::embedded(PROTECTIONZONE_CONTROLLER)
         .unwrap()
         .with_registry("farshore")
         .render(&release, &json!({"restrictForce": false}))
         .unwrap()
     {
-        if let (Some(without), Some(Value::Array(rules))) = (without, manifest.get_mut("rules")) {
-            for resources in rules
-                .iter_mut()
-                .filter_map(|it| it["resources"].as_array_mut())
-            {
-                resources.retain(|it| it != without);
-            }
-        }
         world.make("hub", manifest).await;
     }
 }
@@ -77,17 +69,8 @@ fn the_published_role_holds_all_that_the_workload_chart_grants() {
 
 #[tokio::test(start_paused = true)]
 async fn a_zone_is_provisioned_removed_and_denied_nothing_with_exactly_what_is_granted() {
-    provision_and_remove(None).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_controller_with_the_role_of_an_earlier_release_does_without_restore_requests() {
-    provision_and_remove(Some("restorerequests")).await;
-}
-
-async fn provision_and_remove(without: Option<&str>) {
     let world = World::new(true).await;
-    install_chart(&world, without).await;
+    install_chart(&world).await;
     // West is OpenShift: the agents there are granted the use of privileged SecurityContextConstraints.
     let (group, kind, plural) = (
         "security.openshift.io",
@@ -185,7 +168,7 @@ async fn a_right_that_is_taken_away_is_named_with_the_command_that_grants_it() {
         .message;
     for part in [
         "on cluster west, the credential",
-        "lacks 3 permissions (get nodes, list nodes, patch nodes)",
+        "lacks 4 permissions (get nodes, list nodes, patch nodes",
         "Run: kubectl --context west apply -f charts/zone-access.yaml",
     ] {
         assert!(message.contains(part), "{message}");
@@ -204,7 +187,7 @@ async fn a_right_that_is_taken_away_is_named_with_the_command_that_grants_it() {
         .await;
     let ready = condition(&zone, "Ready").unwrap();
     assert!(
-        ready.message.contains("lacks 3 permissions"),
+        ready.message.contains("lacks 4 permissions"),
         "{}",
         ready.message
     );
@@ -255,7 +238,7 @@ async fn where_rules_cannot_be_listed_each_right_is_asked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_zone_without_the_optional_permissions_is_ready_and_names_what_is_off() {
+async fn a_site_with_an_outdated_role_is_not_claimed_and_one_that_is_claimed_stays_validated() {
     let world = World::new(true).await;
     for cluster in ["east", "west"] {
         let token = access(&world, cluster).await;
@@ -278,58 +261,37 @@ async fn a_zone_without_the_optional_permissions_is_ready_and_names_what_is_off(
             .await
             .unwrap();
     };
-    let required = farshore_zone::required_permissions().unwrap();
-    let rule = |p: &permissions::Permission| {
-        let resource = format!("{}/{}", p.resource, p.subresource);
-        json!({"apiGroups": [p.group], "resources": [resource.trim_end_matches('/')], "verbs": [p.verb]})
-    };
-    let fewer = Value::from_iter(required.iter().map(rule));
-    grant(&fewer).await;
+    let mut fewer = role["rules"].as_array().unwrap().clone();
+    fewer.retain(|rule| rule["resources"][0] != "storageprofiles");
+    grant(&json!(fewer)).await;
     world.start(&world.servers["hub"].admin_token());
     world.served().await;
     world.zone("dr-metro1", "metro1", &["east", "west"]).await;
-    let told = condition(&world.ready().await, "PermissionsComplete")
-        .unwrap()
-        .message;
-    for part in [
-        "on cluster west, the credential may not",
-        "list services",
-        "create mutatingwebhookconfigurations",
-        "create priorityclasses.scheduling.k8s.io",
-        "protects anchor pods from preemption",
-        "Run: kubectl --context west apply -f charts/zone-access.yaml",
-    ] {
-        assert!(told.contains(part), "{told}");
-    }
-    let has_class = async |cluster| {
-        let class = json!({"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass"});
-        world
-            .dynamic(cluster, &class)
-            .get_opt("site-recovery-anchor")
-            .await
-            .unwrap()
-            .is_some()
-    };
-    assert_eq!(
-        (has_class("east").await, has_class("west").await),
-        (true, false)
-    );
+    world
+        .refused("dr-metro1", "metro1", "InsufficientPermissions")
+        .await;
+    assert!(world.claim("west").await.is_none());
+    grant(&role["rules"]).await;
+    world.ready().await;
 
-    // Granted, and taken away again: the class that can no longer be removed does not fail the installation.
-    for (rules, lacking) in [(&role["rules"], false), (&fewer, true)] {
-        grant(rules).await;
-        let is = |zone: &ProtectionZone| {
-            phase(zone) == "Ready" && condition(zone, "PermissionsComplete").is_some() == lacking
-        };
-        world
-            .zone_until("dr-metro1", "metro1", "the permissions", is)
-            .await;
-        assert!(has_class("west").await);
-    }
+    grant(&json!(fewer)).await;
+    let is_reported = |zone: &ProtectionZone| condition(zone, "PermissionsComplete").is_some();
+    let zone = world
+        .zone_until("dr-metro1", "metro1", "the report", is_reported)
+        .await;
+    assert_eq!(
+        condition(&zone, "PermissionsComplete").unwrap().message,
+        "A site's role is outdated: on cluster west, the credential may not list storageprofiles.cdi.kubevirt.io. Run: kubectl --context west apply -f charts/zone-access.yaml"
+    );
+    let statuses =
+        ["ClustersValidated", "WorkloadsDeployed"].map(|it| condition(&zone, it).unwrap().status);
+    assert_eq!(statuses, ["True", "False"]);
+    grant(&role["rules"]).await;
+    assert!(!is_reported(&world.ready().await));
 }
 
 #[tokio::test(start_paused = true)]
-async fn lvms_that_takes_every_device_is_reported_and_is_unknown_to_an_older_credential() {
+async fn lvms_that_takes_every_device_is_reported_and_is_unknown_without_the_permission() {
     let world = World::new(true).await;
     let manifests = farshore_chart::zone_access().unwrap();
     let role = manifests
@@ -345,14 +307,13 @@ async fn lvms_that_takes_every_device_is_reported_and_is_unknown_to_an_older_cre
             .await
             .unwrap();
     };
-    let mut older = role["rules"].as_array().unwrap().clone();
-    older.retain(|rule| rule["resources"][0] != "lvmclusters");
+    let mut fewer = role["rules"].as_array().unwrap().clone();
+    fewer.retain(|rule| rule["resources"][0] != "lvmclusters");
     for cluster in ["east", "west"] {
         let token = access(&world, cluster).await;
         world
             .kubeconfig("dr-metro1", cluster, cluster, &token)
             .await;
-        change(cluster, role, json!({"rules": older})).await;
     }
     let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     let crd = json!({
@@ -381,8 +342,11 @@ async fn lvms_that_takes_every_device_is_reported_and_is_unknown_to_an_older_cre
             phase(zone) == "Ready" && found.as_deref() == status
         };
         let zone = world.zone_until("dr-metro1", "metro1", "LVMS", is).await;
-        assert!(condition(&zone, "PermissionsComplete").is_none());
+        let is_outdated = condition(&zone, "PermissionsComplete").is_some();
+        assert_eq!(is_outdated, status == Some("Unknown"));
     };
+    reports(Some("False")).await;
+    change("west", role, json!({"rules": fewer})).await;
     reports(Some("Unknown")).await;
     change("west", role, json!({"rules": role["rules"]})).await;
     reports(Some("False")).await;

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::members::Member;
 use super::{Hub, Step, WAITING};
+use crate::migrate;
 use crate::new_condition::NewCondition;
 
 /// On a mirror: UID of the hub's group that wrote it.
@@ -38,10 +39,7 @@ impl Hub<'_> {
         let group = &self.seen.group;
         match mirror.annotations().get(GROUP_UID) {
             Some(uid) => group.metadata.uid.as_ref() != Some(uid),
-            // Release 0.1.0 wrote no UID, but always a status before a mirror.
-            None => group.status.as_ref().is_none_or(|status| {
-                conditions::get(&status.conditions, condition::ADOPTED).is_some()
-            }),
+            None => migrate::group::inherits_unmarked_mirror(group),
         }
     }
 
@@ -164,7 +162,6 @@ impl Hub<'_> {
 
     pub(super) fn report_adoption(&mut self, obstacle: Option<&Obstacle>) {
         let (reason, message) = match obstacle {
-            // A mirror of release 0.1.0 counts as inherited only while the condition is there.
             None if self.is_adopting() => ("Adopting", "Adopting the existing mirrors.".into()),
             None => return conditions::remove(&mut self.decision.status.conditions, condition::ADOPTED),
             Some(Obstacle::Waits) => (

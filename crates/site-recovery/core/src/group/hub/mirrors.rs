@@ -124,19 +124,12 @@ impl<'a> Hub<'a> {
             (labels::PROTECTION_GROUP.into(), self.name.into()),
         ]));
         let group = &self.seen.group;
-        let points = group
-            .spec
-            .recovery_points
-            .as_ref()
-            .map(crate::points::settings::for_sites);
+
         let notes = [
             (annotations::ROLE_EPOCH, self.stamp()),
             (FAILOVER, self.locked_by()),
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
-            (
-                HUB_COPY,
-                self.with_restore(hub_copy::of_group(group, points.as_ref())),
-            ),
+            (HUB_COPY, self.with_restore(hub_copy::of_group(group))),
         ];
         let requested = self.decision.status.requested_point.as_ref();
         let request = request::ANNOTATIONS.map(|key| match requested {

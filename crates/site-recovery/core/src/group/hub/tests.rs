@@ -778,12 +778,12 @@ fn a_restored_group_leaves_its_mirrors_alone_until_its_requests_are_back() {
 fn an_outdated_desired_state_starts_and_stops_nothing() {
     use DesiredState::{Running, Stopped};
     for (live, outdated) in [(Running, Stopped), (Stopped, Running)] {
-        for first_release in [false, true] {
+        for is_unmarked in [false, true] {
             let mut seen = observed();
             seen.group.spec.desired_state = live;
             let mut seen = restored(settle(seen));
             for mirror in seen.mirrors.values_mut() {
-                if let (Seen::Present(mirror), true) = (mirror, first_release) {
+                if let (Seen::Present(mirror), true) = (mirror, is_unmarked) {
                     mirror.metadata.annotations = None;
                 }
             }

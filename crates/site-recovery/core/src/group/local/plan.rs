@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use farshore_common::kubevirt::Vm;
 use farshore_common::text::shell;
-use farshore_common::{Cause, ObjectRef, Problem, conditions, meta};
+use farshore_common::{Cause, ObjectRef, Problem, meta};
 use farshore_site_recovery_api::VmRef;
-use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use jiff::{SignedDuration, Timestamp};
@@ -17,7 +16,7 @@ use super::instance::{complaint, with_words};
 use super::{Member, Observed, Step};
 use crate::activity::Activities;
 use crate::run_state::{self, Guest};
-use crate::{refs, vm};
+use crate::{migrate, refs, vm};
 
 /// Steps, and what the VMs wait for.
 #[derive(Default)]
@@ -26,8 +25,8 @@ pub(super) struct Plan {
     pub waits: BTreeMap<VmRef, Problem>,
     /// VMs of a running group that are off by their owner's choice.
     pub off: BTreeSet<VmRef>,
-    /// Whether a VM that release 0.1.0 left halted still lacks its annotation.
-    pub upgrades: bool,
+    /// Whether a migration has still to annotate a VM.
+    pub is_migrating: bool,
     /// When a start delay ends.
     pub again: Option<Duration>,
 }
@@ -45,9 +44,9 @@ impl Plan {
             return;
         };
         let mut new = old.clone();
-        if is_from_first_release(seen, member) {
+        if migrate::group::starts_halted_member(&seen.group, &member.vm) {
             run_state::assume_running(&mut new);
-            self.upgrades |= new != *old;
+            self.is_migrating |= new != *old;
         }
         if let Err(why) = edit(self, &mut new) {
             self.waits.insert(member.vm.clone(), why);
@@ -64,15 +63,6 @@ impl Plan {
             self.steps.push(Step { vm, to, patch });
         }
     }
-}
-
-/// Whether release 0.1.0 was the last to report on this member. It took every halted member for one that it had to start.
-fn is_from_first_release(seen: &Observed, member: &Member) -> bool {
-    seen.group.status.as_ref().is_some_and(|status| {
-        let mut reported = status.vms.iter();
-        conditions::get(&status.conditions, condition::RUN_STATE_KEPT).is_none()
-            && reported.any(|v| v.name == member.vm.name && v.namespace == member.vm.namespace)
-    })
 }
 
 /// Members by start order.

@@ -15,7 +15,7 @@ use super::plan::Plan;
 use super::{Member, Observed};
 use crate::message;
 use crate::new_condition::NewCondition;
-use crate::run_state::{self, OFF, is_off};
+use crate::run_state;
 
 pub(super) fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> ProtectionGroupStatus {
     let mut status = seen.group.status.clone().unwrap_or_default();
@@ -34,7 +34,7 @@ pub(super) fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> Protection
     let ready = readiness(seen, &status, plan, now);
     let generation = seen.group.metadata.generation;
     ready.set(&mut status.conditions, condition::READY, generation, now);
-    if !plan.upgrades {
+    if !plan.is_migrating {
         let (all, type_) = (&mut status.conditions, condition::RUN_STATE_KEPT);
         run_states(seen).set(all, type_, generation, now);
     }
@@ -79,9 +79,10 @@ fn vm_status(member: &Member, plan: &Plan) -> GroupVmStatus {
             .as_ref()
             .and_then(|i| i.node.clone())
             .or(pinned),
+        off,
         message: wait
             .map(|wait| wait.cause.to_string())
-            .or(off.then(|| OFF.into())),
+            .or(off.then(|| "its owner keeps it powered off".into())),
     }
 }
 
@@ -106,10 +107,10 @@ fn together(vms: &[GroupVmStatus]) -> CurrentState {
         CurrentState::Unknown
     } else if vms
         .iter()
-        .all(|v| v.state == CurrentState::Running || is_off(v))
+        .all(|v| v.state == CurrentState::Running || v.off)
     {
         CurrentState::Running
-    } else if all(CurrentState::Stopped) && !vms.iter().any(is_off) {
+    } else if all(CurrentState::Stopped) && !vms.iter().any(|v| v.off) {
         CurrentState::Stopped
     } else {
         CurrentState::Mixed

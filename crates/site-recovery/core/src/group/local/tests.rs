@@ -38,7 +38,7 @@ struct Case {
     /// `status.currentState` before.
     #[serde(default)]
     before: Option<CurrentState>,
-    /// Whether release 0.1.0 wrote that status.
+    /// Whether that status lists the VMs, but lacks the condition `RunStateKept`.
     #[serde(default)]
     upgraded: bool,
     vms: Vec<Short>,
@@ -137,6 +137,7 @@ impl Case {
                     state,
                     replication: None,
                     node: None,
+                    off: false,
                     message: None,
                 }
             })),

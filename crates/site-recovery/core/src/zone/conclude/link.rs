@@ -1,6 +1,5 @@
 //! The condition of the link between the clusters, from the agents' probes.
 
-use farshore_common::conditions;
 use farshore_common::{Problem, words};
 use farshore_site_recovery_api::conditions::zone as types;
 
@@ -15,6 +14,11 @@ const LONGEST: u64 = 10_000;
 
 impl Writer<'_> {
     pub(super) fn link(&self) -> NewCondition {
+        self.round_trip().map_or_else(|why| why, reachable)
+    }
+
+    /// The round trip to show, in milliseconds, or the condition that says why there is none.
+    pub(super) fn round_trip(&self) -> Result<u64, NewCondition> {
         let mut round_trips = Vec::new();
         let mut complete = true;
         for cluster in &self.observed.clusters {
@@ -25,7 +29,7 @@ impl Writer<'_> {
                 .collect();
             let Some(target) = target.filter(|_| !agents.is_empty()) else {
                 let message = "The link is not measured: that takes a node agent with a replication address on each cluster.";
-                return NewCondition::unknown(types::NO_AGENT_REPORTS, message);
+                return Err(NewCondition::unknown(types::NO_AGENT_REPORTS, message));
             };
             let probes = agents.iter().filter_map(|(node, report)| {
                 Some((
@@ -48,7 +52,7 @@ impl Writer<'_> {
                         "Allow TCP ports {} to {} between their nodes, in both directions",
                         ports.start, ports.end
                     ));
-                return NewCondition::unmet(types::LINK_UNREACHABLE, problem);
+                return Err(NewCondition::unmet(types::LINK_UNREACHABLE, problem));
             }
             complete &= !reached.is_empty();
             round_trips.extend(
@@ -60,26 +64,29 @@ impl Writer<'_> {
         round_trips.sort_unstable();
         let median = round_trips.get(round_trips.len() / 2).filter(|_| complete);
         match median {
-            Some(micros) => self.steady(micros.div_ceil(1000).clamp(1, LONGEST)),
-            None => NewCondition::unknown(types::MEASURING, "Measuring the link."),
+            Some(micros) => Ok(self.steady(micros.div_ceil(1000).clamp(1, LONGEST))),
+            None => Err(NewCondition::unknown(
+                types::MEASURING,
+                "Measuring the link.",
+            )),
         }
     }
 
-    /// Keeps the condition while the figure that it shows is near the measurement, so that jitter causes no write.
-    fn steady(&self, millis: u64) -> NewCondition {
-        let old = conditions::get(&self.old.conditions, types::LINK_HEALTHY);
-        let slack = 2 + millis / 4;
-        let near = millis.saturating_sub(slack).max(1)..=millis + slack;
-        near.filter(|shown| {
-            if *shown > LIMIT {
-                millis > RECOVERED
-            } else {
-                millis <= LIMIT
-            }
-        })
-        .map(reachable)
-        .find(|condition| old.is_some_and(|old| old.message == condition.message))
-        .unwrap_or_else(|| reachable(millis))
+    /// Keeps the stored figure while it is near the measurement, so that jitter causes no write.
+    fn steady(&self, millis: u64) -> u64 {
+        let Some(shown) = self.old.link_round_trip_millis.map(i64::unsigned_abs) else {
+            return millis;
+        };
+        let has_same_verdict = if shown > LIMIT {
+            millis > RECOVERED
+        } else {
+            millis <= LIMIT
+        };
+        if has_same_verdict && shown.abs_diff(millis) <= 2 + millis / 4 {
+            shown
+        } else {
+            millis
+        }
     }
 }
 

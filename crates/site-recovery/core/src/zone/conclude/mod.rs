@@ -13,9 +13,9 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{self};
 use farshore_site_recovery_api::conditions::zone as types;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_api::names;
 use farshore_site_recovery_api::zone::{ProtectionZoneStatus, ZonePhase};
 use farshore_site_recovery_api::zone_settings::annotations::TAKE_OVER;
+use farshore_site_recovery_api::{ProtectionZone, names};
 use jiff::Timestamp;
 pub use outcomes::{Crds, Outcomes, Policy, Stack};
 
@@ -25,7 +25,7 @@ use crate::new_condition::NewCondition;
 
 const VALIDATED: &str = "Both clusters are probed and claimed. The control planes and the default policy are installed.";
 
-/// How soon a zone that waits for its agents' reports is looked at again: a credential may not watch their Leases.
+/// How soon a zone that waits for its agents' reports is looked at again: their Leases change too often to wake it.
 const REPORT_LOOK: Duration = crate::drbd::node_report::RENEW_INTERVAL;
 
 /// What follows from a cycle.
@@ -73,12 +73,12 @@ pub fn claiming(observed: &Observed, now: Timestamp) -> ProtectionZoneStatus {
 }
 
 /// The status of a zone that was never looked at.
-pub fn beginning(observed_generation: Option<i64>, cluster_names: &[&str]) -> ProtectionZoneStatus {
+pub fn beginning(zone: &ProtectionZone) -> ProtectionZoneStatus {
     ProtectionZoneStatus {
         phase: Some(ZonePhase::Validating),
-        observed_generation,
-        cluster_names: Some(cluster_names.join(",")),
-        ..ProtectionZoneStatus::default()
+        observed_generation: zone.metadata.generation,
+        cluster_names: Some(zone.cluster_names().join(",")),
+        ..zone.status.clone().unwrap_or_default()
     }
 }
 
@@ -169,6 +169,7 @@ impl<'a> Writer<'a> {
                 (false, false, false) => ZonePhase::Claiming,
             },
         );
+        status.link_round_trip_millis = self.round_trip().ok().map(u64::cast_signed);
         let mut warnings = Vec::new();
         for (type_, condition) in self.warnings() {
             match condition {

@@ -10,6 +10,7 @@ use farshore_site_recovery_api::names;
 use super::super::network::Cidr;
 use super::super::{Claim, Cluster, hand_over, lvms, replication_tls, settings};
 use super::{NewCondition, Writer};
+use crate::remedy;
 
 impl Writer<'_> {
     /// Each of these conditions, or None where it is to be absent.
@@ -28,11 +29,14 @@ impl Writer<'_> {
                 }),
             ),
         ];
+        let permissions = self.permissions();
+        if permissions.is_some() || self.claims_held() {
+            all.push((types::PERMISSIONS_COMPLETE, permissions));
+        }
         // These stay as they are while a cluster is unreachable.
         if self.claims_held() {
             all.extend([
                 (types::REPLICATION_NETWORK_READY, self.networks()),
-                (types::PERMISSIONS_COMPLETE, self.permissions()),
                 (types::REPLICAS_ADOPTED, self.orphans()),
                 (types::DEVICE_DISCOVERY_SAFE, lvms::condition(self.observed)),
             ]);
@@ -200,7 +204,7 @@ impl Writer<'_> {
         };
         if settings::network(self.observed, cluster).is_none() {
             let cause = format!(
-                "release 0.1.0 stored its replicationNetwork.cidr {cidr} without effect, and an upgrade does not turn it on"
+                "its replicationNetwork.cidr {cidr} has never been in force, and only you may move the link"
             );
             let problem = Problem::new(unused, cause)
                 .advise("Remove the field. Setting it again reconnects the protected VMs over it, without a full resync")
@@ -230,19 +234,15 @@ impl Writer<'_> {
         let clusters = self.observed.clusters.iter();
         let clusters: Vec<_> = clusters.filter(|c| !c.details.lacking.is_empty()).collect();
         let lacking: BTreeSet<_> = clusters.iter().flat_map(|c| &c.details.lacking).collect();
-        let features: BTreeSet<_> = lacking.iter().filter_map(|p| p.optional_for()).collect();
         let lacking: Vec<String> = lacking.iter().map(ToString::to_string).collect();
         let names: Vec<&str> = clusters.iter().map(|c| c.name.as_str()).collect();
-        let commands = names
-            .iter()
-            .map(|name| format!("kubectl --context {name} apply -f charts/zone-access.yaml"));
+        let commands = names.iter().map(|name| remedy::grant_access(name));
         let cause = format!(
             "on cluster {}, the credential may not {}",
             names.join(" and "),
             lacking.join(", ")
         );
-        let problem = Problem::new("Some features are off", cause)
-            .advise(format!("They are: {}", Vec::from_iter(features).join("; ")))
+        let problem = Problem::new("A site's role is outdated", cause)
             .run(commands.collect::<Vec<_>>().join(" && "));
         (!clusters.is_empty())
             .then(|| NewCondition::unmet(types::INSUFFICIENT_PERMISSIONS, problem))

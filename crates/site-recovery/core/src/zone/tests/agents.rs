@@ -3,7 +3,6 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::super::nodes::Node;
-use super::super::permissions::Permission;
 use super::*;
 use crate::drbd::model::Series;
 use crate::drbd::node_report::{LinkReport, NodeReport};
@@ -178,7 +177,7 @@ fn a_link_that_is_blocked_in_one_direction_names_the_node_and_the_target() {
 }
 
 #[test]
-fn a_network_is_in_force_only_if_it_is_valid_and_not_left_by_the_first_release() {
+fn a_network_is_in_force_only_if_it_is_valid_and_not_recorded_as_inactive() {
     let mut observed = world();
     let mut set = |cidr: &str, epoch: Option<u32>| {
         observed.zone.spec.clusters[0].replication_network =
@@ -186,6 +185,10 @@ fn a_network_is_in_force_only_if_it_is_valid_and_not_left_by_the_first_release()
         if let Some(epoch) = epoch {
             observed.clusters[0].details.record.epoch = epoch;
         }
+        let details = &mut observed.clusters[0].details;
+        let recorded = details.record.inactive_network.as_deref();
+        details.inactive_network =
+            crate::migrate::zone::inactive_network(cidr, details.record.epoch, recorded);
         let reason = cycle(&mut observed, "ReplicationNetworkReady").reason;
         let used = !values(&observed, 0)["replicationNetwork"].is_null();
         let target = settings::probe_target(&observed, &observed.clusters[1]).unwrap_or_default();
@@ -205,36 +208,10 @@ fn a_network_is_in_force_only_if_it_is_valid_and_not_left_by_the_first_release()
 }
 
 #[test]
-fn the_mutating_webhook_is_off_where_it_cannot_be_created() {
-    let mut observed = world();
-    observed.clusters[1].details.lacking = vec![Permission::new(
-        "admissionregistration.k8s.io",
-        "mutatingwebhookconfigurations",
-        "create",
-    )];
-    assert!(values(&observed, 0)["webhook"].is_null());
-    assert_eq!(values(&observed, 1)["webhook"], json!({"mutating": false}));
-    observed.clusters[1].details.lacking = vec![Permission::new(
-        "clone.kubevirt.io",
-        "virtualmachineclones",
-        "get",
-    )];
-    assert_eq!(values(&observed, 1)["webhook"], json!({"clones": false}));
-}
-
-#[test]
-fn anchors_get_the_default_class_only_where_it_can_be_created() {
+fn anchors_get_the_default_class_unless_the_zone_names_another() {
     let mut observed = world();
     let own = json!({"priorityClassName": "site-recovery-anchor", "createPriorityClass": true});
-    observed.clusters[1].details.lacking = vec![Permission::new(
-        "scheduling.k8s.io",
-        "priorityclasses",
-        "create",
-    )];
-    assert_eq!(
-        (values(&observed, 0), values(&observed, 1)),
-        (json!({"anchor": own}), json!({}))
-    );
+    assert_eq!(values(&observed, 0), json!({"anchor": own}));
     let anchor = json!({"priorityClassName": "ours", "resources": {"limits": {"cpu": "1"}}});
     observed.zone.spec.anchor = serde_json::from_value(anchor.clone()).unwrap();
     observed.zone.spec.minimum_metadata_size = Some("1Gi".into());

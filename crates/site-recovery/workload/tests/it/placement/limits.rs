@@ -185,7 +185,7 @@ async fn a_class_without_read_write_many_gives_read_write_once_and_that_is_named
     class(&cluster, true).await;
     let mut resource = support::resource(RESOURCE, "db01", "Secondary");
     let options = json!({"volumes": {DATA: {"accessModes": ["ReadWriteMany"]}}});
-    resource["metadata"]["annotations"] = json!({OPTIONS: options.to_string()});
+    resource["spec"]["options"] = options;
     cluster
         .create(&cluster.api::<DRBDResource>(), resource)
         .await;

@@ -60,7 +60,7 @@ async fn a_dead_agent_is_reported_across_a_restart_until_it_renews() {
     assert_eq!(
         reason(&cluster, "AgentReady").await,
         "",
-        "release 0.1.0 has no Lease"
+        "an agent without a Lease is not judged"
     );
     let mark = cluster.server.request_log().mark();
     for _ in 0..6 {
@@ -69,7 +69,10 @@ async fn a_dead_agent_is_reported_across_a_restart_until_it_renews() {
     }
     let costs = cluster.server.request_log().since(mark).into_iter();
     let costs: Vec<_> = costs
-        .filter(|r| r.resource != "leases" && (r.is_write() || r.verb == "list"))
+        .filter(|r| r.verb != "watch" && !r.name.starts_with("workload-manager"))
+        .filter(|r| {
+            r.resource == "nodes" || r.verb == "list" || r.is_write() != (r.resource == "leases")
+        })
         .collect();
     assert_eq!(costs, []);
     pass(24).await;
@@ -197,7 +200,7 @@ async fn a_bound_node_that_no_longer_fits_is_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn a_drained_standby_gets_its_anchor_back_when_it_is_uncordoned_or_needed() {
-    let strict = json!({"metadata": {"annotations": {OPTIONS: r#"{"strict":true}"#}}});
+    let strict = json!({"spec": {"options": {"strict": true}}});
     for needed in [
         None,
         Some(json!({"spec": {"role": "Primary", "roleEpoch": 2}})),

@@ -11,18 +11,14 @@ async fn stage(cluster: &Cluster, role: &str, mode: &str, options: Value) {
     let mut resource = support::resource(RESOURCE, "db01", role);
     resource["spec"]["volumes"][0]["volumeMode"] = json!(mode);
     let options = json!({"staged": true, "volumes": {DATA: options}});
-    resource["metadata"]["annotations"] = json!({OPTIONS: options.to_string()});
+    resource["spec"]["options"] = options;
     cluster
         .create(&cluster.api::<DRBDResource>(), resource)
         .await;
 }
 
 async fn unstage(cluster: &Cluster) {
-    change(
-        cluster,
-        json!({"metadata": {"annotations": {OPTIONS: null}}}),
-    )
-    .await;
+    change(cluster, json!({"spec": {"options": null}})).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,12 +132,8 @@ async fn a_read_only_origin_is_attached_to_the_source_alone_and_only_while_stage
         json!({"claimName": "iso", "readOnly": true})
     );
     assert_eq!(spec["containers"][0]["volumeMounts"][0]["readOnly"], true);
-    let later = json!({"volumes": {DATA: options}}).to_string();
-    change(
-        &cluster,
-        json!({"metadata": {"annotations": {OPTIONS: later}}}),
-    )
-    .await;
+    let later = json!({"staged": null, "volumes": {DATA: options}});
+    change(&cluster, json!({"spec": {"options": later}})).await;
     delete_pod(&cluster, ANCHOR).await;
     settle(&cluster).await;
     assert_eq!(attached(&cluster, ANCHOR).await, [DATA, METADATA]);

@@ -7,11 +7,11 @@ use farshore_cli::exit::Exit;
 use farshore_lab::objects::{Objects, text};
 use farshore_lab::wait::eventually;
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_api::meta::annotations::{LINK_TEST, LINK_TEST_RESULT, LINK_THROUGHPUT};
+use farshore_site_recovery_api::meta::annotations::{LINK_TEST, LINK_TEST_RESULT};
 use farshore_site_recovery_api::names::agent_lease;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::Vm;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{ZONE, lab_with_group, lab_with_zone, pass, user};
 
@@ -69,8 +69,7 @@ async fn the_link_is_measured_beside_protected_vms_and_each_fault_is_named_in_vi
     ];
     check(&lab, &[], None, &healthy).await;
     let zone = user(&lab).hub("ProtectionZone").get(ZONE).await.unwrap();
-    let stored = text(&zone["metadata"]["annotations"][LINK_THROUGHPUT]);
-    let stored: Value = serde_json::from_str(stored).unwrap();
+    let stored = &zone["status"]["linkThroughput"];
     assert_eq!(stored["west"]["bytesPerSecond"], 100 << 20);
     pass(5).await;
     for lease in leases(&lab, "west").list("").await.unwrap() {
@@ -153,4 +152,23 @@ async fn a_disk_takes_its_port_from_a_listener_and_never_the_reverse_in_virtual_
         r#""after","state":{"aborted":"a disk needs the port""#,
     )
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_starts_after_the_request_was_written_measures_too_in_virtual_time() {
+    let lab = lab_with_zone().await;
+    pass(15).await;
+    let restart = async {
+        let (leases, name) = (leases(&lab, "west"), agent_lease("west-1"));
+        while leases.get(&name).await.unwrap()["metadata"]["annotations"][LINK_TEST].is_null() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        assert!(
+            !lab.processes
+                .restart_on("farshore/drbd-node-agent", "west")
+                .is_empty()
+        );
+    };
+    let words = ["west-1 to east-1: throughput"];
+    tokio::join!(check(&lab, &[], None, &words), restart);
 }

@@ -71,7 +71,7 @@ async fn record(release: &Path) -> Result<()> {
         resource
             .as_ref()
             .and_then(Restore::of)
-            .is_some_and(|it| it.phase == Phase::Detached)
+            .is_some_and(|it| it.phase() == Phase::Detached)
     };
     recorder.when("swapping", &is_swapping).await?;
     ensure_restored(&user, "back", GOOD).await?;

@@ -7,9 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use farshore_chart::{Chart, PROTECTIONZONE_CONTROLLER, Release};
 use farshore_lab::lab::LabOptions;
-use farshore_lab::objects::{condition, is_deleting, label, name_of, namespace_of};
+use farshore_lab::objects::{condition, is_deleting, label, name_of, namespace_of, text};
 use farshore_lab::recording::Recording;
 use farshore_lab::topology::CLUSTERS;
+use farshore_site_recovery_core::migrate::STEPS;
+use farshore_site_recovery_core::zone::permissions::of_roles;
 use farshore_site_recovery_lab::SYSTEM_NAMESPACE;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::user::{User, Vm};
@@ -18,10 +20,12 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use farshore_lab::upgrade::{
-    OBSERVATION, Recorder, created, ensure_survived, metrics, recorded, rolled_out, states,
+    OBSERVATION, Recorder, created, ensure_second_run_writes_nothing, ensure_survived,
+    kill_after_each_migration_write, metrics, recorded, rolled_out, states,
 };
 
 const ENGINE: &str = "site-recovery";
+const ROLE: &str = "site-recovery-zone";
 const SITES: [&str; 2] = ["east", "west"];
 const FAILOVER: &str = "hub/api/failoverrequests.siterecovery.trilio.io/dr-metro/to-west";
 
@@ -74,15 +78,15 @@ async fn no_vm_restarts_replication_ends_encrypted_and_failovers_end_and_work() 
     let (mut served, mut nodes) = (BTreeSet::new(), Vec::new());
     for release in recorded::releases() {
         for (number, (file, state)) in states(&release, ENGINE)?.into_iter().enumerate() {
-            let lab =
-                SiteRecoveryLab::bare(LabOptions::resuming(&state)?, CancellationToken::new())
-                    .await
-                    .context(file.clone())?;
+            let lab = resume(&state).await.context(file.clone())?;
             let user = User::new(&lab, "metro");
             let upgraded = Box::pin(upgrade(&user, &state))
                 .await
                 .context(file.clone())?;
             served.extend(metrics::scrape(&lab, &upgraded).await?);
+            ensure_second_run_writes_nothing(&lab)
+                .await
+                .context(file.clone())?;
             Box::pin(goes_on(&user, &state)).await.context(file)?;
             if number == 0 {
                 nodes.push((release.clone(), upgraded));
@@ -99,6 +103,108 @@ async fn no_vm_restarts_replication_ends_encrypted_and_failovers_end_and_work() 
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn an_upgrade_survives_a_kill_after_each_write_of_the_migration() -> Result<()> {
+    for release in recorded::releases() {
+        // At rest, and while neither site is primary.
+        for (file, state) in states(&release, ENGINE)?.into_iter().step_by(2).take(2) {
+            Box::pin(upgrade_with_kills(&state)).await.context(file)?;
+        }
+    }
+    Ok(())
+}
+
+async fn upgrade_with_kills(before: &Recording) -> Result<()> {
+    let lab = resume(before).await?;
+    let (user, kills) = (
+        User::new(&lab, "metro"),
+        kill_after_each_migration_write(&lab),
+    );
+    Box::pin(upgrade(&user, before)).await?;
+    ensure!(kills.count() > 1, "only {} kills", kills.count());
+    let [_, target] = sites(before);
+    user.fail_over("next", "shop", target).await?;
+    ensure_data(&user, target).await
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn a_primary_that_is_down_blocks_no_failover_and_catches_up() -> Result<()> {
+    for release in recorded::releases() {
+        let (file, state) = states(&release, ENGINE)?.remove(0);
+        Box::pin(upgrade_without_east(&state)).await.context(file)?;
+    }
+    Ok(())
+}
+
+/// East misses the upgrade, and returns with the CRDs, the role and the processes of the release.
+async fn upgrade_without_east(before: &Recording) -> Result<()> {
+    let lab = resume(before).await?;
+    let user = User::new(&lab, "metro");
+    let roles = lab.objects("east", "ClusterRole", "");
+    let recorded = before.objects("east", "ClusterRole");
+    let recorded = recorded
+        .into_iter()
+        .find(|it| name_of(it) == ROLE)
+        .context("no role")?;
+    roles
+        .patch(ROLE, json!({"rules": recorded["rules"]}))
+        .await?;
+    lab.set_site("east", false).await?;
+    apply_chart(&user).await?;
+    rolled_out(&lab, before, &["hub", "west"]).await?;
+    user.fail_over_unplanned("lost", "shop", "west").await?;
+    ensure_data(&user, "west").await?;
+
+    lab.set_site("east", true).await?;
+    user.zone_condition("CRDsApplied", "True").await?;
+    let zone = user.hub("ProtectionZone").get("metro").await?;
+    let granted = of_roles(std::slice::from_ref(recorded));
+    let is_outdated = !farshore_zone::required_permissions()?.is_subset(&granted);
+    let told = condition(&zone, "PermissionsComplete");
+    ensure!(
+        text(&told["message"]).ends_with("--context east apply -f charts/zone-access.yaml")
+            == is_outdated,
+        "PermissionsComplete: {told}"
+    );
+    let validated = condition(&zone, "ClustersValidated");
+    ensure!(validated["status"] == "True", "{validated}");
+    ensure_data(&user, "west").await?;
+
+    lab.apply_each("east", &farshore_chart::zone_access()?)
+        .await?;
+    rolled_out(&lab, before, &["east"]).await?;
+    user.zone_condition("Ready", "True").await?;
+    until_encrypted(&user).await?;
+    user.group_ready("shop").await?;
+    ensure_current(&lab.record()?)?;
+    user.fail_over("home", "shop", "east").await?;
+    ensure_data(&user, "east").await
+}
+
+/// The sites of a resumed lab have today's `zone-access.yaml`. All CRDs are as they were recorded.
+async fn resume(state: &Recording) -> Result<SiteRecoveryLab> {
+    SiteRecoveryLab::bare(LabOptions::resuming(state)?, CancellationToken::new()).await
+}
+
+/// No step of the migration has anything left to do on the hub's objects.
+fn ensure_current(state: &Recording) -> Result<()> {
+    for step in STEPS {
+        for stored in state.objects("hub", step.kind) {
+            let mut opened = stored.clone();
+            (step.apply)(&mut opened);
+            ensure!(
+                opened == *stored,
+                "{} {} is not migrated",
+                step.kind,
+                name_of(stored)
+            );
+        }
+    }
+    Ok(())
+}
+
 /// Where the VMs run once the recorded failover, if any, has ended; and the other site.
 fn sites(state: &Recording) -> [&'static str; 2] {
     match state.get(FAILOVER) {
@@ -109,6 +215,12 @@ fn sites(state: &Recording) -> [&'static str; 2] {
 
 /// Upgrades the zone controller's chart as docs/install/upgrade.md describes.
 pub(super) async fn upgrade_chart(user: &User<'_>, before: &Recording) -> Result<()> {
+    apply_chart(user).await?;
+    rolled_out(user.lab, before, &CLUSTERS).await?;
+    user.zone_condition("Ready", "True").await
+}
+
+async fn apply_chart(user: &User<'_>) -> Result<()> {
     let release = Release {
         name: "site-recovery".into(),
         namespace: SYSTEM_NAMESPACE.into(),
@@ -121,8 +233,7 @@ pub(super) async fn upgrade_chart(user: &User<'_>, before: &Recording) -> Result
     {
         user.apply("hub", &manifest).await?;
     }
-    rolled_out(user.lab, before, &CLUSTERS).await?;
-    user.zone_condition("Ready", "True").await
+    Ok(())
 }
 
 /// Upgrades a resumed lab, and returns the state that this leads to.
@@ -150,13 +261,11 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     ensure_no_full_resync(user.lab, before, &after)?;
     for site in SITES {
         let resources = after.objects(site, "DRBDResource");
-        let annotated = resources.into_iter().filter(|r| {
-            r["metadata"]["annotations"]
-                [farshore_site_recovery_api::meta::annotations::NODE_CONSTRAINTS]
-                .is_string()
-        });
+        let constrained = resources
+            .into_iter()
+            .filter(|r| r["spec"]["nodeConstraints"].is_object());
         ensure!(
-            annotated.count() == shop().len(),
+            constrained.count() == shop().len(),
             "{site} has VMs that anti-affinity cannot see"
         );
         ensure_survived(
@@ -167,6 +276,7 @@ async fn upgrade(user: &User<'_>, before: &Recording) -> Result<Recording> {
     }
     ensure_helm_upgraded(before, &after)?;
     ensure_new_defaults(&after)?;
+    ensure_current(&after)?;
     Ok(after)
 }
 
