@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::kubevirt::{self, Vm, Vmi, VolumeSource};
+use farshore_common::merge_patch::difference;
 use farshore_common::object;
 use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::restore_request::RESTORED_BY;
@@ -187,30 +188,6 @@ pub fn patch(old: &Value, new: &Value) -> Option<Value> {
         );
     }
     Some(patch)
-}
-
-/// The JSON merge patch (RFC 7386) from `old` to `new`.
-pub fn difference(old: &Value, new: &Value) -> Option<Value> {
-    let (Value::Object(old), Value::Object(new)) = (old, new) else {
-        return (old != new).then(|| new.clone());
-    };
-    let mut patch = Map::new();
-    for key in old.keys().filter(|k| !new.contains_key(*k)) {
-        patch.insert(key.clone(), Value::Null);
-    }
-    for (key, value) in new {
-        match old.get(key) {
-            None => {
-                patch.insert(key.clone(), value.clone());
-            }
-            Some(before) => {
-                if let Some(inner) = difference(before, value) {
-                    patch.insert(key.clone(), inner);
-                }
-            }
-        }
-    }
-    (!patch.is_empty()).then_some(Value::Object(patch))
 }
 
 /// How long a guest may take to shut down, from the spec of its instance or template. KubeVirt's default is 30 s.

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use farshore_common::Note;
 use farshore_runtime::frame::{Controller, Evidence, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest};
-use farshore_site_recovery_core::migrate;
 use farshore_site_recovery_core::protection::policy;
 use kube::ResourceExt;
 
 use crate::hub::Hub;
-use crate::reads;
+use crate::migrate::defaults;
 
 /// Each new request wakes it, and each reconcile counts them all.
 const PACE: Duration = Duration::from_secs(2);
@@ -28,16 +26,7 @@ async fn reconcile(hub: &Hub, mut own: DRBDReplicationPolicy) -> Result<Requeue,
     // The status only informs.
     hub.rests_on(Evidence::NONE).await;
     let policies = hub.objects().wake_on(&["/spec/isDefault"]);
-    if migrate::policy::is_due(&own) {
-        let stored = reads::with_owners(hub, "drbdreplicationpolicies", &own.name_any()).await?;
-        let zone = reads::with_owners(hub, "protectionzones", &hub.zone).await?;
-        if let Some(patch) = migrate::policy::patch(&stored, &zone) {
-            policies.patch(&mut own.metadata, patch).await?;
-            let message = "Replaced the old default checksums in spec.net with sha256.";
-            hub.publish(&own, &[Note::normal(migrate::DEFAULT_CHANGED, message)])
-                .await;
-        }
-    }
+    defaults::of_policy(hub, &mut own).await?;
     let all = policies.list("").await?;
     let requests = hub.objects::<ProtectionRequest>().shared();
     let requests = requests.wake_on(&["/metadata/uid"]).list("").await?.len();

@@ -1,10 +1,63 @@
 //! Up to release 0.3.0, the API server wrote `copyDependencies: false` into every ProtectionRequest that left the field out.
 
+use farshore_common::migrate::Notice;
+use farshore_common::object::items;
 use farshore_site_recovery_api::ProtectionRequest;
+use farshore_site_recovery_api::conditions::request::{
+    RECOVERABLE, REPLICAS_DIFFER as DIFFER, REPLICAS_VERIFIED, SCHEDULE_INVALID,
+};
 use serde_json::Value;
 
 /// The console's field manager. It wrote `copyDependencies: false` into each rule whose author left the box empty.
 const CONSOLE: &str = "site-recovery-backend";
+
+const fn notice(applies: fn(&Value) -> bool, text: &'static str) -> Notice {
+    Notice {
+        resource: "protectionrequests",
+        applies,
+        text,
+        blocks: false,
+    }
+}
+
+fn verification_reports(stored: &Value, reason: &str) -> bool {
+    items(&stored["status"]["conditions"])
+        .any(|it| it["type"] == REPLICAS_VERIFIED && it["reason"] == reason)
+}
+
+pub(super) const COPIES_DEPENDENCIES: Notice = notice(
+    |it| {
+        it["spec"]["copyDependencies"] != true
+            && !super::is_chosen(it, &["spec", "copyDependencies"])
+    },
+    "the VM's Secrets, ConfigMaps, Services, policies and routes are copied to the standby, unless its rule has copyDependencies: false",
+);
+pub(super) const COPIES_NETWORKING: Notice = notice(
+    |it| {
+        it["spec"]["copyDependencies"] == true
+            && it["spec"]["copyNetworking"].is_null()
+            && it["status"]["copyNetworkingDefault"] != true
+    },
+    "the VM's policies and routes are copied to the standby",
+);
+pub(super) const PROTECTS_MORE: Notice = notice(
+    |_| true,
+    "the VM restarts elsewhere if its node is out of service, unless its group turns nodeFailover off. Its backing claims get its labels, and its copies are isolated",
+);
+pub(super) const VERIFY_SCHEDULE: Notice = notice(
+    |it| verification_reports(it, SCHEDULE_INVALID),
+    "a refused schedule or duration takes effect if it is valid now, and its retention then deletes",
+);
+pub(super) const REPLICAS_DIFFER: Notice = notice(
+    |it| verification_reports(it, DIFFER),
+    "the replicas differ, so after their next disconnect they wait for a recovery point or resync-from. Resolve that first",
+);
+
+/// Whether the VM's claims of TPM and EFI state must be listed. Release 0.1.0 neither replicated that state nor set this
+/// condition, and while the VM is off, only such a claim shows that it has any.
+pub fn may_have_unknown_state(request: &ProtectionRequest) -> bool {
+    request.status.is_some() && request.condition(RECOVERABLE).is_none()
+}
 
 /// Whether the request may have the old default. This release sets `status.migrated` together with the first phase.
 pub fn may_have_old_default(request: &ProtectionRequest) -> bool {

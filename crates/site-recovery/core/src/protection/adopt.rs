@@ -20,6 +20,7 @@ use super::manifest::{disks, volumes};
 use super::pair::backing;
 use super::{Decision, Side, Step, is_half_adopted};
 use crate::drbd::node::was_up_to_date;
+use farshore_common::Seen;
 
 /// Choices that discard data. Each was made for a situation that the backup has outlived.
 pub(crate) const ONE_TIME: [&str; 6] = [
@@ -44,11 +45,11 @@ fn left(ctx: &RequestContext) -> Vec<DRBDResource> {
 
 /// Returns whether the request was decided here. If not, it is validated as a new one.
 pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
-    let held = ctx
-        .seen
-        .others
-        .iter()
-        .any(|other| other.all_volumes().next().is_some());
+    let Seen::Present(others) = &ctx.seen.others else {
+        return false;
+    };
+    let mut rivals = others.rivals.iter();
+    let held = rivals.any(|other| other.all_volumes().next().is_some());
     let is_lost = |side: &Side| side.resource.unknown().is_some();
     let (lost, read) = match (is_lost(ctx.s), is_lost(ctx.t)) {
         (true, false) => (Some(ctx.source), vec![ctx.t]),

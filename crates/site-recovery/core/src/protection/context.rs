@@ -15,13 +15,11 @@ use farshore_site_recovery_api::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::Step;
-use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, zone_refusal};
+use super::{Basis, Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, zone_refusal};
 use crate::activity::{Activities, Activity, Running};
 use crate::new_condition::NewCondition;
 use crate::run_state::{self, Guest};
 use crate::{message, refs, vm};
-use serde_json::Value;
 
 /// The observed world, seen from its source cluster.
 pub(crate) struct RequestContext<'a> {
@@ -140,28 +138,15 @@ impl<'a> RequestContext<'a> {
         Guest::of(self.s.vmi.present())
     }
 
-    /// The step that turns a VM into `new`, if they differ.
-    pub fn patch_vm(
-        &self,
-        cluster: &str,
-        old: &Value,
-        new: &Value,
-        purpose: &'static str,
-    ) -> Option<Step> {
-        Some(Step::PatchVm {
-            cluster: cluster.into(),
-            purpose,
-            patch: vm::patch(old, new)?,
+    /// Halts the VM on the standby cluster. Returns whether that takes a write.
+    pub fn halt_standby(&self, decision: &mut Decision) -> bool {
+        let why = ("stop it on the standby cluster", Basis::Everything);
+        decision.edit_vm(self, self.target, why, |machine| {
+            if !vm::is_halted(machine) {
+                run_state::hold(machine, Guest::of(self.t.vmi.present()));
+                vm::annotate(machine, annotations::RESTART, None);
+            }
         })
-    }
-
-    /// The step that halts the VM on the standby cluster.
-    pub fn halt_standby(&self) -> Option<Step> {
-        let machine = self.t.vm.present().filter(|vm| !vm::is_halted(vm))?;
-        let mut new = machine.clone();
-        run_state::hold(&mut new, Guest::of(self.t.vmi.present()));
-        vm::annotate(&mut new, annotations::RESTART, None);
-        self.patch_vm(self.target, machine, &new, "stop it on the standby cluster")
     }
 
     /// Value of the annotation `protected-by` on the VMs of this request.

@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use serde_json::Value;
 
 use super::context::RequestContext;
-use super::{Decision, Step};
+use super::{Basis, Decision};
 use crate::run_state::{self, Guest};
 use crate::vm;
 
@@ -54,12 +54,10 @@ pub(super) fn hold(machine: &mut Value, guest: Guest) {
     }
 }
 
-/// The step that stops the source's VM, so that it can get its own disks back.
-pub(super) fn stop_to_restore(ctx: &RequestContext, machine: &Value) -> Option<Step> {
-    let mut new = machine.clone();
-    hold(&mut new, ctx.guest());
-    let purpose = "stop it to restore its own disks";
-    ctx.patch_vm(ctx.source, machine, &new, purpose)
+/// Stops the source's VM, so that it can get its own disks back. Returns whether that takes a write.
+pub(super) fn stop_to_restore(ctx: &RequestContext, decision: &mut Decision) -> bool {
+    let why = ("stop it to restore its own disks", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |machine| hold(machine, ctx.guest()))
 }
 
 /// Gives a VM that [`hold`] has stopped back to its owner. That can take a second call, when its instance exists.

@@ -14,6 +14,7 @@
 
 mod adopt;
 mod context;
+mod desired;
 mod disk_edit;
 mod downtime;
 pub mod manifest;
@@ -35,6 +36,7 @@ use std::time::Duration;
 
 pub(crate) use adopt::ONE_TIME;
 use context::RequestContext;
+pub use desired::Basis;
 pub use disk_edit::leave::removed_originals;
 use farshore_common::conditions::{self, Truth};
 use farshore_common::progress::Progress;
@@ -53,7 +55,7 @@ pub use pair::backing::STATE_LABEL;
 pub use pair::disk_labels;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site};
+pub use side::{ClaimUser, DryRun, Found, Namespace, Revision, Side, Site, not_read};
 pub use unprotect::source_first::needs_only_source;
 
 use crate::activity::Lock;
@@ -78,7 +80,7 @@ pub const WAITING: Duration = Duration::from_secs(15);
 /// Pause when nothing is expected to change.
 pub const SETTLED: Duration = Duration::from_secs(60);
 
-/// Everything that the decision about one ProtectionRequest needs.
+/// Everything that the decision about one ProtectionRequest needs. What is read only sometimes is [`not_read`] otherwise.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Observed {
@@ -90,14 +92,8 @@ pub struct Observed {
     pub zone_namespace_uid: String,
     /// The policies of the namespace.
     pub policies: Vec<DRBDReplicationPolicy>,
-    /// The other requests for the same VM; read only while ports are chosen.
-    pub others: Vec<ProtectionRequest>,
-    /// The ports of all other requests of the namespace, each with `namespace/name` of its DRBDResource; read with `others`.
-    #[serde(default)]
-    pub taken_ports: Vec<(String, i32)>,
-    /// The VMs of other requests that are in the phase `CreatingDRBD`; read with `others`.
-    #[serde(default)]
-    pub starting: Vec<farshore_site_recovery_api::VmRef>,
+    /// The other requests of the namespace; read only while ports are chosen.
+    pub others: Seen<Others>,
     /// The DRBDVolumes of this request.
     pub drbd_volumes: Vec<DRBDVolume>,
     /// The lock of its group, until the holder has ended.
@@ -110,23 +106,30 @@ pub struct Observed {
     #[serde(default)]
     pub has_witness: bool,
     /// How many other VMs do the work of this one's [`settled::awaited_turn`]; read only while it has one.
-    #[serde(default)]
-    pub others_at_work: Option<(pair::turn::Work, usize)>,
+    pub others_at_work: Seen<(pair::turn::Work, usize)>,
     /// The governing policy's budget for all syncs.
     #[serde(default)]
     pub sync_budget: Option<Budget>,
     /// Whether the request's namespace or CRD is being deleted; read only while the request is.
-    #[serde(default)]
-    pub swept: bool,
-    /// The bytes that each disk of other VMs has to sync in the same direction; read only when a replica begins to move.
-    #[serde(default)]
-    pub other_syncs: Vec<i64>,
+    pub swept: Seen<bool>,
+    /// The bytes that each disk of other VMs has to sync in the same direction; read only while a move is requested.
+    pub other_syncs: Seen<Vec<i64>>,
     /// The name of its group; read only when the source has no VM.
-    #[serde(default)]
-    pub group: Option<String>,
+    pub group: Seen<String>,
     /// What was last found of the VM's surroundings on the standby site.
     #[serde(skip)]
     pub checks: Checks,
+}
+
+/// What a request must know of the others in its namespace.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Others {
+    /// Those for the same VM.
+    pub rivals: Vec<ProtectionRequest>,
+    /// The ports of all, each with `namespace/name` of its DRBDResource.
+    pub ports: Vec<(String, i32)>,
+    /// The VMs of those that are in the phase `CreatingDRBD`.
+    pub starting: Vec<farshore_site_recovery_api::VmRef>,
 }
 
 impl Observed {
@@ -278,8 +281,10 @@ pub enum Step {
     PatchResource {
         /// Where.
         cluster: String,
-        /// A merge patch with resourceVersion.
-        patch: Value,
+        /// Its metadata and spec as they shall be.
+        desired: Box<DRBDResource>,
+        /// What the change rests on.
+        basis: Basis,
     },
     /// Deletes the DRBDResource of one side.
     DeleteResource {
@@ -298,9 +303,11 @@ pub enum Step {
         /// Where.
         cluster: String,
         /// What for, in words.
-        purpose: &'static str,
-        /// A merge patch with resourceVersion.
-        patch: Value,
+        purpose: String,
+        /// The VM as it shall be.
+        desired: Value,
+        /// What the change rests on.
+        basis: Basis,
     },
     /// Copies to one side what the VM refers to, from the other.
     CopyNeed {
@@ -359,20 +366,6 @@ pub struct Decision {
     pub requeue: Option<Duration>,
 }
 
-impl Decision {
-    /// Writes a VM, if that changes anything and no other step writes it.
-    fn patch_vm(&mut self, cluster: &str, old: &Value, new: &Value, purpose: &'static str) {
-        let taken = |s: &Step| matches!(s, Step::PatchVm { cluster: of, .. } if of == cluster);
-        if let Some(patch) = crate::vm::patch(old, new).filter(|_| !self.steps.iter().any(taken)) {
-            self.steps.push(Step::PatchVm {
-                cluster: cluster.into(),
-                purpose,
-                patch,
-            });
-        }
-    }
-}
-
 /// Decides about one ProtectionRequest.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let old = seen.request.status.clone().unwrap_or_default();
@@ -394,7 +387,11 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     if !deleting && !has_finalizer(&seen.request) {
         decision.steps.push(Step::AddFinalizer);
     }
-    if deleting && seen.swept && unprotect::can_be_left(seen, &old) {
+    // Without it, the deletion of a namespace would be taken for the wish to unprotect its VMs.
+    if deleting && seen.swept.unknown().is_some() {
+        return decision;
+    }
+    if deleting && seen.swept == Seen::Present(true) && unprotect::can_be_left(seen, &old) {
         // Nobody asked to unprotect this VM. It replicates on, and a request that is created again adopts the pair.
         decision.steps.push(Step::RemoveFinalizer);
     } else if deleting && old.volumes.is_empty() {

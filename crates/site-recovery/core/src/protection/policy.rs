@@ -7,9 +7,7 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::meta;
 use farshore_site_recovery_api::conditions::{policy as condition, request as told};
 use farshore_site_recovery_api::protection_request::ProtectionRequestStatus;
-use farshore_site_recovery_api::replication_policy::{
-    DRBDReplicationPolicySpec, DRBDReplicationPolicyStatus,
-};
+use farshore_site_recovery_api::replication_policy::DRBDReplicationPolicyStatus;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionRequest, ProtectionZone, names};
 use jiff::Timestamp;
 
@@ -18,14 +16,6 @@ use crate::new_condition::NewCondition;
 
 /// Feature gate: a request's own policy governs it.
 const CUSTOM_POLICY: &str = "CustomReplicationPolicy";
-
-/// The policy of a zone without `spec.defaultPolicy`. The fields' own defaults are released, and cannot change.
-pub fn recommended() -> DRBDReplicationPolicySpec {
-    let mut spec = DRBDReplicationPolicySpec::default();
-    // A third of 1 Gbit/s. A busy guest's first sync of 1 TiB then takes 7 hours, instead of 3 days.
-    spec.resync_rate.min_kibps = 40 << 10;
-    spec
-}
 
 /// The default policy of a namespace: `<zone>-default` if it is one, else the oldest default.
 pub fn default_of<'a>(

@@ -126,7 +126,7 @@ fn waits(ctx: &RequestContext, decision: &mut Decision) -> bool {
         || !ctx.t.resource.is_absent()
         || claims.any(|it| backing::made(ctx, it) && it.metadata.deletion_timestamp.is_none());
     if has_old_vm && !ctx.s.vm.is_absent() {
-        decision.steps.extend(ctx.halt_standby());
+        ctx.halt_standby(decision);
     }
     let (reason, problem) = if let Some((cluster, why)) = ctx.unknown() {
         (
@@ -179,7 +179,7 @@ fn waits(ctx: &RequestContext, decision: &mut Decision) -> bool {
 }
 
 fn way_back(ctx: &RequestContext, problem: Problem) -> Problem {
-    let group = ctx.seen.group.as_deref().unwrap_or("<group>");
+    let group = ctx.seen.group.present().map_or("<group>", String::as_str);
     problem
         .advise("If its group has a recovery point, restore that. If you do not need the VM, delete this request")
         .run(format!("kubectl dr restore pg/{group} --before 0s --dry-run -n {}", ctx.namespace()))

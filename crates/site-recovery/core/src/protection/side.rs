@@ -15,6 +15,13 @@ use serde_json::Value;
 use crate::drbd::options::{Options, Origin};
 use crate::placement::{Held, Node, Placed, Topology};
 
+const NOT_READ: &str = "not read yet";
+
+/// What this reconcile has had no reason to read. A decision that needs it waits.
+pub fn not_read<T>() -> Seen<T> {
+    Seen::Unknown(NOT_READ.into())
+}
+
 /// What one workload cluster shows of the VM.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -35,13 +42,14 @@ pub struct Side {
     /// Whether the claim of every replicated disk is bound, and `volumes` lacks none that may lead there.
     #[serde(skip)]
     pub has_all_volumes: bool,
-    /// Names of the storage classes; read only while validating.
+    /// Names of the storage classes; read only while disks are checked or state claims created.
     pub storage_classes: Seen<Vec<String>>,
-    /// Its nodes and the topology of its storage; read only while validating.
-    #[serde(default)]
-    pub site: Option<Seen<Site>>,
+    /// Its nodes and the topology of its storage; read only while validating or moving a replica.
+    pub site: Seen<Site>,
     /// The ports of its DRBDResources; read only while ports are chosen.
     pub ports: Seen<Vec<Arc<Held>>>,
+    /// The ports of its pods and of its nodes' programs; read only when a port or a node has been chosen, or can still change.
+    pub host_ports: Seen<Vec<Arc<Held>>>,
     /// The VM's namespace.
     pub namespace: Seen<Namespace>,
     /// The Secret of the peers. Its content is never observed.
@@ -62,15 +70,15 @@ pub struct Side {
     /// What the VM refers to beside its disks, by kind and name; on the source only what is portable.
     #[serde(default)]
     pub needs: BTreeMap<String, Seen<Found>>,
-    /// The Services that select the VM, each with whether it may be copied; read on the source, with `needs`.
+    /// The Services that select the VM, each with whether it may be copied; read on the source with `needs`, unless the
+    /// request [copies all](super::copies_all).
     pub services: Seen<Vec<(String, bool)>>,
     /// The revisions of its instance type and preference, by the VM's field; read with `needs`, and on the source while
     /// validating.
     #[serde(default)]
     pub revisions: BTreeMap<String, Seen<Revision>>,
     /// The other VMs of the namespace that name one of its claims; read on the source while disks are checked.
-    #[serde(default)]
-    pub claim_users: Vec<ClaimUser>,
+    pub claim_users: Seen<Vec<ClaimUser>>,
     /// What a dry run showed of giving the VM its own disks back; tried while unprotecting.
     #[serde(default)]
     pub restore: DryRun,
@@ -83,52 +91,46 @@ pub struct Side {
 }
 
 impl Side {
-    /// A side of which nothing is there yet.
-    pub fn empty() -> Self {
+    /// A side of which nothing has been read.
+    pub fn unread() -> Self {
+        Self::unreachable(NOT_READ)
+    }
+
+    /// A side that is unreachable.
+    pub fn unreachable(why: impl Into<Cause>) -> Self {
+        let why = why.into();
         Self {
-            vm: Seen::Absent,
-            vmi: Seen::Absent,
-            migrations: Seen::Present(Vec::new()),
-            resource: Seen::Absent,
+            vm: Seen::Unknown(why.clone()),
+            vmi: Seen::Unknown(why.clone()),
+            resource: Seen::Unknown(why.clone()),
+            namespace: Seen::Unknown(why),
+            migrations: not_read(),
             pvcs: BTreeMap::new(),
             volumes: BTreeMap::new(),
             has_all_volumes: false,
-            storage_classes: Seen::Present(Vec::new()),
-            ports: Seen::Present(Vec::new()),
-            namespace: Seen::Absent,
-            secret: Seen::Absent,
-            site: None,
+            storage_classes: not_read(),
+            site: not_read(),
+            ports: not_read(),
+            host_ports: not_read(),
+            secret: not_read(),
             node_lost: false,
             may_leave_node: false,
             slow: false,
-            mirrored: Seen::Present(false),
+            mirrored: not_read(),
             needs: BTreeMap::new(),
-            services: Seen::Present(Vec::new()),
+            services: not_read(),
             revisions: BTreeMap::new(),
-            claim_users: Vec::new(),
+            claim_users: not_read(),
             restore: DryRun::Accepted,
             pod_refusal: None,
             swap_refusal: None,
         }
     }
 
-    /// A side that does not answer.
-    pub fn unreachable(why: impl Into<Cause>) -> Self {
-        let why = &why.into();
-        Self {
-            vm: Seen::Unknown(why.into()),
-            vmi: Seen::Unknown(why.into()),
-            migrations: Seen::Unknown(why.into()),
-            resource: Seen::Unknown(why.into()),
-            pvcs: BTreeMap::new(),
-            storage_classes: Seen::Unknown(why.into()),
-            ports: Seen::Unknown(why.into()),
-            namespace: Seen::Unknown(why.into()),
-            secret: Seen::Unknown(why.into()),
-            mirrored: Seen::Unknown(why.into()),
-            services: Seen::Unknown(why.into()),
-            ..Self::empty()
-        }
+    /// The ports that are known to be in use.
+    pub(super) fn held_ports(&self) -> impl Iterator<Item = &Held> {
+        let known = [self.ports.present(), self.host_ports.present()];
+        known.into_iter().flatten().flatten().map(Arc::as_ref)
     }
 
     /// A claim that was read and exists.
@@ -175,7 +177,10 @@ impl Side {
 
     /// The options of the DRBDResource.
     pub(super) fn options(&self) -> Options {
-        self.resource.present().map(Options::of).unwrap_or_default()
+        let resource = self.resource.present();
+        resource
+            .map(|it| it.spec.options.clone())
+            .unwrap_or_default()
     }
 
     /// The disk that the DRBDResource has lost, while its removal lasts.
@@ -194,24 +199,30 @@ impl Side {
             })
     }
 
-    /// Why a part of this side is not known, if one is not.
+    /// Why a read of this side has failed, if one has. Whoever needs a part that is read only sometimes must check that too.
     pub fn unknown(&self) -> Option<&Cause> {
-        let parts = [
+        let always = [
             self.vm.unknown(),
             self.vmi.unknown(),
-            self.migrations.unknown(),
             self.resource.unknown(),
-            self.storage_classes.unknown(),
-            self.site.as_ref().and_then(Seen::unknown),
-            self.ports.unknown(),
             self.namespace.unknown(),
+        ];
+        let sometimes = [
+            self.migrations.unknown(),
+            self.storage_classes.unknown(),
+            self.site.unknown(),
+            self.ports.unknown(),
+            self.host_ports.unknown(),
             self.secret.unknown(),
             self.mirrored.unknown(),
         ];
-        parts
+        let skipped = Cause::from(NOT_READ);
+        let mut failed = sometimes.into_iter().flatten();
+        always
             .into_iter()
             .flatten()
             .next()
+            .or_else(|| failed.find(|why| **why != skipped))
             .or_else(|| self.pvcs.values().find_map(Seen::unknown))
     }
 }

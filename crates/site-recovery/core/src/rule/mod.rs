@@ -38,7 +38,7 @@ use crate::protection::protect::permit;
 
 /// Pause while a permit or a preparation can expire. All else is watched.
 const MOVING: Duration = Duration::from_secs(30);
-/// Pause otherwise, for a credential that may not watch VMs.
+/// Pause otherwise, in case a watch has failed.
 const SETTLED: Duration = Duration::from_mins(5);
 /// How long a request that the hub has refused is not tried again.
 const AFTER_REJECTION: SignedDuration = SignedDuration::from_mins(5);

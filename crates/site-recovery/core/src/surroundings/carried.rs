@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::external_dns::{self, CONTROLLER as DNS_CONTROLLER, PUBLISHED};
 use farshore_common::inventory::{self, Class, Id, Inventory, Item, Resource, Rule, State};
 use farshore_common::kind::{SECRET, SERVICE};
+use farshore_common::merge_patch::difference;
 use farshore_common::object::{annotation, is_deleted, label, name, resource_version, uid};
 use farshore_common::{digest, service};
 use farshore_site_recovery_api::meta::{annotations, labels};
@@ -310,7 +311,7 @@ impl Pair<'_> {
         let is_current = self.is_made_from(copy, primary) || is_copy(primary) && wanted == found;
         let mut patch = Value::Null;
         if !is_current {
-            patch = changes(&found, &wanted);
+            patch = difference(&found, &wanted).unwrap_or_default();
             self.mark(&mut patch, self.clusters[0], primary);
         }
         let is_held = annotation(copy, DNS_CONTROLLER) == HELD;
@@ -328,9 +329,10 @@ impl Pair<'_> {
         let (wanted, found) = (self.settings(copy), self.settings(original));
         match (wanted == found, self.is_made_from(copy, original)) {
             // An accepted difference is each site's own setting.
-            (false, true) if !self.is_accepted => {
-                Next::PatchStandby(guarded(changes(&found, &wanted), original))
-            }
+            (false, true) if !self.is_accepted => Next::PatchStandby(guarded(
+                difference(&found, &wanted).unwrap_or_default(),
+                original,
+            )),
             (true, false) => {
                 let mut patch = Value::Null;
                 self.mark(&mut patch, self.clusters[1], original);
@@ -410,10 +412,6 @@ impl Pair<'_> {
             Some(&self.stamp(original)),
         );
     }
-}
-
-fn changes(old: &Value, new: &Value) -> Value {
-    vm::difference(old, new).unwrap_or_default()
 }
 
 /// A patch that holds only while the object is as it was read.

@@ -30,7 +30,7 @@ use serde_json::Value;
 
 use crate::kinds::VM;
 
-/// The reasons of `Recoverable=False` that come from these checks. An upgrade can bring them up, so they fire no alert.
+/// The reasons of `Recoverable=False` that come from these checks. They need no urgent action, so they fire no alert.
 pub const ADVISORY: [&str; 2] = [OBJECTS_NOT_CARRIED, INSUFFICIENT_CAPACITY];
 
 /// The disks are replicated. Not listing their claims saves most of an inventory's memory.

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 
 use super::references::REVISION;
 use crate::hub::{Clusters, Hub, named};
-use crate::{needs, site_access};
+use crate::{migrate, needs, site_access};
 
 /// Key of the shared secret in its Secret.
 const SECRET_KEY: &str = "secret";
@@ -195,11 +195,17 @@ impl Actor<'_> {
             Step::CreateResource { cluster, resource } => {
                 let site = named(self.clusters, cluster)?;
                 site_access::prepare(self.hub, site, &vm.namespace, &self.resource).await?;
+                let mut resource = resource.clone();
+                migrate::resources::prepare(self.hub, site, &mut resource).await;
                 let resources = self.resources(cluster)?;
-                resources.create_new(resource).await.map(drop)
+                resources.create_new(&resource).await.map(drop)
             }
-            Step::PatchResource { cluster, patch } => {
-                self.resources(cluster)?.merge(&self.resource, patch).await
+            Step::PatchResource { cluster, .. } => {
+                let Some(patch) = step.patch(self.seen) else {
+                    return Ok(());
+                };
+                let site = named(self.clusters, cluster)?;
+                migrate::resources::merge(site, &vm.namespace, &self.resource, &patch).await
             }
             Step::DeleteResource { cluster } => {
                 let uid = self.side(cluster).and_then(|s| s.resource.present()?.uid());
@@ -211,14 +217,14 @@ impl Actor<'_> {
                 self.json(cluster, VM)?.create_new(vm).await.map(drop)
             }
             Step::PatchVm {
-                cluster,
-                purpose,
-                patch,
-            } => self
-                .json(cluster, VM)?
-                .merge(&vm.name, patch)
-                .await
-                .during(format!("cannot {purpose}")),
+                cluster, purpose, ..
+            } => {
+                let Some(patch) = step.patch(self.seen) else {
+                    return Ok(());
+                };
+                let patched = self.json(cluster, VM)?.merge(&vm.name, &patch).await;
+                patched.during(format!("cannot {purpose}"))
+            }
             Step::CopyNeed {
                 cluster,
                 need,

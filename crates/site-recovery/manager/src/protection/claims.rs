@@ -6,13 +6,13 @@ use std::time::Duration;
 use farshore_common::kind::PERSISTENT_VOLUME;
 use farshore_common::snapshot::is_named_after;
 use farshore_common::storage::Volume;
-use farshore_common::{Seen, conditions, object};
+use farshore_common::{Seen, object};
 use farshore_runtime::frame::{ClusterClient, LONGEST_MEMORY};
-use farshore_site_recovery_api::conditions::request::{RECOVERABLE, SHARED_STORAGE};
+use farshore_site_recovery_api::conditions::request::SHARED_STORAGE;
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::names;
-use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::kinds::VM;
+use farshore_site_recovery_core::migrate;
 use farshore_site_recovery_core::protection::manifest::volumes::{self, Fate, Planned};
 use farshore_site_recovery_core::protection::{ClaimUser, Observed, STATE_LABEL, Side};
 use farshore_site_recovery_core::protection::{
@@ -78,14 +78,8 @@ pub async fn all(seen: &mut Observed, clusters: &Clusters, validating: bool) {
 /// Reads the claims of the persistent state and the originals of removed copies on both sides, and with `sizes` the source's
 /// disks, which may have been expanded. So may those of a former primary.
 pub async fn in_use(seen: &mut Observed, clusters: &Clusters, sizes: bool) {
-    let (name, status) = (
-        seen.request.spec.vm_name.clone(),
-        seen.request.status.as_ref(),
-    );
-    // Once for a request of release 0.1.0, whose VM may be off and have state that only its claim shows.
-    if status.is_some_and(|s| conditions::get(&s.conditions, RECOVERABLE).is_none())
-        && names::fits_label(&name)
-    {
+    let name = seen.request.spec.vm_name.clone();
+    if migrate::request::may_have_unknown_state(&seen.request) && names::fits_label(&name) {
         labelled(seen, clusters, &format!("{STATE_LABEL}={name}"), |_| true).await;
     }
     let (mut on_both, source) = (state_claims(seen), seen.request.spec.source_cluster.clone());
@@ -114,7 +108,7 @@ pub async fn volumes(seen: &mut Observed, clusters: &Clusters) {
     // A first write and a deletion wait for the comparison. A pair that replicates does not.
     let is_awaited = source
         .and_then(|it| it.resource.present())
-        .is_some_and(|it| Options::of(it).staged)
+        .is_some_and(|it| it.spec.options.staged)
         || request.status.iter().any(|it| it.joining.is_some())
         || request.leaving().is_some()
         || request.metadata.deletion_timestamp.is_some();
@@ -221,9 +215,8 @@ pub async fn users(source: &ClusterClient, seen: &mut Observed) {
     let all = source.cached().unwatched().json(VM, &vm.namespace);
     let all = all.by(VM_BY_CLAIM, side.pvcs.keys());
     match all.look_some("", of_vm).await {
-        Seen::Present(users) => side.claim_users = users.concat(),
-        Seen::Absent => {}
         Seen::Unknown(cause) => *side = Side::unreachable(cause),
+        users => side.claim_users = users.map_into(|all| all.concat()),
     }
 }
 

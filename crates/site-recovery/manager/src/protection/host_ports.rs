@@ -36,18 +36,18 @@ pub fn is_any_chosen(seen: &Observed, decision: &Decision) -> bool {
 }
 
 impl HostPorts {
-    /// Adds them to the ports of both sides.
+    /// Adds them to both sides.
     pub async fn add(&mut self, hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
         self.0.retain(|_, (at, _)| at.elapsed() < VALID);
         for (name, side) in &mut seen.sides {
             if let Some(cluster) = clusters.get(name).filter(|_| !self.0.contains_key(name)) {
                 match read(hub, &cluster.unwatched().cached()).await {
                     Ok(found) => _ = self.0.insert(name.clone(), (Instant::now(), found)),
-                    Err(cause) => side.ports = Seen::Unknown(cause),
+                    Err(cause) => side.host_ports = Seen::Unknown(cause),
                 }
             }
-            if let (Seen::Present(all), Some((_, found))) = (&mut side.ports, self.0.get(name)) {
-                all.extend_from_slice(found);
+            if let Some((_, found)) = self.0.get(name) {
+                side.host_ports = Seen::Present(found.clone());
             }
         }
     }

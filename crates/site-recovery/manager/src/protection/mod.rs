@@ -5,7 +5,6 @@ mod claims;
 mod dry_runs;
 mod evidence;
 mod host_ports;
-mod migrate;
 mod observe;
 mod references;
 mod role_change;
@@ -27,7 +26,7 @@ use farshore_site_recovery_core::protection::{self, roles};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::hub::{Clusters, Hub};
-use migrate::Migration;
+use crate::migrate::defaults::{self, Migration};
 
 /// Of a request whose roles do not change. A VM that stops or starts changes some twenty times within seconds.
 const PACE: Pace = Pace::every(Duration::from_millis(500));
@@ -105,7 +104,7 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
             .with(|frame| frame.needing_only(&request.spec.source_cluster)),
         false => cx.hub.clone(),
     };
-    let migration = Box::pin(migrate::run(hub, &request)).await?;
+    let migration = Box::pin(defaults::of_request(hub, &request)).await?;
     if migration == Migration::Written {
         return Ok(Some(protection::MOVING).into());
     }
@@ -132,7 +131,6 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         decision = protection::decide(&seen, hub.now());
     }
     if protection::replace_node::begins(&decision) {
-        Box::pin(observe::add_other_syncs(hub, &mut seen)).await?;
         Box::pin(add_host_ports(hub, &mut seen, &clusters)).await;
         decision = protection::decide(&seen, hub.now());
     }
@@ -190,7 +188,6 @@ async fn check_ports(
             side.ports = observe::ports(cluster).await;
         }
     }
-    cx.ports.lock().await.add(hub, seen, clusters).await;
     true
 }
 
@@ -210,9 +207,6 @@ pub(crate) async fn preview_move(
     let seen = Box::pin(observe::observe(hub, request.clone())).await;
     let unchecked = |why: ReconcileError| format!("the move cannot be checked now: {why}");
     let (mut seen, clusters) = seen.map_err(unchecked)?;
-    observe::add_other_syncs(hub, &mut seen)
-        .await
-        .map_err(unchecked)?;
     if protection::replace_node::begins(&protection::decide(&seen, hub.now())) {
         Box::pin(add_host_ports(hub, &mut seen, &clusters)).await;
     }

@@ -27,7 +27,9 @@ use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM}
 use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::manifest::volumes;
 use farshore_site_recovery_core::protection::pair::turn::Work;
-use farshore_site_recovery_core::protection::{self, Namespace, Observed, Side, policy};
+use farshore_site_recovery_core::protection::{
+    self, Namespace, Observed, Others, Side, not_read, policy,
+};
 use futures::future::join_all;
 use k8s_openapi::api::core::v1 as core;
 use kube::ResourceExt;
@@ -138,19 +140,24 @@ pub async fn add_others(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileE
     let all = hub.cached().unwatched().own(&hub.namespace).shared();
     let names = all.filter_map("", rival).await?;
     let rivals = hub.objects().unwatched().by(Index::NAME, names);
-    (seen.others, seen.taken_ports, seen.starting) = (rivals.list("").await?, ports, starting);
+    let rivals = rivals.list("").await?;
+    seen.others = Seen::Present(Others {
+        rivals,
+        ports,
+        starting,
+    });
     Ok(())
 }
 
 /// Adds the syncs that a resync would share the link with.
-pub async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+async fn add_other_syncs(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
     let own = &seen.request;
     let backlog = |other: Arc<ProtectionRequest>| {
         (other.metadata.name != own.metadata.name)
             .then(|| sync::backlog(&other, &own.spec.source_cluster))
     };
     let all = hub.cached().unwatched().own(&hub.namespace).shared();
-    seen.other_syncs = all.filter_map("", backlog).await?.concat();
+    seen.other_syncs = Seen::Present(all.filter_map("", backlog).await?.concat());
     Ok(())
 }
 
@@ -166,7 +173,7 @@ pub async fn add_others_at_work(
     };
     let all = hub.cached().unwatched().own(&hub.namespace).shared();
     let count = all.filter_map("", works).await?.len();
-    seen.others_at_work = Some((work, count));
+    seen.others_at_work = Seen::Present((work, count));
     Ok(())
 }
 
@@ -228,11 +235,15 @@ pub async fn observe(
         .as_ref()
         .and_then(|zone| policy::governing(&policies, zone, &request));
     let budget_kibps = governing.and_then(|policy| policy.spec.sync_budget_kibps);
-    let swept = needs.deleting && is_swept(hub).await?;
+    let swept = if needs.deleting {
+        Seen::Present(is_swept(hub).await?)
+    } else {
+        not_read()
+    };
 
     let mut seen = Observed {
         has_witness: reads::has_witness(hub, &request).await?,
-        others_at_work: None,
+        others_at_work: not_read(),
         sync_budget: sync_budget(hub, &request, budget_kibps).await?,
         swept,
         checks: hub.findings.get(&request),
@@ -240,21 +251,17 @@ pub async fn observe(
         request,
         zone,
         policies,
-        others: Vec::new(),
-        taken_ports: Vec::new(),
-        starting: Vec::new(),
-        other_syncs: Vec::new(),
-        group: None,
+        others: not_read(),
+        other_syncs: not_read(),
+        group: not_read(),
         drbd_volumes,
-        lock: Seen::Unknown("not read yet".into()),
+        lock: not_read(),
         sides: BTreeMap::new(),
         trouble: hub.failed_steps().map(Into::into),
     };
     if !worth_looking(&seen) {
         let all = seen.zone.iter().flat_map(|zone| &zone.spec.clusters);
-        seen.sides = all
-            .map(|c| (c.name.clone(), Side::unreachable("not read yet")))
-            .collect();
+        seen.sides = all.map(|c| (c.name.clone(), Side::unread())).collect();
         return Ok((seen, Clusters::new()));
     }
     let clusters = hub.clusters(seen.zone.as_ref()).await;
@@ -285,8 +292,7 @@ pub async fn observe(
             references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
         }
     } else if needs.settled || needs.building {
-        let has_services = !protection::copies_all(&seen.request);
-        references::observe(&mut seen, &reachable, has_services).await;
+        references::observe(&mut seen, &reachable).await;
         dry_runs::swap(hub, &mut seen, &reachable).await;
     }
     if (needs.settled || needs.changing_roles) && protection::replace_node::is_due(&seen) {
@@ -295,6 +301,9 @@ pub async fn observe(
         }
         claims::on_nodes(&mut seen, &reachable).await;
         sites(hub, &mut seen, &reachable).await;
+        if protection::replace_node::requested(&seen.request).is_some() {
+            Box::pin(add_other_syncs(hub, &mut seen)).await?;
+        }
     }
     if let Some(cluster) = reachable
         .get(&source)
@@ -304,7 +313,9 @@ pub async fn observe(
     }
     if seen.sides.get(&source).is_some_and(|it| it.vm.is_absent()) {
         let groups = reads::groups_of(&hub.with(Frame::cached), &seen.request).await?;
-        seen.group = groups.first().map(|it| it.name_any());
+        seen.group = groups
+            .first()
+            .map_or(Seen::Absent, |it| Seen::Present(it.name_any()));
     }
     // Last, so that a failover which has begun during the other reads counts.
     seen.lock = Box::pin(group_lock(hub, &seen)).await?;
@@ -459,14 +470,11 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         .json(DRBD_RESOURCE, &vm.namespace)
         .evidence(RESOURCES);
     let resource = resources::whole(&all, &name).await;
-    // What is not looked at counts as there and in order: nothing is done about it.
     let mut side = Side {
-        namespace: Seen::Present(Namespace::default()),
-        secret: Seen::Present(()),
         vm: machine,
         vmi,
         resource,
-        ..Side::empty()
+        ..Side::unread()
     };
     if needs.validating && cluster.name == seen.request.spec.source_cluster {
         side.migrations = migrations(cluster, &vm).await;
@@ -526,7 +534,7 @@ async fn sites(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
     for (cluster, side) in &mut seen.sides {
         if let Some(client) = clusters.get(cluster) {
             let site = super::site::observe(hub, client, &vm, side).await;
-            side.site = Some(site.map_or_else(Seen::Unknown, Seen::Present));
+            side.site = site.map_or_else(Seen::Unknown, Seen::Present);
         }
     }
 }

@@ -5,15 +5,13 @@ use std::sync::Arc;
 use farshore_common::digest;
 use farshore_common::inventory::Inventory;
 use farshore_common::kind::{Kind, SERVICE, kind};
-use farshore_common::{Cause, CauseKind, Seen, conditions, object};
+use farshore_common::{Seen, object};
 use farshore_runtime::frame::ClusterClient;
-use farshore_site_recovery_api::conditions::zone::PERMISSIONS_COMPLETE;
 use farshore_site_recovery_core::kinds::VM;
 use farshore_site_recovery_core::needs::Need;
 use farshore_site_recovery_core::protection::manifest::networks::Translation;
 use farshore_site_recovery_core::protection::manifest::revisions;
-use farshore_site_recovery_core::protection::{Observed, Revision, Side};
-use farshore_site_recovery_core::zone::permissions::Permission;
+use farshore_site_recovery_core::protection::{Observed, Revision, Side, copies_all, not_read};
 use futures::future::join_all;
 use serde_json::Value;
 
@@ -22,9 +20,9 @@ use crate::services::Selecting;
 
 pub const REVISION: Kind = kind("apps/v1", "ControllerRevision", "controllerrevisions");
 
-/// Looks for all of it on the standby side, and on the source for what can be compared with that. Without
-/// `has_services`, the Services are copied and named with the VM's other surroundings.
-pub async fn observe(seen: &mut Observed, clusters: &Clusters, has_services: bool) {
+/// Looks for all of it on the standby side, and on the source for what can be compared with that. The Services of a
+/// request that copies all are among the VM's other surroundings.
+pub async fn observe(seen: &mut Observed, clusters: &Clusters) {
     let (source, namespace) = (
         &seen.request.spec.source_cluster,
         &seen.request.spec.vm_namespace,
@@ -37,19 +35,10 @@ pub async fn observe(seen: &mut Observed, clusters: &Clusters, has_services: boo
     else {
         return;
     };
-    let status = seen.zone.as_ref().and_then(|zone| zone.status.as_ref());
-    let lacking = status.and_then(|s| conditions::get(&s.conditions, PERMISSIONS_COMPLETE));
-    // The zone's status lists the missing permissions nowhere else. A credential of release 0.2.0 lacks only others.
-    let needed = Permission::new("", "services", "list").to_string();
-    let limited = lacking.is_some_and(|condition| condition.message.contains(&needed));
-    let services = match limited && !client.json(SERVICE, namespace).unwatched().is_cached() {
-        // The list would be refused again and again.
-        true => Seen::Unknown(Cause::new(
-            CauseKind::Forbidden,
-            "the credential may not list Services",
-        )),
-        false if has_services => services(client, vm).await,
-        false => Seen::Present(Vec::new()),
+    let services = if copies_all(&seen.request) {
+        not_read()
+    } else {
+        services(client, vm).await
     };
     let target = seen.sides.keys().find(|cluster| *cluster != source);
     let translation = Translation {

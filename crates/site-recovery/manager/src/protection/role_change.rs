@@ -37,7 +37,7 @@ pub async fn run(
     let (source, target) = (on(change.source)?, on(change.target)?);
     let side = |resource| Side {
         resource,
-        ..Side::empty()
+        ..Side::unread()
     };
     let (source, target) = (whole(&source, &name).await, whole(&target, &name).await);
     match change.next(&side(source), &side(target)) {

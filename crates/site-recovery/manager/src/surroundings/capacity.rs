@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use farshore_common::Cause;
 use farshore_common::storage::Quota;
-use farshore_runtime::frame::{ClusterClient, INVENTORY_PERIOD};
+use farshore_runtime::frame::ClusterClient;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_core::kinds::{INSTANCE, QUOTA};
 use farshore_site_recovery_core::placement::{Node, Running};
@@ -75,8 +75,7 @@ pub(super) async fn check(
 }
 
 async fn nodes(cluster: &ClusterClient) -> Result<Vec<Node>, Cause> {
-    // A credential of release 0.1.0 may not watch them.
-    let all = cluster.objects::<core::Node>("").max_age(INVENTORY_PERIOD);
+    let all = cluster.objects::<core::Node>("");
     let all = all.shared().list("").await.map_err(|it| it.0)?;
     Ok(all.iter().map(|it| Node::of(it)).collect())
 }

@@ -51,17 +51,16 @@ pub(super) struct Watched {
     pub has_objects: bool,
 }
 
-/// The kinds that both credentials may watch. A role of release 0.2.0 lists policies only, and knows no Ingress.
+/// The watched kinds that both sites let us list.
 pub(super) fn watchable(sites: [&Inventory; 2]) -> Vec<Kind> {
-    let may_list = |kind| {
+    let may_list = |kind: &Kind| {
         sites
             .iter()
-            .all(|it| it.site.discovery.readable.contains(&resource(kind)))
+            .all(|it| it.site.discovery.readable.contains(&resource(*kind)))
     };
-    let kinds = [(SERVICE, SERVICE), (INGRESS, INGRESS), (POLICY, INGRESS)].into_iter();
-    kinds
-        .filter(|(_, shown_by)| may_list(*shown_by))
-        .map(|it| it.0)
+    [SERVICE, INGRESS, POLICY]
+        .into_iter()
+        .filter(may_list)
         .collect()
 }
 

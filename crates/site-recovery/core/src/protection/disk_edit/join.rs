@@ -21,12 +21,12 @@ use crate::MOST_DISKS;
 use crate::activity::Activity;
 use crate::drbd::sync;
 use crate::protection::context::RequestContext;
-use crate::protection::manifest::{disks, originals};
+use crate::protection::manifest::{disks, originals, standby_vm};
 use crate::protection::pair::backing;
 use crate::protection::pair::health::{self, Health};
 use crate::protection::pair::join_checks::{self, in_use, names_replicated};
 use crate::protection::protect::{claim_checks, validate};
-use crate::protection::{Decision, Side};
+use crate::protection::{Basis, Decision, Side};
 use crate::vm::{self, Source};
 
 const AFTER_REMOVAL: &str = "its sync starts when an earlier disk is fully removed; a running VM holds that disk until it is restarted";
@@ -40,7 +40,7 @@ pub(crate) fn decide(
 ) -> Option<String> {
     let machine = ctx.s.vm.present()?;
     let Some(new) = decision.status.joining.clone() else {
-        if give_back(ctx, decision, machine) {
+        if give_back(ctx, decision) {
             return Some("the VM's own disk is being restored first".into());
         }
         if leave::decide(ctx, decision, health, machine) {
@@ -103,14 +103,12 @@ pub(crate) fn decide(
     };
     if health::established(&here) && health::established(&there) {
         // Its replica is complete, so the standby VM may name it.
-        let halted = ctx.t.vm.present().filter(|standby| vm::is_halted(standby));
-        if let Some(standby) = halted.filter(|_| ctx.t.vmi.is_absent()) {
-            let after = disks::with_disk(standby, machine, &new);
-            let after = crate::protection::manifest::standby_vm::record_change(
-                machine, ctx.source, standby, after,
-            );
-            let purpose = "add the new disk to the standby";
-            decision.patch_vm(ctx.target, standby, &after, purpose);
+        if ctx.t.vm.present().is_some_and(vm::is_halted) && ctx.t.vmi.is_absent() {
+            let why = ("add the new disk to the standby", Basis::Everything);
+            decision.edit_vm(ctx, ctx.target, why, |standby| {
+                let after = disks::with_disk(standby, machine, &new);
+                *standby = standby_vm::record_change(machine, ctx.source, standby, after);
+            });
         }
         return Some("it is in sync and is being added to the standby VM".into());
     }
@@ -147,7 +145,7 @@ fn stage(
     }
     if let Some(obstacle) = join_checks::obstacle(ctx, new) {
         // The VM could not start on a device that DRBD cannot attach.
-        give_back(ctx, decision, machine);
+        give_back(ctx, decision);
         return Some(obstacle);
     }
     if names_replicated(machine, new) {
@@ -175,9 +173,10 @@ fn stage(
             else {
                 return Some(format!("the node agent on {} is checking it", ctx.source));
             };
-            let mut after = machine.clone();
-            disks::swap(&mut after, std::slice::from_ref(new), node);
-            decision.patch_vm(ctx.source, machine, &after, "replicate its new disk");
+            let why = ("replicate its new disk", Basis::Everything);
+            decision.edit_vm(ctx, ctx.source, why, |after| {
+                disks::swap(after, std::slice::from_ref(new), node)
+            });
         }
     }
     Some(STARTING.into())
@@ -300,11 +299,11 @@ fn candidates(ctx: &RequestContext, machine: &Value) -> Vec<(String, String)> {
 
 /// Gives the VM its own claim back for each disk that has not joined, and forgets those that were removed. Whether that has
 /// to be done.
-fn give_back(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> bool {
+fn give_back(ctx: &RequestContext, decision: &mut Decision) -> bool {
     let held = ctx.seen.request.volumes().iter();
     let held: Vec<&str> = held.map(|v| v.name.as_str()).collect();
-    let after = disks::without_left(machine, &held);
-    let purpose = "restore its own disk";
-    decision.patch_vm(ctx.source, machine, &after, purpose);
-    after != *machine
+    let why = ("restore its own disk", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |machine| {
+        *machine = disks::without_left(machine, &held)
+    })
 }

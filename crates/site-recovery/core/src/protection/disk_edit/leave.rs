@@ -19,11 +19,11 @@ use serde_json::Value;
 use crate::activity::Activity;
 use crate::drbd::options::Origin;
 use crate::protection::context::RequestContext;
-use crate::protection::manifest::{disks, volumes};
+use crate::protection::manifest::{disks, standby_vm, volumes};
 use crate::protection::pair::health::Health;
 use crate::protection::pair::resource::{is_on_a_site, set_options};
 use crate::protection::pair::{backing, drbd_volumes, marks};
-use crate::protection::{Decision, Observed, Side, Step};
+use crate::protection::{Basis, Decision, Observed, Side, Step};
 use crate::vm;
 
 /// Takes the next step. Returns whether a disk is in step 3 or 4.
@@ -33,7 +33,7 @@ pub(crate) fn decide(
     health: &mut Health,
     machine: &Value,
 ) -> bool {
-    // The webhook that keeps a copy read-only fails open, and earlier releases had none.
+    // The webhook that keeps a copy read-only fails open.
     for copy in &health.volumes {
         if original(ctx.s, copy).is_some() && disks::uses(&volumes::writable(machine), copy) {
             decision.steps.extend(backing::disown(ctx, &copy.pvc));
@@ -61,12 +61,14 @@ pub(crate) fn decide(
         return false;
     }
     if let Some(old) = removed.iter().find(|old| is_named(ctx.t, old)) {
-        let after = disks::without_disk(standby, machine, &old.name);
-        let after = crate::protection::manifest::standby_vm::record_change(
-            machine, ctx.source, standby, after,
-        );
-        let purpose = "remove a disk from the standby";
-        decision.patch_vm(ctx.target, standby, &after, purpose);
+        let why = ("remove a disk from the standby", Basis::Everything);
+        decision.edit_vm(ctx, ctx.target, why, |standby| {
+            // An update of the whole standby has removed it already.
+            if disks::uses(&vm::volumes(standby), old) {
+                let after = disks::without_disk(standby, machine, &old.name);
+                *standby = standby_vm::record_change(machine, ctx.source, standby, after);
+            }
+        });
         return false;
     }
     if ctx.blocker(Activity::RemoveDisk).is_some() {
@@ -114,7 +116,7 @@ pub(crate) fn record(ctx: &RequestContext, decision: &mut Decision, old: Protect
     ));
 }
 
-/// Whether an earlier hub has taken a disk from one side, and no VM has it again.
+/// Whether a previous hub has taken a disk from one side, and no VM has it again.
 pub(crate) fn has_begun(ctx: &RequestContext, volume: &ProtectedVolume) -> bool {
     let sides = [ctx.s, ctx.t];
     sides.iter().any(|side| is_recorded(side, volume))
@@ -205,17 +207,21 @@ fn clean_up(ctx: &RequestContext, decision: &mut Decision, old: &ProtectedVolume
             steps.extend([Step::DetachDisk { cluster, index }, metadata]);
         }
     }
-    // After the deletions, and before the hub's record, which they would bring back.
+    if !steps.is_empty() {
+        return decision.steps.extend(steps);
+    }
+    // After the deletions were seen, and before the hub's record, which the sites' records would bring back.
+    let mut is_recorded_on_a_site = false;
     for cluster in [ctx.source, ctx.target] {
         if is_recorded(ctx.side(cluster), old) {
-            steps.extend(set_options(ctx, cluster, |o| o.leaving = None));
+            is_recorded_on_a_site = true;
+            set_options(ctx, decision, cluster, |o| o.leaving = None);
         }
     }
-    if steps.is_empty() {
+    if !is_recorded_on_a_site {
         decision.status.leaving = None;
         decision.status.volume_indexes.remove(&old.pvc);
     }
-    decision.steps.extend(steps);
 }
 
 /// Whether a failover has interrupted the removal, and the site on which the data was to stay has lost it.

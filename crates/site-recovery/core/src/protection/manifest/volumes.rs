@@ -119,7 +119,7 @@ pub fn has_declared_state(vm: &Value) -> bool {
 /// The claim in which a running instance keeps that state.
 pub(crate) fn state_claim_of(instance: &Value) -> Option<&str> {
     let mut all = instance["status"]["volumeStatus"].as_array()?.iter();
-    // Its entry has the name of the claim, or in later releases one that begins like KubeVirt's own claims.
+    // Its entry has the name of the claim, or in newer versions of KubeVirt one that begins like KubeVirt's own claims.
     let found = all.find(|v| {
         let name = v["name"].as_str().unwrap_or_default();
         let listed = Vmi(instance).volumes().any(|listed| listed.name() == name);

@@ -65,7 +65,8 @@ fn step(ctx: &RequestContext, cluster: &str, name: &str, of_vm: &Labels) -> Opti
     if labels == before && record == meta::annotation(&claim.metadata, BACKUP_LABELS) {
         return None;
     }
-    let labels = crate::vm::difference(&json!(before), &json!(labels)).unwrap_or_else(|| json!({}));
+    let labels = farshore_common::merge_patch::difference(&json!(before), &json!(labels))
+        .unwrap_or_else(|| json!({}));
     let record = (!record.is_empty()).then_some(record);
     let metadata = json!({"uid": claim.metadata.uid, "labels": labels, "annotations": {BACKUP_LABELS: record}});
     Some(Step::PatchClaimMetadata {

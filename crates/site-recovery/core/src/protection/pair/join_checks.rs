@@ -55,7 +55,7 @@ pub(crate) fn has_passed(ctx: &RequestContext, new: &ProtectedVolume) -> bool {
     let is_checked = status.observed_generation == resource.metadata.generation
         && checked == Some((new.size_bytes, new.port))
         && measured(ctx, new).as_ref() == Some(new);
-    (is_checked || !node_storage::is_reported(ctx.s)) && obstacle(ctx, new).is_none()
+    is_checked && obstacle(ctx, new).is_none()
 }
 
 /// The cluster on which a copy would overwrite a claim that is not ours, such as an earlier copy that its owner has kept.

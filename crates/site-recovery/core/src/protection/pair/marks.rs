@@ -20,7 +20,7 @@ pub(crate) fn refusal<'a>(
     let claim = ctx.t.claim(name)?;
     match mark::may_use(binding::owner(&ctx.resource), &claim.metadata).err()? {
         Refusal::Deleted => None,
-        // Earlier releases have set no marks.
+        // The request's UID on the claim shows as much as a mark.
         Refusal::Unmarked if backing::made(ctx, claim) => None,
         refusal => Some((refusal, claim)),
     }

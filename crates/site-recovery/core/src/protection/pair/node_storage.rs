@@ -13,12 +13,11 @@ use crate::protection::{Decision, Side};
 const FILTER: &str = "in global_filter of /etc/lvm/lvm.conf";
 const SKIP_KPARTX: &str = "Set skip_kpartx yes in /etc/multipath.conf";
 
-/// The agents of earlier releases report none.
 fn disks(side: &Side) -> &[BackingDisk] {
     side.status().map_or(&[], |s| &s.backing_disks)
 }
 
-/// Whether a side's agent inspects disks. One that does not would attach a staged disk at once.
+/// Whether a side's agent has inspected its disks. Only then is it known to check a staged one before it attaches that.
 pub(crate) fn is_reported(side: &Side) -> bool {
     !disks(side).is_empty()
 }
@@ -101,8 +100,7 @@ pub(crate) fn faults(ctx: &RequestContext, only: Option<&str>) -> Vec<String> {
 /// Whether the standby must not attach the disk that joins. The source does not wait, so that the VM can use the disk.
 pub(crate) fn delays_joining(ctx: &RequestContext, pvc: &str) -> bool {
     let is_awaited = |side: &Side| {
-        side.resource.unknown().is_some()
-            || is_reported(side) && disk(side, pvc).is_none_or(|it| it.not_ready.is_some())
+        side.resource.unknown().is_some() || disk(side, pvc).is_none_or(|it| it.not_ready.is_some())
     };
     ctx.t.status().is_some_and(|s| s.joining.is_none())
         && (is_awaited(ctx.s) || is_awaited(ctx.t) || !faults(ctx, Some(pvc)).is_empty())

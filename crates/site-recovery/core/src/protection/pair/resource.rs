@@ -5,21 +5,22 @@ use std::collections::BTreeMap;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec};
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
-use farshore_site_recovery_api::protection_request::ProtectedVolume;
+use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_site_recovery_api::replication_policy::ResyncRate;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDReplicationPolicy, DRBDResource, LocalRef, witness};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{algorithms, backing, health, join_checks, tls};
 use crate::activity::Activity;
 use crate::drbd::options::{Options, VolumeOptions};
 use crate::hub_copy;
-use crate::placement::Constraints;
+use crate::placement::{Constraints, constraints};
 use crate::protection::context::{RequestContext, Which};
-use crate::protection::{Step, roles};
+use crate::protection::manifest::volumes::is_state;
+use crate::protection::{Basis, Decision, Step, roles};
 
 /// A new DRBDResource for one side of a pair. `None` while the storage class is not known.
 pub(crate) fn new(
@@ -34,6 +35,20 @@ pub(crate) fn new(
     let disks = volumes.iter().map(|volume| disk(ctx, volume, side));
     let disks = disks.collect::<Option<Vec<_>>>()?;
     let policy = ctx.policy?;
+    // The class of the state claim depends on those that the standby's cluster has.
+    if !is_source && volumes.iter().any(is_state) && ctx.t.storage_classes.unknown().is_some() {
+        return None;
+    }
+    let mut options = Options {
+        staged,
+        state_restored: is_source && backing::restored_state(ctx).is_some(),
+        metadata_class: backing::metadata_class(ctx, side),
+        ..Options::default()
+    };
+    tls::set_first_options(ctx, peer, &mut options);
+    for volume in volumes {
+        add_options(ctx, &mut options, volume, side);
+    }
     let primary = is_source && roles::may_promote(epoch, ctx.t, ctx.is_forced(epoch));
     let placement = ctx.seen.request.spec.placement.clone().unwrap_or_default();
     let mut resource = DRBDResource::new(
@@ -73,40 +88,30 @@ pub(crate) fn new(
             held_until: None,
             retirement: None,
             witness: None,
+            options,
+            node_constraints: node_constraints(ctx, side).unwrap_or_default(),
+            node_move: None,
+            restore: None,
         },
     );
-    let mut options = Options {
-        staged,
-        state_restored: is_source && backing::restored_state(ctx).is_some(),
-        metadata_class: backing::metadata_class(ctx, side),
-        ..Options::default()
-    };
-    tls::set_first_options(ctx, peer, &mut options);
-    for volume in volumes {
-        add_options(ctx, &mut options, volume, side);
-    }
-    let notes = [
-        (annotations::NODE_CONSTRAINTS, constraints(ctx, side)),
-        (annotations::OPTIONS, options.annotation()),
-        (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
-    ];
-    let notes = notes
-        .into_iter()
-        .filter_map(|(key, text)| Some((key.into(), text?)));
     resource.metadata = ObjectMeta {
         name: Some(ctx.resource.clone()),
         namespace: Some(ctx.vm.namespace.clone()),
         labels: Some(labels_of(ctx)),
-        annotations: Some(notes.collect()),
         ..ObjectMeta::default()
     };
+    annotate(
+        &mut resource,
+        HUB_COPY,
+        hub_copy::of_request(&ctx.seen.request),
+    );
     Some(resource)
 }
 
-/// The annotation `node-constraints` for one side. A standby whose source is not seen has its own VM to go by.
-fn constraints(ctx: &RequestContext, side: Which) -> Option<String> {
+/// What the VM requires of the node of one side. A standby whose source is not seen has its own VM to go by.
+fn node_constraints(ctx: &RequestContext, side: Which) -> Option<Constraints> {
     let standby = ctx.t.vm.present().filter(|_| side == Which::Target);
-    vm_constraints(ctx.s.vm.present().or(standby)?, side).annotation()
+    Some(vm_constraints(ctx.s.vm.present().or(standby)?, side))
 }
 
 /// A disk as one side has it. `None` while its storage class is not known.
@@ -188,101 +193,150 @@ fn labels_of(ctx: &RequestContext) -> BTreeMap<String, String> {
     all
 }
 
-/// The changes of both DRBDResources that are due: roles, the peer's address, what the policy and the
-/// request say, and whose data is kept after a split brain. A side that is not known or not there is left
-/// alone. `adjust` changes a side's options.
-pub(crate) fn changes(
+/// Edits both DRBDResources as [`follow_side`] does. The side that is demoted comes first.
+pub(crate) fn follow(
     ctx: &RequestContext,
+    decision: &mut Decision,
     epoch: i64,
     adjust: impl Fn(Which, &DRBDResource, &mut Options),
-) -> Vec<Step> {
-    let is_forced = ctx.is_forced(epoch);
-    let promotion = roles::may_promote(epoch, ctx.t, is_forced).then_some(Role::Primary);
-    let mut steps = Vec::new();
-    // The side that gives way comes first.
-    for (which, role) in [
-        (Which::Target, Some(Role::Secondary)),
-        (Which::Source, promotion),
-    ] {
-        let [(cluster, side), (_, peer)] = ctx.sides_from(which);
-        let Some(live) = side.resource.present() else {
-            continue;
-        };
-        if live.metadata.deletion_timestamp.is_some() {
-            // On a lost node it never goes, and the promotion waits until it has been told its role.
-            if is_forced && which == Which::Target && live.spec.role_epoch < epoch {
-                let mut spec = live.spec.clone();
-                (spec.role, spec.role_epoch) = (Role::Secondary, epoch);
-                let (cluster, demotion) = (
-                    cluster.into(),
-                    patch(live, &spec, BTreeMap::new(), Vec::new()),
-                );
-                steps.extend(demotion.map(|patch| Step::PatchResource { cluster, patch }));
-            }
-            continue;
-        }
-        let mut spec = live.spec.clone();
-        if let Some(role) = role.filter(|_| live.spec.role_epoch <= epoch) {
-            (spec.role, spec.role_epoch) = (role, epoch);
-        }
-        // A node that has started anew asks whether its role still holds. It does while the request says so.
-        let asked = live.status.as_ref().and_then(|s| s.role_asked_at.clone());
-        // A hub that has seen one side only does not know whether the other was promoted since.
-        let is_informed = is_forced || !ctx.knows_one_side_only();
-        if asked.is_some() && is_informed && role_holds(live, cluster == ctx.source, epoch) {
-            spec.role_confirmed_for = asked;
-        }
-        if let Some(local) = peer.resource.present().and_then(|p| p.spec.local.clone()) {
+) {
+    for which in [Which::Target, Which::Source] {
+        follow_side(ctx, decision, which, epoch, |live, options| {
+            adjust(which, live, options)
+        });
+    }
+}
+
+/// Makes the edits of one DRBDResource that are due: its role, the peer's address, what the policy and the request say, and
+/// whose data is kept after a split brain. A side that is not known or not there is left alone. `adjust` changes its options.
+pub(crate) fn follow_side(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    which: Which,
+    epoch: i64,
+    adjust: impl FnOnce(&DRBDResource, &mut Options),
+) {
+    let [(cluster, side), (_, peer)] = ctx.sides_from(which);
+    let (Some(live), peer) = (side.resource.present(), peer.resource.present()) else {
+        return;
+    };
+    follow_role(ctx, decision, which, live, epoch);
+    if live.metadata.deletion_timestamp.is_some() {
+        return;
+    }
+    let phase = ctx.seen.request.status.as_ref().and_then(|it| it.phase);
+    let is_new = matches!(
+        phase,
+        Some(ProtectionPhase::CreatingDRBD | ProtectionPhase::Syncing)
+    );
+    let (of_settings, of_options) = match which {
+        _ if !is_new => (Basis::Everything, Basis::Everything),
+        // The end of the staging gives DRBD the disks, which the VM must have let go of.
+        Which::Source => (Basis::Caches, Basis::PairAndSourceVm),
+        Which::Target => (Basis::Caches, Basis::Caches),
+    };
+    decision.edit_resource(ctx, cluster, of_settings, |desired| {
+        let spec = &mut desired.spec;
+        if let Some(local) = peer.and_then(|it| it.spec.local.clone()) {
             spec.peer = Some(local);
         }
-        let mut options = Options::of(live);
-        follow_disks(ctx, &mut spec, which, options.staged);
-        follow_options(ctx, &mut options, which, spec.joining.is_some());
-        options.leaving = leaving_disk(ctx, &live.spec, &spec, options.leaving.take());
-        options.metadata_class = backing::metadata_class(ctx, which);
-        tls::set_options(ctx, &mut options);
-        adjust(which, live, &mut options);
+        follow_disks(ctx, spec, which, live.spec.options.staged);
         spec.paused = is_paused(ctx);
         if let Some(policy) = ctx.policy {
-            spec.net = algorithms::next(&policy.spec.net, live, peer.resource.present());
+            spec.net = algorithms::next(&policy.spec.net, live, peer);
             spec.resync_rate = resync_rate(ctx, policy, spec.resync_rate.max_kibps);
         }
-        let forced = (is_forced && spec.role == Role::Primary).then(|| epoch.to_string());
-        let consistent_only = forced.is_some() && roles::is_consistent_only(&ctx.seen.request);
-        let takeover = crate::drbd::term::term_of(&ctx.seen.request.metadata);
-        let mut notes = vec![
-            (
-                witness::TERM,
-                takeover
-                    .filter(|_| forced.is_some())
-                    .map(|term| term.to_string()),
-            ),
-            (
-                annotations::CONSISTENT_ONLY,
-                consistent_only.then(|| "true".into()),
-            ),
-            (annotations::FORCE_PRIMARY, forced),
-            (annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps()),
-            (annotations::OPTIONS, options.annotation()),
-            (HUB_COPY, hub_copy::of_request(&ctx.seen.request)),
-        ];
+    });
+    decision.edit_resource(ctx, cluster, of_options, |desired| {
+        let spec = &mut desired.spec;
+        spec.options.leaving = leaving_disk(ctx, &live.spec, spec);
+        follow_options(ctx, &mut spec.options, which, spec.joining.is_some());
+        spec.options.metadata_class = backing::metadata_class(ctx, which);
+        tls::set_options(ctx, &mut spec.options);
+        adjust(live, &mut spec.options);
         // Until a node is bound, a change of the VM can make one eligible. Afterwards other VMs' anti-affinity is checked
-        // against it; without the pinned host name, it is the same before and after a failover.
-        if ctx.s.vm.present().is_some() {
-            let which = match cluster == ctx.source && live.spec.node_name.is_none() {
-                true => Which::Source,
-                false => Which::Target,
+        // against them; without the pinned host name, they are the same before and after a failover.
+        if let Some(machine) = ctx.s.vm.present() {
+            let judged_as = if live.spec.node_name.is_none() {
+                which
+            } else {
+                Which::Target
             };
-            notes.push((annotations::NODE_CONSTRAINTS, constraints(ctx, which)));
+            spec.node_constraints = vm_constraints(machine, judged_as);
         }
-        if let Some(patch) = patch(live, &spec, labels_of(ctx), notes) {
-            steps.push(Step::PatchResource {
-                cluster: cluster.into(),
-                patch,
-            });
-        }
+        annotate(desired, annotations::RESOLVE_SPLIT_BRAIN, ctx.keeps());
+        annotate(desired, HUB_COPY, hub_copy::of_request(&ctx.seen.request));
+        desired.labels_mut().extend(labels_of(ctx));
+    });
+}
+
+/// Gives a side its role in this epoch, once [`roles::may_promote`] allows it, and confirms the role of a restarted node.
+fn follow_role(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    which: Which,
+    live: &DRBDResource,
+    epoch: i64,
+) {
+    let [(cluster, _), _] = ctx.sides_from(which);
+    let is_forced = ctx.is_forced(epoch);
+    // A role change that is not forced needs no live read: the old side's role carries the epoch that it answers. A forced
+    // one rests on the request that forces it, and on the old side being out of the way.
+    let basis = if is_forced {
+        Basis::PairAndStandby
+    } else {
+        Basis::Caches
+    };
+    let is_deleted = live.metadata.deletion_timestamp.is_some();
+    let (role, is_due) = match which {
+        // On a lost node it never goes, and the promotion waits until it has been told its role.
+        Which::Target if is_deleted => (Role::Secondary, is_forced && live.spec.role_epoch < epoch),
+        Which::Target => (Role::Secondary, true),
+        Which::Source => (
+            Role::Primary,
+            !is_deleted && roles::may_promote(epoch, ctx.t, is_forced),
+        ),
+    };
+    if is_due && live.spec.role_epoch <= epoch {
+        decision.edit_resource(ctx, cluster, basis, |desired| {
+            (desired.spec.role, desired.spec.role_epoch) = (role, epoch);
+        });
     }
-    steps
+    if is_deleted {
+        return;
+    }
+    let basis = if is_forced { basis } else { Basis::Everything };
+    decision.edit_resource(ctx, cluster, basis, |desired| {
+        let (mut forced, mut term, mut consistent_only) = (None, None, None);
+        if is_forced && desired.spec.role == Role::Primary {
+            let request = &ctx.seen.request;
+            forced = Some(epoch.to_string());
+            term = crate::drbd::term::term_of(&request.metadata).map(|term| term.to_string());
+            consistent_only = roles::is_consistent_only(request).then(|| "true".into());
+        }
+        annotate(desired, annotations::FORCE_PRIMARY, forced);
+        annotate(desired, witness::TERM, term);
+        annotate(desired, annotations::CONSISTENT_ONLY, consistent_only);
+    });
+    // A node that has restarted asks whether its role still holds. It does while the request says so.
+    let asked = live.status.as_ref().and_then(|s| s.role_asked_at.clone());
+    // A hub that has seen one side only does not know whether the other was promoted since.
+    let is_informed = is_forced || !ctx.knows_one_side_only();
+    if asked.is_some() && is_informed && role_holds(live, which == Which::Source, epoch) {
+        // A failover would show in the request, or in the epoch of a DRBDResource.
+        decision.edit_resource(ctx, cluster, Basis::Pair, |desired| {
+            desired.spec.role_confirmed_for = asked
+        });
+    }
+}
+
+/// Sets or removes an annotation.
+fn annotate(resource: &mut DRBDResource, key: &str, value: Option<String>) {
+    if let Some(value) = value {
+        resource.annotations_mut().insert(key.into(), value);
+    } else if let Some(all) = &mut resource.metadata.annotations {
+        all.remove(key);
+    }
 }
 
 /// Whether the sides are to pause their replication now.
@@ -303,19 +357,15 @@ pub(crate) fn remove(ctx: &RequestContext, cluster: &str) -> Option<Step> {
     (held && health::is_agent_down(side)).then_some(Step::Release { cluster })
 }
 
-/// The step that changes the options of one side alone.
+/// Changes the options of one side alone. Returns whether that takes a write.
 pub(crate) fn set_options(
     ctx: &RequestContext,
+    decision: &mut Decision,
     cluster: &str,
     change: impl FnOnce(&mut Options),
-) -> Option<Step> {
-    let live = ctx.side(cluster).resource.present()?;
-    let mut options = Options::of(live);
-    change(&mut options);
-    let notes = vec![(annotations::OPTIONS, options.annotation())];
-    Some(Step::PatchResource {
-        cluster: cluster.into(),
-        patch: patch(live, &live.spec, BTreeMap::new(), notes)?,
+) -> bool {
+    decision.edit_resource(ctx, cluster, Basis::Everything, |desired| {
+        change(&mut desired.spec.options)
     })
 }
 
@@ -344,7 +394,7 @@ fn follow_disks(ctx: &RequestContext, spec: &mut DRBDResourceSpec, which: Which,
                     live.port = volume.port;
                 }
                 live.size_bytes = volume.size_bytes;
-                if crate::protection::manifest::volumes::is_state(volume)
+                if is_state(volume)
                     && let Some(class) = backing::class_of(ctx, volume, which)
                 {
                     live.storage_class = class;
@@ -377,39 +427,11 @@ fn role_holds(live: &DRBDResource, is_source: bool, epoch: i64) -> bool {
     is_source && live.spec.role == Role::Primary && live.spec.role_epoch == epoch
 }
 
-/// What differs in the spec, in these annotations, and in the labels by which everybody finds the resource.
-fn patch(
-    live: &DRBDResource,
-    spec: &DRBDResourceSpec,
-    marks: BTreeMap<String, String>,
-    notes: Vec<(&str, Option<String>)>,
-) -> Option<Value> {
-    let mut patch = Value::Null;
-    if *spec != live.spec
-        && let Some(changed) = crate::vm::difference(&json!(live.spec), &json!(spec))
-    {
-        patch["spec"] = changed;
-    }
-    for (key, value) in marks {
-        if live.labels().get(&key) != Some(&value) {
-            patch["metadata"]["labels"][key] = value.into();
-        }
-    }
-    for (key, value) in notes {
-        if live.annotations().get(key) != value.as_ref() {
-            patch["metadata"]["annotations"][key] = value.into();
-        }
-    }
-    patch.as_object()?;
-    patch["metadata"]["resourceVersion"] = json!(live.metadata.resource_version);
-    Some(patch)
-}
-
 /// What the VM requires of the node of one side.
 pub(crate) fn vm_constraints(vm: &Value, which: Which) -> Constraints {
     match which {
-        Which::Source => Constraints::of_vm(vm),
-        Which::Target => Constraints::of_standby(vm),
+        Which::Source => constraints::of_vm(vm),
+        Which::Target => constraints::of_standby(vm),
     }
 }
 
@@ -418,10 +440,9 @@ fn leaving_disk(
     ctx: &RequestContext,
     old: &DRBDResourceSpec,
     new: &DRBDResourceSpec,
-    recorded: Option<DRBDVolumeSpec>,
 ) -> Option<DRBDVolumeSpec> {
     let leaving = ctx.seen.request.leaving().map(|v| &v.pvc);
     let dropped = old.all_volumes().find(|v| Some(&v.pvc_name) == leaving);
-    let record = dropped.cloned().or(recorded);
+    let record = dropped.or(new.options.leaving.as_ref()).cloned();
     record.filter(|disk| new.all_volumes().all(|v| v.pvc_name != disk.pvc_name))
 }

@@ -35,7 +35,7 @@ const NEXT_ATTEMPT: SignedDuration = SignedDuration::from_hours(24);
 type Wait = (&'static str, Problem);
 
 fn is_ordered(resource: &DRBDResource) -> bool {
-    Options::of(resource).tls
+    resource.spec.options.tls
 }
 
 fn is_wanted(seen: &Observed) -> bool {
@@ -195,7 +195,7 @@ fn wait(ctx: &RequestContext) -> Option<Wait> {
     }
     // While strict mode is about to return, as after a failover, the owner has not allowed one copy either.
     let is_strict = turns_on && ctx.seen.is_strict() && !ctx.allows_single_site();
-    if is_strict || ctx.resources().any(|it| Options::of(it).strict) {
+    if is_strict || ctx.resources().any(|it| it.spec.options.strict) {
         let problem = Problem::new(
             fact,
             "strict mode would freeze the VM while its replicas reconnect",

@@ -53,6 +53,7 @@ impl Work {
     /// Whether this VM may begin it.
     pub(crate) fn has_free_turn(self, seen: &Observed) -> bool {
         seen.others_at_work
-            .is_some_and(|(work, others)| work == self && others < AT_ONCE)
+            .present()
+            .is_some_and(|&(work, others)| work == self && others < AT_ONCE)
     }
 }

@@ -25,7 +25,7 @@ use crate::protection::manifest::{disk_io, disks};
 use crate::protection::pair::health::{self, Health};
 use crate::protection::pair::{backup, drbd_volumes, report, resource, state, tls};
 use crate::protection::standby::{dependencies, recoverable};
-use crate::protection::{Decision, MOVING, SETTLED, Side, Step, WAITING, roles};
+use crate::protection::{Basis, Decision, MOVING, SETTLED, Side, WAITING, roles};
 use crate::{message, run_state};
 
 /// Reason of waits without a better one.
@@ -51,7 +51,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     if let Some((cluster, why)) = ctx.unknown() {
         if let Some(machine) = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none()) {
             let swapped = disks::is_swapped(machine, &decision.status.volumes);
-            decision.steps.extend(changes(ctx, machine, swapped, epoch));
+            follow_pair(ctx, decision, machine, swapped, epoch);
         }
         let both = conditions::get(&decision.status.conditions, condition::DRBD_CREATED)
             .is_some_and(|c| c.status != "False");
@@ -75,7 +75,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     let volumes = decision.status.volumes.clone();
     let health = health::of(ctx, &volumes, epoch);
     let swapped = disks::is_swapped(machine, &volumes);
-    decision.steps.extend(changes(ctx, machine, swapped, epoch));
+    follow_pair(ctx, decision, machine, swapped, epoch);
     if !staging::is_staged(ctx.s) {
         decision.steps.extend(drbd_volumes::reports(ctx, &health));
         report::progress(ctx, decision, &health);
@@ -91,7 +91,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         .present()
         .and_then(|_| dependencies::decide(ctx, decision));
     if staging::are_prepared(ctx) || swapped {
-        decision.steps.extend(staging::make_standby(ctx, &volumes));
+        staging::make_standby(ctx, decision, &volumes);
     }
 
     backup::follow(ctx, decision);
@@ -106,19 +106,25 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// The changes of the DRBDResources, which end the staging of each when that is due.
-fn changes(ctx: &RequestContext, machine: &Value, swapped: bool, epoch: i64) -> Vec<Step> {
+/// Edits the DRBDResources, and ends the staging of each when that is due.
+fn follow_pair(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    machine: &Value,
+    swapped: bool,
+    epoch: i64,
+) {
     let prepared = staging::are_prepared(ctx);
     // A VM that is down already does not wait for a target that has failed since.
     let may_attach = staging::is_complete(ctx)
         || downtime::awaits_restart(machine) && !staging::is_staged(ctx.t);
     let at_rest = run_state::is_at_rest(machine, ctx.guest());
-    resource::changes(ctx, epoch, |which, _, options| {
+    resource::follow(ctx, decision, epoch, |which, _, options| {
         options.staged &= match which {
             Which::Target => !prepared,
             Which::Source => !(may_attach && (at_rest || swapped)),
         };
-    })
+    });
 }
 
 /// Marks the VM, stops it, moves it onto its replicated disks and starts it again, each when it is due. Returns false if
@@ -150,31 +156,43 @@ fn move_vm(ctx: &RequestContext, decision: &mut Decision, machine: &Value, epoch
         rollback::begin(ctx, decision, cause);
         return false;
     }
-    let mut new = machine.clone();
-    disks::mark(&mut new, &ctx.owner(), &ctx.labels());
-    let purpose = if disks::is_swapped(machine, &volumes) {
-        downtime::release(&mut new, ctx.guest());
-        "start it on its replicated disks"
-    } else if let Some((node, labels)) = switch.filter(|_| may_switch) {
+    let why = |purpose| (purpose, Basis::PairAndSourceVm);
+    if disks::is_swapped(machine, &volumes) {
+        decision.edit_vm(
+            ctx,
+            ctx.source,
+            why("start it on its replicated disks"),
+            |new| downtime::release(new, ctx.guest()),
+        );
+    } else if may_switch && let Some((node, labels)) = switch {
         decision.steps.extend(labels);
-        disks::swap(&mut new, &volumes, node);
-        disk_io::follow(ctx, &mut new);
-        downtime::release(&mut new, ctx.guest());
-        "switch it to its replicated disks"
+        decision.edit_vm(
+            ctx,
+            ctx.source,
+            why("switch it to its replicated disks"),
+            |new| {
+                disks::swap(new, &volumes, node);
+                disk_io::follow(ctx, new);
+                downtime::release(new, ctx.guest());
+            },
+        );
     } else if staging::is_staged(ctx.s)
         && ctx.unknown().is_none()
         && staging::is_complete(ctx)
         && staging::obstacle(ctx, machine).is_none()
         && !awaits_permit(ctx, machine)
     {
-        downtime::hold(&mut new, ctx.guest());
-        "stop it for the initial sync"
-    } else {
-        "mark it as protected"
-    };
-    decision
-        .steps
-        .extend(ctx.patch_vm(ctx.source, machine, &new, purpose));
+        decision.edit_vm(
+            ctx,
+            ctx.source,
+            why("stop it for the initial sync"),
+            |new| downtime::hold(new, ctx.guest()),
+        );
+    }
+    let why = ("mark it as protected", Basis::Caches);
+    decision.edit_vm(ctx, ctx.source, why, |new| {
+        disks::mark(new, &ctx.owner(), &ctx.labels())
+    });
     true
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::kubevirt::{Vm, Vmi};
 use farshore_common::storage::mark::Engine;
-use farshore_common::{Cause, CauseKind, ObjectRef, Seen, spelling};
+use farshore_common::{Cause, ObjectRef, Seen, spelling};
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
 use farshore_site_recovery_api::names;
@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
+use super::verdict::{Verdict, cannot, known, not_yet, refuse, wait};
 use crate::MOST_DISKS;
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::volumes::{self, Fate, Planned};
@@ -77,9 +77,7 @@ fn block_size(ctx: &RequestContext, vm: &Value, name: &str, claim: &str) -> Resu
     if ctx.s.claim(claim).map(backing::mode) != Some(VolumeMode::Filesystem) {
         return Ok(());
     }
-    // A credential of release 0.1.0 may not read revisions. Then only an instance shows the preference.
-    let unread = ctx.s.revisions.get("preference").and_then(Seen::unknown);
-    if let Some(why) = unread.filter(|why| why.kind != CauseKind::Forbidden) {
+    if let Some(why) = ctx.s.revisions.get("preference").and_then(Seen::unknown) {
         return wait(condition::CLUSTER_UNREACHABLE, not_yet(why));
     }
     let own = Vm(vm).template().disk(name);
@@ -121,16 +119,18 @@ pub(crate) fn added(
     else {
         return wait(condition::VOLUME_NOT_READY, not_yet("it has no claim"));
     };
-    if let Some(why) = refusal(ctx, name, &claim, &fate) {
+    if let Some(why) = refusal(ctx, name, &claim, &fate)? {
         return refuse(condition::UNSUPPORTED_VOLUME_TYPE, cannot(why));
     }
     let pvc = match fate {
         Fate::Copied => volumes::added_copy_backing(&ctx.resource, &claim, index),
         _ => claim.clone(),
     };
-    let is_image = ctx.s.claim(&claim).map(backing::mode) == Some(VolumeMode::Filesystem);
-    if (is_image || pvc != claim) && !node_storage::is_reported(ctx.s) {
-        let cause = format!("the node agent on {} must be upgraded first", ctx.source);
+    if !node_storage::is_reported(ctx.s) {
+        let cause = format!(
+            "the node agent on {} has not reported its disks",
+            ctx.source
+        );
         return wait(condition::VOLUME_NOT_READY, not_yet(cause));
     }
     if join_checks::is_reserved(ctx, &claim) {
@@ -155,20 +155,25 @@ pub(crate) fn as_clause(verdict: Verdict) -> String {
 }
 
 /// Why a volume cannot be replicated, by its kind or because of other VMs.
-fn refusal(ctx: &RequestContext, name: &str, claim: &str, fate: &Fate) -> Option<String> {
+fn refusal(
+    ctx: &RequestContext,
+    name: &str,
+    claim: &str,
+    fate: &Fate,
+) -> Result<Option<String>, Verdict> {
     if let Fate::Refused(why) = fate {
-        return Some(format!("volume {name} {why}"));
+        return Ok(Some(format!("volume {name} {why}")));
     }
-    let others = ctx.s.claim_users.iter();
-    let others =
-        others.filter(|user| user.claim == claim && (user.writes || *fate != Fate::Copied));
+    let others = known(&ctx.s.claim_users, "the other users of its claims")?;
+    let others = others
+        .into_iter()
+        .flatten()
+        .filter(|user| user.claim == claim && (user.writes || *fate != Fate::Copied));
     let others: Vec<&str> = others.map(|user| user.vm.as_str()).collect();
-    (!others.is_empty()).then(|| {
+    Ok((!others.is_empty()).then(|| {
         format!(
             "volume {name} shares PersistentVolumeClaim {claim} with VM {}, and only a claim that all VMs use read-only can be shared",
-            others.join(", ")
-        )
-    })
+            others.join(", ") ) }))
 }
 
 /// Refuses all volumes that cannot be replicated, at once.
@@ -182,7 +187,7 @@ fn supported(ctx: &RequestContext, vm: &Value, planned: &[Planned]) -> Result<()
             }
             continue;
         };
-        if let Some(why) = refusal(ctx, name, claim, fate) {
+        if let Some(why) = refusal(ctx, name, claim, fate)? {
             refused.push(why);
         } else if let Some(first) = used.insert(claim, name) {
             refused.push(format!(
@@ -341,19 +346,12 @@ fn class(
         ));
         return refuse(condition::STORAGE_CLASS_NOT_MAPPED, problem);
     };
-    if ctx
-        .t
-        .storage_classes
-        .present()
-        .is_some_and(|all| all.contains(&mapped))
-    {
+    let classes = known(&ctx.t.storage_classes, "the storage classes")?;
+    if classes.is_some_and(|all| all.contains(&mapped)) {
         return Ok(());
     }
     let target = ctx.target;
-    let hint = spelling::hint(
-        &mapped,
-        ctx.t.storage_classes.present().into_iter().flatten(),
-    );
+    let hint = spelling::hint(&mapped, classes.into_iter().flatten());
     let problem = cannot(format!("StorageClass \"{class}\" of {object} maps to \"{mapped}\", which does not exist on cluster {target}{hint}"))
         .advise("Create it, or map the class to another")
         .run(format!("kubectl --context {target} get storageclass"));

@@ -32,13 +32,12 @@ pub fn are_checked(seen: &Observed) -> bool {
         && (is_staged(seen) || seen.sides.values().any(is_checking))
 }
 
-/// Whether something else has this port on the side's node.
+/// Whether something else is known to have this port on the side's node.
 pub(crate) fn is_taken(side: &Side, port: i32) -> bool {
     let Some((own, node)) = side.resource.present().zip(health::node(side)) else {
         return false;
     };
-    let mut held = side.ports.present().into_iter().flatten();
-    held.any(|it| {
+    side.held_ports().any(|it| {
         it.port == port && it.node.as_deref() == Some(node) && it.by != meta::path(&own.metadata)
     })
 }

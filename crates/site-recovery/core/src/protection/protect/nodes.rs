@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::Seen;
 use farshore_common::kubevirt::Vmi;
 use farshore_site_recovery_api::VmRef;
 use serde_json::Value;
@@ -33,11 +32,12 @@ pub(crate) struct Ineligible {
     pub temporary: bool,
 }
 
-/// Checks both sides, for the disks on these claims.
+/// Checks both sides, for the disks on these claims. `starting` are the other VMs that have passed validation just now.
 pub(crate) fn check(
     ctx: &RequestContext,
     vm: &Value,
     claims: &[&str],
+    starting: &[VmRef],
 ) -> Result<Eligible, Ineligible> {
     let hints = ctx.seen.request.spec.placement.clone().unwrap_or_default();
     let instance = ctx.s.vmi.present();
@@ -49,7 +49,7 @@ pub(crate) fn check(
         (Which::Target, "targetNode", hints.target_node),
     ] {
         let [(cluster, side), _] = ctx.sides_from(which);
-        let Some(site) = side.site.as_ref().and_then(Seen::present) else {
+        let Some(site) = side.site.present() else {
             continue;
         };
         let (needs, volumes) = (
@@ -89,7 +89,9 @@ pub(crate) fn check(
             );
             return Err(ineligible(cause, temporary));
         }
-        if let Some(other) = unplaced(ctx, site, &needs).filter(|_| which == Which::Target) {
+        if let Some(other) =
+            unplaced(ctx, site, &needs, starting).filter(|_| which == Which::Target)
+        {
             let cause = format!(
                 "its required podAntiAffinity cannot be checked until VM {other} has a node on cluster {cluster}"
             );
@@ -145,7 +147,12 @@ pub(crate) fn check(
 
 /// A VM that has passed validation, has no node on this cluster yet, and that the anti-affinity may select. Without
 /// waiting for it, two requests that are created together would both count on the same node.
-fn unplaced<'a>(ctx: &'a RequestContext, site: &Site, needs: &Constraints) -> Option<&'a VmRef> {
+fn unplaced<'a>(
+    ctx: &RequestContext,
+    site: &Site,
+    needs: &Constraints,
+    starting: &'a [VmRef],
+) -> Option<&'a VmRef> {
     let covered = |vm: &&VmRef| {
         let mut terms = needs.anti_affinity.iter();
         terms.any(|term| placement::covers(term, &ctx.vm.namespace, &vm.namespace))
@@ -155,11 +162,7 @@ fn unplaced<'a>(ctx: &'a RequestContext, site: &Site, needs: &Constraints) -> Op
             .iter()
             .any(|p| p.namespace == vm.namespace && p.name == vm.name)
     };
-    ctx.seen
-        .starting
-        .iter()
-        .filter(covered)
-        .find(|vm| !placed(vm))
+    starting.iter().filter(covered).find(|vm| !placed(vm))
 }
 
 /// The class counts even for a claim that is bound: DRBD's metadata gets a new claim of that class by default.

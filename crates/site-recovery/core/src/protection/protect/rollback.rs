@@ -15,7 +15,7 @@ use crate::protection::context::RequestContext;
 use crate::protection::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
 use crate::protection::manifest::{disks, volumes};
 use crate::protection::pair::{health, resource, state};
-use crate::protection::{Decision, MOVING, SETTLED, Step};
+use crate::protection::{Basis, Decision, MOVING, SETTLED};
 use crate::run_state;
 
 /// Why the protection is given up now, if it is. `syncs` is whether the VM only waits for the first sync.
@@ -117,10 +117,10 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         downtime::track(ctx, decision, machine, Stage::Stopped);
         let swapped = disks::is_swapped_in_part(machine, &decision.status.volumes);
         if swapped && !run_state::is_at_rest(machine, ctx.guest()) {
-            let stop = downtime::stop_to_restore(ctx, machine);
-            return decision.steps.extend(stop);
+            downtime::stop_to_restore(ctx, decision);
+            return;
         }
-        decision.steps.extend(give_back(ctx, decision, machine));
+        give_back(ctx, decision);
     }
     let removals = [ctx.source, ctx.target].map(|cluster| resource::remove(ctx, cluster));
     decision.steps.extend(removals.into_iter().flatten());
@@ -130,14 +130,15 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// The steps that run a VM on its own disks again, when those hold its newest data.
-pub(crate) fn give_back(ctx: &RequestContext, decision: &Decision, machine: &Value) -> Vec<Step> {
-    let mut steps = state::use_plain(ctx, ctx.source, &decision.status.volumes);
-    let mut new = machine.clone();
-    if disks::owner(machine) == Some(&ctx.owner()) {
-        disks::restore(&mut new);
-    }
-    downtime::release(&mut new, ctx.guest());
-    steps.extend(ctx.patch_vm(ctx.source, machine, &new, "run it on its own disks"));
-    steps
+/// Runs the source's VM on its own disks again. Those must hold its newest data.
+pub(crate) fn give_back(ctx: &RequestContext, decision: &mut Decision) {
+    let labels = state::use_plain(ctx, ctx.source, &decision.status.volumes);
+    decision.steps.extend(labels);
+    let why = ("run it on its own disks", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |machine| {
+        if disks::owner(machine) == Some(&ctx.owner()) {
+            disks::restore(machine);
+        }
+        downtime::release(machine, ctx.guest());
+    });
 }

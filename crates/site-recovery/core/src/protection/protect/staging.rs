@@ -15,7 +15,7 @@ use crate::protection::manifest::disks;
 use crate::protection::pair::health::{self, Degradation};
 use crate::protection::pair::{backing, drbd_volumes, marks, node_storage, resource, tls};
 use crate::protection::standby::namespace;
-use crate::protection::{Decision, Side, Step, standby};
+use crate::protection::{Basis, Decision, Side, Step, standby};
 use crate::{refs, vm};
 
 /// Creates what is missing of the pair.
@@ -107,7 +107,7 @@ pub(crate) fn are_prepared(ctx: &RequestContext) -> bool {
     if is_staged(ctx.s) && crate::zone::lvms::obstacle(ctx.zone).is_some() {
         return false;
     }
-    // An agent of an earlier release would pass its checks, and connect in clear text.
+    // An agent that has not reported whether it can use TLS might connect in clear text.
     if is_staged(ctx.s) && tls::unready_nodes(ctx).is_some() {
         return false;
     }
@@ -135,15 +135,25 @@ pub(crate) fn is_complete(ctx: &RequestContext) -> bool {
 }
 
 /// Creates the standby VM, or makes it of the old copy that the user has named.
-pub(crate) fn make_standby(ctx: &RequestContext, volumes: &[ProtectedVolume]) -> Option<Step> {
-    let model = standby::model(ctx, volumes).filter(|_| !has_standby(ctx))?;
+pub(crate) fn make_standby(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    volumes: &[ProtectedVolume],
+) {
+    if has_standby(ctx) {
+        return;
+    }
+    let Some(model) = standby::model(ctx, volumes) else {
+        return;
+    };
     let Some(old) = ctx.t.vm.present() else {
         let (cluster, vm) = (ctx.target.into(), model.create());
-        return Some(Step::CreateVm { cluster, vm });
+        return decision.steps.push(Step::CreateVm { cluster, vm });
     };
-    let rests = ctx.reuses_standby() && vm::is_halted(old) && ctx.t.vmi.is_absent();
-    ctx.patch_vm(ctx.target, old, &model.adopt(old), "make it the standby")
-        .filter(|_| rests)
+    if ctx.reuses_standby() && vm::is_halted(old) && ctx.t.vmi.is_absent() {
+        let why = ("make it the standby", Basis::Everything);
+        decision.edit_vm(ctx, ctx.target, why, |new| *new = model.adopt(new));
+    }
 }
 
 /// A VM that has the standby's name, and may not become the standby.
@@ -260,6 +270,7 @@ pub(crate) fn busy(ctx: &RequestContext, vm: &Value) -> Option<Cause> {
                 && m["completed"] != true
                 && m["failed"] != true
         });
+    // Only validation reads them. Afterwards the instance shows a migration that has begun.
     let migrations = ctx.s.migrations.present().map_or(&[][..], Vec::as_slice);
     if migrating || !migrations.is_empty() {
         return busy(format!(

@@ -7,6 +7,7 @@ use farshore_common::conditions::Truth;
 use farshore_common::storage::mark::Engine;
 use farshore_common::words::{self};
 use farshore_common::{Note, Seen};
+use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::conditions::zone::LVMS_TAKES_DEVICES;
 use farshore_site_recovery_api::drbd::Protocol;
@@ -15,13 +16,13 @@ use farshore_site_recovery_api::protection_request::{ProtectedVolume, Protection
 use serde_json::Value;
 
 use super::nodes::{self, Eligible, Ineligible};
-use super::verdict::{Verdict, cannot, not_yet, refuse, wait};
+use super::verdict::{Verdict, cannot, known, not_yet, refuse, wait};
 use super::{claim_checks, staging};
 use crate::protection::context::{RequestContext, not_protected};
 use crate::protection::manifest::{disks, volumes};
 use crate::protection::pair::{backing, health, ports, state};
 use crate::protection::standby::checks;
-use crate::protection::{Decision, MOVING, SETTLED, roles};
+use crate::protection::{Decision, MOVING, Others, SETTLED, roles};
 use crate::{age, vm};
 
 /// Reason of a standby that is called old and was seen running.
@@ -149,13 +150,18 @@ fn check(
     let vm = machine(ctx)?;
     check_lvms(ctx)?;
     let mut replicated = claim_checks::all(ctx, vm)?;
+    known(&ctx.s.migrations, "its migrations")?;
     if let Some(cause) = staging::busy(ctx, vm) {
         return wait("VMNotReady", not_yet(cause));
     }
     standby_side(ctx, &replicated, ran_on)?;
     let planned = volumes::plan(vm);
     let claims: Vec<&str> = planned.iter().filter_map(|p| p.claim.as_deref()).collect();
-    let eligible = nodes::check(ctx, vm, &claims).or_else(no_node)?;
+    for side in [ctx.s, ctx.t] {
+        known(&side.site, "the nodes")?;
+    }
+    let starting = others(ctx)?.map_or(&[][..], |it| &it.starting);
+    let eligible = nodes::check(ctx, vm, &claims, starting).or_else(no_node)?;
     admitted(ctx)?;
     let ports = choose_ports(ctx, &eligible.nodes, replicated.len())?;
     for (volume, port) in replicated.iter_mut().zip(ports) {
@@ -251,7 +257,8 @@ fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
             .advise("Create it there, or create a request with the right spec.vmName, spec.vmNamespace and spec.sourceCluster"),
         );
     };
-    if let Some(other) = protected_by_another(ctx, vm) {
+    let rivals = others(ctx)?.map_or(&[][..], |it| &it.rivals);
+    if let Some(other) = protected_by_another(ctx, vm, rivals) {
         let message = format!(
             "VirtualMachine {} is already protected by ProtectionRequest {other}",
             ctx.vm
@@ -265,9 +272,17 @@ fn machine<'a>(ctx: &RequestContext<'a>) -> Result<&'a Value, Verdict> {
     Ok(vm)
 }
 
+fn others<'a>(ctx: &RequestContext<'a>) -> Result<Option<&'a Others>, Verdict> {
+    known(&ctx.seen.others, "the other requests")
+}
+
 /// The request that holds this VM: one that has ports for it, or is older.
-fn protected_by_another(ctx: &RequestContext, vm: &Value) -> Option<String> {
-    let other = ctx.seen.others.iter().find(|other| {
+fn protected_by_another(
+    ctx: &RequestContext,
+    vm: &Value,
+    rivals: &[ProtectionRequest],
+) -> Option<String> {
+    let other = rivals.iter().find(|other| {
         let holds = !other.volumes().is_empty();
         // A request that was refused holds nothing and must not keep out the one that corrects it.
         let refused = other
@@ -409,22 +424,25 @@ fn free_ports(
     nodes: &BTreeMap<String, String>,
     wanted: usize,
 ) -> Result<Vec<i32>, Verdict> {
+    let taken = others(ctx)?.map_or(&[][..], |it| &it.ports);
+    // The ports of pods and programs are read once a port is chosen, and the decision is then made again.
+    for side in [ctx.s, ctx.t] {
+        known(&side.ports, "the ports in use")?;
+    }
     let own = format!("{}/{}", ctx.vm.namespace, ctx.resource);
-    let clusters = [(ctx.source, ctx.s), (ctx.target, ctx.t)].map(|(cluster, side)| {
-        let held = side.ports.present().into_iter().flatten().map(|it| &**it);
-        ports::OnCluster {
-            held: held.filter(|held| held.by != own).collect(),
+    let clusters =
+        [(ctx.source, ctx.s), (ctx.target, ctx.t)].map(|(cluster, side)| ports::OnCluster {
+            held: side.held_ports().filter(|held| held.by != own).collect(),
             node: nodes.get(cluster).map(String::as_str),
-        }
-    });
+        });
     let range = &ctx.zone.spec.ports;
     let own = || ctx.seen.request.all_volumes().map(|v| v.port);
     let held = clusters.iter().flat_map(|it| &it.held).map(|it| it.port);
-    let assigned = ctx.seen.taken_ports.iter().map(|(_, port)| *port);
+    let assigned = taken.iter().map(|(_, port)| *port);
     if let Some(unused) = ports::unused(range, held.chain(assigned).chain(own()), wanted) {
         return Ok(unused);
     }
-    let mut users = ports::users(&ctx.seen.taken_ports, &clusters);
+    let mut users = ports::users(taken, &clusters);
     users.extend(own().map(|port| (port, ports::Use::Here)));
     ports::allocate(range, &users, wanted).or_else(|short| {
         if short.free + short.pending >= short.wanted {

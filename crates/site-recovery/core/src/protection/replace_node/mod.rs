@@ -14,15 +14,14 @@ use farshore_site_recovery_api::conditions::request as condition;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, names};
 use jiff::{SignedDuration, Timestamp};
-use serde_json::json;
 
 use super::context::RequestContext;
 use super::pair::health::{self, Degradation, Health};
 use super::pair::marks;
-use super::{Decision, Observed, Side, Step, downtime, roles};
+use super::{Basis, Decision, Observed, Side, Step, downtime, roles};
 use crate::activity::Activity;
 pub use crate::drbd::node_move::MOVING_NODE;
-use crate::drbd::node_move::{ANNOTATION, NodeMove, Stage};
+use crate::drbd::node_move::{NodeMove, Stage};
 use crate::placement::Node;
 use crate::vm;
 use plan::{Obstacle, Plan};
@@ -94,7 +93,9 @@ pub fn preview(seen: &Observed, now: Timestamp) -> Result<Vec<String>, String> {
     let (Ok(ctx), Some(value), true) = (
         RequestContext::new(seen, now),
         requested(&seen.request),
-        seen.sides.values().any(|side| side.site.is_some()),
+        seen.sides
+            .values()
+            .any(|side| side.site.present().is_some()),
     ) else {
         return Err(format!(
             "VM {} is not protected, or its clusters are unreachable.",
@@ -126,7 +127,7 @@ pub(super) fn decide(
         match (cancel::plan(ctx), &running) {
             (Ok(back), Some((holder, record))) if !record.rolls_back => {
                 let note = Note::normal("NodeMoveCancelled", cancel::describe(ctx, &back));
-                store(decision, holder, Some(&back), Some(note));
+                store(ctx, decision, holder, Some(&back), Some(note));
                 return report(ctx, decision, health, &back, "The move is cancelled");
             }
             (Ok(_), _) => decision.steps.push(Step::Forget {
@@ -201,7 +202,7 @@ fn leave_dead_node(ctx: &RequestContext, decision: &mut Decision, health: &Healt
     decision.steps.push(Step::RequestMove { value });
 }
 
-/// Drops a request that comes before the end of the first sync. Earlier releases kept it until then, without effect.
+/// Drops a request that comes before the end of the first sync.
 pub(super) fn forget_early(ctx: &RequestContext, decision: &mut Decision) {
     if let Some(value) = requested(&ctx.seen.request)
         && let Some(other) = ctx.blocker(activity(value))
@@ -241,7 +242,7 @@ fn begin(ctx: &RequestContext, decision: &mut Decision, plan: &Plan) {
     };
     if let Some(holder) = side.resource.present() {
         let note = Note::normal(MOVING_NODE, plan.describe(ctx).join(" "));
-        store(decision, holder, Some(record.as_ref()), Some(note));
+        store(ctx, decision, holder, Some(record.as_ref()), Some(note));
     }
 }
 
@@ -283,35 +284,30 @@ fn may_be_replaced(ctx: &RequestContext, record: &NodeMove) -> bool {
 }
 
 fn node<'a>(side: &'a Side, name: &str) -> Option<&'a Node> {
-    let site = side.site.as_ref()?.present()?;
+    let site = side.site.present()?;
     site.nodes.iter().find(|node| node.name == name)
 }
 
-/// Writes or removes the record. After another patch of the resource that would conflict, so it is left to the next pass.
+/// Writes or removes the record, but only as the resource's first edit. Otherwise that edit's write starts the next pass,
+/// which decides again: it may begin an activity that excludes a move, and it comes before the steps that the record has
+/// to follow, such as those that give the old volumes their reclaim policy back.
 fn store(
+    ctx: &RequestContext,
     decision: &mut Decision,
     holder: &DRBDResource,
     record: Option<&NodeMove>,
     note: Option<Note>,
 ) {
     let own = &holder.spec.cluster;
-    let patches =
-        |step: &Step| matches!(step, Step::PatchResource { cluster, .. } if cluster == own);
-    if decision.steps.iter().any(patches) {
+    if decision.writes_resource(own) {
         return;
     }
-    let text = record.map(|it| json!(it).to_string());
-    let mut patch = json!({"metadata": {
-        "resourceVersion": holder.metadata.resource_version,
-        "annotations": {ANNOTATION: text},
-    }});
-    if let Some(record) = record.filter(|it| it.cluster == *own) {
-        // The schema lets nodeName change to this alone. The new generation also marks the agent's status as old.
-        patch["spec"] = json!({"nodeHint": record.to.node});
-    }
-    decision.steps.push(Step::PatchResource {
-        cluster: own.clone(),
-        patch,
+    decision.edit_resource(ctx, own, Basis::Everything, |desired| {
+        desired.spec.node_move = record.cloned().map(Box::new);
+        if let Some(record) = record.filter(|it| it.cluster == *own) {
+            // The schema lets nodeName change to this alone.
+            desired.spec.node_hint = Some(record.to.node.clone());
+        }
     });
     decision.notes.extend(note);
 }
@@ -330,7 +326,7 @@ fn enter(
         up_to_date_at: record.up_to_date_at.filter(|_| stage != Stage::Starting),
         ..record.clone()
     };
-    store(decision, holder, Some(&next), None);
+    store(ctx, decision, holder, Some(&next), None);
 }
 
 fn finish(ctx: &RequestContext, decision: &mut Decision, holder: &DRBDResource, record: &NodeMove) {
@@ -341,7 +337,7 @@ fn finish(ctx: &RequestContext, decision: &mut Decision, holder: &DRBDResource, 
         true => Note::warning("NodeMoveFailed", format!("{replica} stays on node {node}.")),
         false => Note::normal("NodeMoved", format!("{replica} has moved to node {node}.")),
     };
-    store(decision, holder, None, Some(note));
+    store(ctx, decision, holder, None, Some(note));
 }
 
 /// Sets the condition, and names the move as the cause of what it disturbs.

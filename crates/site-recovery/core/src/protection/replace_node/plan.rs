@@ -17,7 +17,7 @@ use crate::activity::{Activities, Activity, Running};
 use crate::drbd::link_test;
 use crate::drbd::node_move::{NodeMove, Place, Stage};
 use crate::drbd::sync::Link;
-use crate::placement::{self, Constraints, Load, Misfit, Node, OUT_OF_SERVICE, Topology};
+use crate::placement::{self, Load, Misfit, Node, OUT_OF_SERVICE, Topology};
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::originals::Originals;
 use crate::protection::pair::health::{self, Health};
@@ -70,7 +70,7 @@ pub(super) fn of(
     if let Some(cause) = side.unknown() {
         return Err(Obstacle::Wait(ctx.unreachable(fact, cluster, cause)));
     }
-    let site = side.site.as_ref().and_then(Seen::present);
+    let site = side.site.present();
     let bound = side
         .resource
         .present()
@@ -97,7 +97,7 @@ pub(super) fn of(
             "Choose which data to keep first",
         );
     }
-    // Earlier releases have stored the name alone for a lost node. They kept it only while the replica was disconnected.
+    // A name without its role is for a node that is lost or retired, and must not move a healthy standby.
     let phase = ctx.seen.request.status.as_ref().and_then(|it| it.phase);
     let is_retired = phase == Some(ProtectionPhase::Protected)
         && node(side, named).is_some_and(|it| it.cordoned);
@@ -400,9 +400,9 @@ impl<'a> Replica<'a> {
     /// The best other node: by room, the VM's preference, load, and the number of replicas.
     fn choose(&self, volumes: &[Topology]) -> Result<Place, Misfits<'a>> {
         let (site, spec) = (self.site, &self.resource.spec);
-        let needs = Constraints::of_resource(self.resource).unwrap_or_default();
+        let needs = &spec.node_constraints;
         let conflict =
-            placement::conflicts(&self.ctx.vm.namespace, &needs, &site.placed, &site.nodes);
+            placement::conflicts(&self.ctx.vm.namespace, needs, &site.placed, &site.nodes);
         let cluster = self.ctx.zone.cluster(&spec.cluster);
         let network: Option<Cidr> =
             cluster.and_then(|it| it.replication_network.as_ref()?.cidr.parse().ok());
@@ -411,18 +411,18 @@ impl<'a> Replica<'a> {
         let (mut fitting, mut misfits) = (Vec::new(), Vec::new());
         let load = Load::new(&site.placed, &[]);
         for node in site.nodes.iter().filter(|it| it.name != self.from.node) {
-            let fill = load.with(node, &needs);
+            let fill = load.with(node, needs);
             let mut informed = node.clone();
             informed.inform(None, network.as_ref());
             let others = || site.placed.iter().filter(|it| it.node == node.name);
             let taken = spec.all_volumes().find(|own| {
-                let mut held = self.side.ports.present().into_iter().flatten();
+                let mut held = self.side.held_ports();
                 others().any(|it| it.ports.contains(&own.port))
                     || held.any(|it| it.port == own.port && it.node.as_ref() == Some(&node.name))
             });
             let misfit = taken
                 .map(|volume| Misfit::PortTaken(volume.port))
-                .or_else(|| informed.misfit(&needs, volumes))
+                .or_else(|| informed.misfit(needs, volumes))
                 .or_else(|| {
                     conflict(node)
                         .map(|it| Misfit::AntiAffinity(format!("{}/{}", it.namespace, it.name)))
@@ -432,7 +432,7 @@ impl<'a> Replica<'a> {
                 None => fitting.push((
                     (
                         fill.is_over,
-                        Reverse(node.preference(&needs)),
+                        Reverse(node.preference(needs)),
                         fill.tenths,
                         others().count(),
                         &node.name,
@@ -577,9 +577,8 @@ impl Plan {
                 "Its claims move. The VM keeps running, with one copy for about a minute; only the writes of that time are resynced.".into(),
             ],
         };
-        let site = ctx.side(&record.cluster).site.as_ref();
-        if let Some(count) = site.and_then(|it| it.present()?.stranded_points.get(&record.to.node))
-        {
+        let site = ctx.side(&record.cluster).site.present();
+        if let Some(count) = site.and_then(|it| it.stranded_points.get(&record.to.node)) {
             lines.push(format!(
                 "Its recovery points on node {} ({count}) stay there, with the old volumes. They can then be restored only as a copy, and are lost with that node.",
                 record.from.node
@@ -590,13 +589,16 @@ impl Plan {
 }
 
 fn full_resync(ctx: &RequestContext) -> String {
+    let Seen::Present(others) = &ctx.seen.other_syncs else {
+        return "The VM keeps running, with one copy until a full resync has ended.".into();
+    };
     let disks = Vec::from_iter(ctx.seen.request.volumes().iter().map(|it| it.size_bytes));
     let link = Link {
         max_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.max_kibps),
         min_kibps: ctx.policy.map_or(0, |it| it.spec.resync_rate.min_kibps),
         budget_kibps: ctx.seen.sync_budget.map(|it| it.kibps),
         measured: link_test::throughputs(ctx.zone).remove(ctx.source),
-        others: ctx.seen.other_syncs.clone(),
+        others: others.clone(),
     };
     // The new volumes take about a minute.
     let expected = format!(

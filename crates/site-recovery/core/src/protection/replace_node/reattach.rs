@@ -14,7 +14,7 @@ use crate::placement::{Node, OUT_OF_SERVICE};
 use crate::protection::context::RequestContext;
 use crate::protection::manifest::blueprint::pin_node;
 use crate::protection::pair::{health, state};
-use crate::protection::{Decision, Step, downtime, roles};
+use crate::protection::{Basis, Decision, Step, downtime, roles};
 use crate::{run_state, vm};
 
 /// Takes the next step. Returns what is happening, as a sentence.
@@ -26,7 +26,7 @@ pub(super) fn advance(
     epoch: i64,
 ) -> String {
     let (side, is_primary) = (ctx.side(&record.cluster), record.cluster == ctx.source);
-    if side.unknown().is_some() || side.site.is_none() {
+    if side.unknown().is_some() || side.site.present().is_none() {
         return format!("Cluster {} is unreachable", record.cluster);
     }
     let bound = health::node(side).unwrap_or_default();
@@ -98,27 +98,26 @@ fn update_vm(
     let Some(old) = side.vm.present() else {
         return true;
     };
-    let mut new = old.clone();
-    if has_arrived {
-        pin_node(&mut new, &record.to.hostname);
-    }
     let is_grouped = side.mirrored.present() == Some(&true);
-    match (
-        record.cluster == ctx.source,
-        record.stage == Stage::Starting,
-    ) {
-        (true, false) => downtime::hold(&mut new, ctx.guest()),
-        (true, true) if !is_grouped => downtime::release(&mut new, ctx.guest()),
-        // Only its group knows whether it may run now.
-        _ => vm::annotate(&mut new, annotations::RESTART, None),
-    }
-    let patches =
-        |step: &Step| matches!(step, Step::PatchVm { cluster, .. } if *cluster == record.cluster);
-    if !decision.steps.iter().any(patches) {
-        decision
-            .steps
-            .extend(ctx.patch_vm(&record.cluster, old, &new, "move it to another node"));
-    }
+    let edit = |new: &mut Value| {
+        if has_arrived {
+            pin_node(new, &record.to.hostname);
+        }
+        match (
+            record.cluster == ctx.source,
+            record.stage == Stage::Starting,
+        ) {
+            (true, false) => downtime::hold(new, ctx.guest()),
+            (true, true) if !is_grouped => downtime::release(new, ctx.guest()),
+            // Only its group knows whether it may run now.
+            _ => vm::annotate(new, annotations::RESTART, None),
+        }
+    };
+    let why = ("move it to another node", Basis::Everything);
+    decision.edit_vm(ctx, &record.cluster, why, edit);
+    // The desired VM may have the edit from another, which is not written yet either.
+    let mut new = old.clone();
+    edit(&mut new);
     new == *old
 }
 
@@ -193,6 +192,7 @@ fn roll_back(
         .steps
         .retain(|step| !matches!(step, Step::PatchVm { .. }));
     store(
+        ctx,
         decision,
         resource,
         Some(&back),

@@ -121,7 +121,7 @@ pub(in crate::protection) fn release_volumes(
     let found = current(ctx).filter(|(_, it)| are_spare && !it.retained.is_empty());
     if let Some((holder, record)) = &found {
         set_reclaim_policy(decision, record, "Delete");
-        store(decision, holder, None, None);
+        store(ctx, decision, holder, None, None);
     }
     found.is_some()
 }

@@ -43,7 +43,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
 /// Whether the options depend on a failover, so that its progress must wake the request.
 pub fn depends_on_failover(seen: &Observed) -> bool {
     let mut resources = seen.sides.values().filter_map(|it| it.resource.present());
-    resources.any(|it| released(it).is_some() || Options::of(it).reattach)
+    resources.any(|it| released(it).is_some() || it.spec.options.reattach)
         || is_strict_vm_off(seen)
         || seen.sides.values().any(is_frozen_in_shutdown)
 }

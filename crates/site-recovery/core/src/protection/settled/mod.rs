@@ -27,13 +27,13 @@ use super::pair::{backing, backup, block_tracking, disk_labels, marks, resource,
 use super::pair::{report, shared_storage};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
-use super::{Decision, MOVING, Observed, Side, Step, WAITING, replace_node, roles, standby};
+use super::{Basis, Decision, MOVING, Observed, Side, Step, WAITING, replace_node, roles, standby};
 use crate::activity::Activity;
 use crate::drbd::restore::{Phase, Restore, STANDBY_PREDATES_RESTORE};
 use crate::placement::BYPASS_CLEARED;
 use crate::{binding, refs, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
-use serde_json::json;
+use kube::ResourceExt;
 
 /// The work that lacks only its turn, for which [`Observed::others_at_work`] must be read.
 pub fn awaited_turn(seen: &Observed, now: jiff::Timestamp) -> Option<Work> {
@@ -103,7 +103,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.status.role_epoch = Some(epoch);
         decision.status.phase = Some(ProtectionPhase::FailingOver);
         standby::change_sides(ctx, decision);
-        decision.steps.extend(standby::hand_over(ctx));
+        standby::hand_over(ctx, decision);
     } else {
         if ctx.t.secret.is_absent() || ctx.s.secret.is_absent() {
             // Deleted by hand: nobody notices until a node must configure DRBD anew, and then it is too late.
@@ -114,17 +114,15 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         decision.steps.extend(views);
         let grown = drbd_volumes::grown_views(ctx, &decision.status.volumes);
         decision.steps.extend(grown);
-        decision
-            .steps
-            .extend(resource::changes(ctx, epoch, |which, live, options| {
-                options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
-                drain::set_options(ctx, which, live, options);
-                options.verify = verify::run(ctx, which);
-                options.difference = verify::difference(ctx, which, live);
-                options.shares_storage = shared_storage::is_found(ctx);
-            }));
+        resource::follow(ctx, decision, epoch, |which, live, options| {
+            options.strict = strict::is_in_force(ctx, &health, epoch, which, live);
+            drain::set_options(ctx, which, live, options);
+            options.verify = verify::run(ctx, which);
+            options.difference = verify::difference(ctx, which, live);
+            options.shares_storage = shared_storage::is_found(ctx);
+        });
         verify::report(ctx, decision);
-        decision.steps.extend(follow_restore(ctx, &health));
+        follow_restore(ctx, decision, &health);
         for cluster in [ctx.source, ctx.target] {
             let labels = state::use_replicated(ctx, cluster, &decision.status.volumes);
             decision.steps.extend(labels.into_iter().flatten());
@@ -183,18 +181,24 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         }
         backup::follow(ctx, decision);
         disk_labels::follow(ctx, decision);
-        // Last: a credential of release 0.1.0 lacks the permission, and that must hold up no other step.
+        // Last, because it conflicts with any other write to the standby, and must hold up no other step.
         decision.steps.extend(standby::cancel_start(ctx));
     }
 }
 
 /// The replica of a half-written disk is half restored too, until it is in sync with a complete one.
-fn follow_restore(ctx: &RequestContext, health: &Health) -> Option<Step> {
-    let (primary, standby) = (ctx.s.resource.present()?, ctx.t.resource.present()?);
-    Some(Step::PatchResource {
-        patch: crate::drbd::restore::follow_mark(primary, standby, health.in_sync, ctx.now)?,
-        cluster: ctx.target.into(),
-    })
+fn follow_restore(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
+    if let (Some(primary), Some(standby)) = (ctx.s.resource.present(), ctx.t.resource.present()) {
+        decision.edit_resource(ctx, ctx.target, Basis::Everything, |desired| {
+            crate::migrate::restore::follow_mark(
+                primary,
+                standby,
+                health.in_sync,
+                ctx.now,
+                desired,
+            );
+        });
+    }
 }
 
 /// Until its resync begins, the standby looks usable, with the data that a restore has replaced. The hub keeps that fact,
@@ -205,7 +209,7 @@ fn report_restore(ctx: &RequestContext, decision: &mut Decision, is_over: bool) 
     }
     let restore = ctx.s.resource.present().and_then(Restore::of);
     if let Some(restore) =
-        restore.filter(|it| matches!(it.phase, Phase::Swapped | Phase::Resyncing))
+        restore.filter(|it| matches!(it.phase(), Phase::Swapped | Phase::Resyncing))
     {
         let message = format!(
             "Point {} was restored on {}. The VM has one copy until {} is resynced.",
@@ -232,21 +236,22 @@ fn mark_again(ctx: &RequestContext, decision: &mut Decision) {
     if others || !disks::is_swapped(machine, &decision.status.volumes) {
         return;
     }
-    let mut new = machine.clone();
-    disks::complete_originals(&mut new, &decision.status.volumes);
-    disks::mark(&mut new, &owner, &ctx.labels());
-    if ctx.s.vmi.present().is_some() {
-        run_state::finish_start(&mut new, ctx.guest());
-    }
-    if ctx.s.vmi.unknown().is_none() {
-        run_state::restart_after_eviction(&mut new, ctx.guest(), ctx.now);
-    }
-    let purpose = match new == *machine {
-        true => "set the I/O mode of its disks",
-        false => "mark it as protected again",
-    };
-    disk_io::follow(ctx, &mut new);
-    decision.patch_vm(ctx.source, machine, &new, purpose);
+    // A change of the run state in this decision must reach KubeVirt before it is taken further.
+    let is_stored = !decision.writes_vm(ctx.source);
+    let volumes = decision.status.volumes.clone();
+    let why = ("mark it as protected again", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |new| {
+        disks::complete_originals(new, &volumes);
+        disks::mark(new, &owner, &ctx.labels());
+        if is_stored && ctx.s.vmi.present().is_some() {
+            run_state::finish_start(new, ctx.guest());
+        }
+        if is_stored && ctx.s.vmi.unknown().is_none() {
+            run_state::restart_after_eviction(new, ctx.guest(), ctx.now);
+        }
+    });
+    let why = ("set the I/O mode of its disks", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |new| disk_io::follow(ctx, new));
 }
 
 /// The VM is on its replicated disks again, and DRBD does not know what was written beside it. The copy is made anew with
@@ -268,10 +273,14 @@ fn resync_after_bypass(
     match &ctx.t.resource {
         Seen::Absent => match conditions::get(ctx.s.conditions(), BYPASSED) {
             // The next replica gets every block, so the site may forget.
-            Some(record) => decision.steps.push(Step::PatchResource {
-                cluster: source.into(),
-                patch: json!({"metadata": {"annotations": {BYPASS_CLEARED: record.last_transition_time.0.to_string()}}}),
-            }),
+            Some(record) => {
+                let cleared = record.last_transition_time.0.to_string();
+                decision.edit_resource(ctx, source, Basis::Everything, |desired| {
+                    desired
+                        .annotations_mut()
+                        .insert(BYPASS_CLEARED.into(), cleared);
+                });
+            }
             None => decision.status.bypassed = false,
         },
         Seen::Present(copy)
@@ -481,8 +490,9 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
         }
         return;
     }
-    let alone = ctx.t.mirrored.present() == Some(&false);
-    decision.steps.extend(ctx.halt_standby().filter(|_| alone));
+    if ctx.t.mirrored.present() == Some(&false) {
+        ctx.halt_standby(decision);
+    }
     // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
     let status = ctx.t.status();
     let lived_on = !ctx.t.node_lost

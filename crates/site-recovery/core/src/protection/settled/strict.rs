@@ -10,7 +10,6 @@ use farshore_site_recovery_api::drbd::{DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::meta::annotations;
 
 use crate::drbd::is_on_drained_node;
-use crate::drbd::options::Options;
 use crate::drbd::verification::differing;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::manifest::disk_io;
@@ -62,7 +61,7 @@ pub(crate) fn is_in_force(
             .s
             .resource
             .present()
-            .is_some_and(|r| !Options::of(r).strict);
+            .is_some_and(|r| !r.spec.options.strict);
     let in_sync = stays_in_sync(ctx, health) && health.trouble.is_none();
     ctx.seen.is_strict()
         && exemption(ctx).is_none()
@@ -71,7 +70,7 @@ pub(crate) fn is_in_force(
         && !bypassed
         && !ctx.resources().any(crate::drbd::restore::awaits_resync)
         && !hides_split_brain
-        && (in_sync || Options::of(live).strict)
+        && (in_sync || live.spec.options.strict)
 }
 
 /// A replica that has returned to a drained node for a failover is about to leave again, and so is one that switches TLS.
@@ -136,7 +135,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Hea
     let cause = one_copy(ctx, health);
     let is_suspended = mode.is_some_and(|c| c.reason == resource_condition::SUSPENDED)
         || health.connected == Some(false);
-    // The agents of earlier releases let writes continue while the peer is connected.
+    // If a disk is behind and no write is suspended, the mode is not in effect, whatever the agent reports.
     let source = ctx.s.status();
     let mut volumes = source.iter().flat_map(|s| &s.volumes);
     let continues =

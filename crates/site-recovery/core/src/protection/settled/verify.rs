@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::monthly;
 use crate::activity::Activity;
-use crate::drbd::options::{Blocks, Difference, Options, VerifyRun};
+use crate::drbd::options::{Blocks, Difference, VerifyRun};
 use crate::drbd::verification::{differing, differing_run, latest, pending, progress};
 use crate::drbd::{point_due, restore};
 use crate::protection::context::{RequestContext, Which};
@@ -53,7 +53,7 @@ fn is_saved(ctx: &RequestContext, run: Timestamp) -> bool {
         blocks: Blocks::Saved,
     };
     ctx.t.resource.present().is_some_and(|standby| {
-        Options::of(standby).difference == Some(recorded) || point_due::is_saved_since(standby, run)
+        standby.spec.options.difference == Some(recorded) || point_due::is_saved_since(standby, run)
     })
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn difference(
     live: &DRBDResource,
 ) -> Option<Difference> {
     if !sees_both_sides(ctx) {
-        return Options::of(live).difference;
+        return live.spec.options.difference;
     }
     let Some(found) = differing_run(ctx.resources()) else {
         // The other side has since found them equal.

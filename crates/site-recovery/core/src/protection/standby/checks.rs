@@ -12,7 +12,7 @@ use crate::protection::Decision;
 use crate::protection::context::RequestContext;
 use crate::surroundings::{self, Comparison};
 
-/// A new protection is not recoverable before its first comparison. One of an earlier release stays as it was until then.
+/// A new protection is not recoverable before its first comparison.
 pub(crate) fn await_comparison(ctx: &RequestContext, decision: &mut Decision) {
     let message = format!(
         "Comparing the objects around the VM with those on {}.",

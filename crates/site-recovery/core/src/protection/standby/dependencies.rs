@@ -27,6 +27,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Fi
     let mut all = super::translation(ctx).needs(ctx.s.vm.present()?);
     let mut found = Findings::default();
     match &ctx.s.services {
+        // They are copied and named with the VM's other surroundings.
+        _ if copies_all(&ctx.seen.request) => {}
         Seen::Unknown(cause) if cause.kind == CauseKind::Forbidden => {
             found.unchecked.push("Services".into())
         }

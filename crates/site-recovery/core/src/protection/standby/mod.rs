@@ -19,7 +19,7 @@ use super::manifest::networks::Translation;
 use super::manifest::standby_vm::{self, Model};
 use super::manifest::{disk_io, disks, revisions, site_values};
 use super::pair::health;
-use super::{Decision, Step, roles};
+use super::{Basis, Decision, Step, is_changing_roles, roles};
 use crate::new_condition::NewCondition;
 use crate::vm;
 
@@ -56,9 +56,15 @@ pub(super) fn model<'a>(
 }
 
 /// Passes the owner's last choice of a run state, and in a planned failover the last edits, to the VM that is about to run. Its other side has stopped by now.
-pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
-    let (next, last) = (ctx.s.vm.present()?, ctx.t.vm.present()?);
-    let known = ctx.t.vmi.unknown().is_none() && vm::is_halted(next);
+pub(crate) fn hand_over(ctx: &RequestContext, decision: &mut Decision) {
+    let (Some(next), Some(last)) = (decision.desired_vm(ctx, ctx.source), ctx.t.vm.present())
+    else {
+        return;
+    };
+    let is_stated = vm::annotation(last, annotations::RUN_STRATEGY).is_some();
+    if !is_stated || ctx.t.vmi.unknown().is_some() || !vm::is_halted(next) {
+        return;
+    }
     let request = &ctx.seen.request;
     let is_planned = !roles::is_forced(request, roles::epoch_with(request, ctx.source));
     let edited = standby_vm::with_last_edits(last, next, translation(ctx).reversed());
@@ -67,9 +73,41 @@ pub(crate) fn hand_over(ctx: &RequestContext) -> Option<Step> {
         .unwrap_or_else(|| next.clone());
     standby_vm::follow_run_state(&mut new, last, ctx.t.vmi.present());
     standby_vm::forget_unconfirmed(&mut new);
-    let stated = vm::annotation(last, annotations::RUN_STRATEGY).is_some();
-    ctx.patch_vm(ctx.source, next, &new, "give it its run strategy")
-        .filter(|_| known && stated)
+    let why = ("give it its run strategy", basis(next, &new));
+    decision.set_vm(ctx, ctx.source, why, new);
+}
+
+/// An edit needs no live read if it only records what the standby's cluster has made of our last write.
+fn basis(old: &Value, new: &Value) -> Basis {
+    let mut rest = new.clone();
+    for key in [annotations::STANDBY_HASH, annotations::SOURCE_HASH] {
+        vm::annotate(&mut rest, key, vm::annotation(old, key));
+    }
+    if rest == *old {
+        Basis::Caches
+    } else {
+        Basis::Everything
+    }
+}
+
+/// Makes `new` the desired standby. Returns whether that changes it.
+fn write(ctx: &RequestContext, decision: &mut Decision, new: Value) -> bool {
+    let Some(old) = decision
+        .desired_vm(ctx, ctx.target)
+        .filter(|old| **old != new)
+    else {
+        return false;
+    };
+    let stays_halted = ["running", "runStrategy"]
+        .iter()
+        .all(|field| new["spec"][field] == old["spec"][field]);
+    // In a role change, the former primary becomes the standby. It is halted, and stays so.
+    let basis = if stays_halted && is_changing_roles(&ctx.seen.request) {
+        Basis::Caches
+    } else {
+        basis(old, &new)
+    };
+    decision.set_vm(ctx, ctx.target, ("update the standby", basis), new)
 }
 
 /// Keeps the VM of the standby side in step with the source's. It is written only while it cannot
@@ -112,14 +150,14 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
     }
     let added = disks::unreplicated(source, ctx.s.vmi.present(), &decision.status.volumes);
     if !added.is_empty() {
-        if let Some(standby) = ctx.t.vm.present().filter(|vm| vm::is_halted(vm)) {
+        if let Some(standby) = decision.desired_vm(ctx, ctx.target)
+            && vm::is_halted(standby)
+        {
             let mut new = standby.clone();
             standby_vm::follow_run_state(&mut new, source, model.instance);
             disk_io::follow(ctx, &mut new);
             let new = standby_vm::record_change(source, ctx.source, standby, new);
-            decision
-                .steps
-                .extend(ctx.patch_vm(ctx.target, standby, &new, "update the standby"));
+            write(ctx, decision, new);
         }
         // Its claim is on one side only: a standby that named it could not start.
         let message = format!(
@@ -130,7 +168,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
         );
         return Some(NewCondition::unmet(condition::UNREPLICATED_VOLUME, message));
     }
-    let Some(standby) = ctx.t.vm.present() else {
+    let Some(standby) = decision.desired_vm(ctx, ctx.target) else {
         let vm = model.create();
         decision.steps.push(Step::CreateVm {
             cluster: ctx.target.into(),
@@ -149,9 +187,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
     if let Some(fix) = invalid_values(ctx, source) {
         let mut new = standby.clone();
         standby_vm::follow_run_state(&mut new, source, model.instance);
-        decision
-            .steps
-            .extend(ctx.patch_vm(ctx.target, standby, &new, "update the standby"));
+        write(ctx, decision, new);
         let message = format!("The standby is not updated. Fix {fix}.");
         return Some(NewCondition::unmet(condition::STANDBY_DIFFERS, message));
     }
@@ -173,24 +209,24 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
             .push(Note::warning("StandbyOverwritten", message));
     }
     let copies = revisions::follow(ctx, &mut new);
-    let patch = ctx.patch_vm(ctx.target, standby, &new, "update the standby");
+    let has_revisions = copies.is_empty();
+    // First, because the standby names them.
+    decision.steps.extend(copies);
+    let is_edited = write(ctx, decision, new);
     if !differs.is_empty() {
         let message = format!(
             "Cluster {} changes these fields of the standby VM: {}.",
             ctx.target,
             differs.join(", ")
         );
-        decision.steps.extend(patch);
         return Some(NewCondition::unmet(condition::STANDBY_DIFFERS, message));
     }
-    if patch.is_none() && copies.is_empty() {
+    if has_revisions && !is_edited {
         return Some(NewCondition::met(
             "InStep",
             "The standby VM matches its source.",
         ));
     }
-    decision.steps.extend(copies);
-    decision.steps.extend(patch);
     let Some(trouble) = &ctx.seen.trouble else {
         // It is in step a moment from now.
         still_in_step(ctx, decision);

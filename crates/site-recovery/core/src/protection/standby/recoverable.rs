@@ -235,7 +235,7 @@ fn left_behind(ctx: &RequestContext, conditions: &[Condition]) -> Option<String>
     let named = volumes::plan(machine)
         .into_iter()
         .filter_map(|planned| match planned.fate {
-            // Release 0.1.0 protected what is refused now.
+            // A volume that validation would refuse can be added afterwards.
             Fate::LeftBehind(why) | Fate::Refused(why) => {
                 Some(format!("volume {} {why}", planned.name))
             }

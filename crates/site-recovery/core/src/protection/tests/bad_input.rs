@@ -68,7 +68,7 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
                     .map(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time)
                     .unwrap(),
             );
-            s.others.push(other);
+            others(s).rivals.push(other);
         }),
         ("already protected in another zone", |s| {
             let Seen::Present(vm) = &mut s.sides.get_mut(EAST).unwrap().vm else {
@@ -95,11 +95,12 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
             s.sides.get_mut(EAST).unwrap().vmi = Seen::Present(json!({"spec": {"volumes": [hot]}}));
         }),
         ("claim of another VM too", |s| {
-            s.sides.get_mut(EAST).unwrap().claim_users = vec![crate::protection::ClaimUser {
-                claim: "db01-data".into(),
-                vm: "db02".into(),
-                writes: false,
-            }];
+            s.sides.get_mut(EAST).unwrap().claim_users =
+                Seen::Present(vec![crate::protection::ClaimUser {
+                    claim: "db01-data".into(),
+                    vm: "db02".into(),
+                    writes: false,
+                }]);
         }),
         ("quota on the target", |s| {
             s.sides.get_mut(WEST).unwrap().pod_refusal = Some("exceeded quota: small".into());
@@ -359,19 +360,59 @@ fn a_refused_request_does_not_keep_out_the_one_that_corrects_it() {
             ..Default::default()
         },
     );
-    seen.others.push(refused.clone());
+    others(&mut seen).rivals.push(refused.clone());
     assert!(
         verdict(&seen).contains("Validated=True"),
         "{}",
         verdict(&seen)
     );
     refused.status = None;
-    seen.others = vec![refused];
+    others(&mut seen).rivals = vec![refused];
     assert!(
         verdict(&seen).contains("VMAlreadyProtected"),
         "{}",
         verdict(&seen)
     );
+}
+
+fn others(seen: &mut Observed) -> &mut crate::protection::Others {
+    let Seen::Present(others) = &mut seen.others else {
+        panic!("not read")
+    };
+    others
+}
+
+#[test]
+fn validation_waits_for_whatever_it_has_not_read() {
+    use crate::protection::not_read;
+    type Skip = fn(&mut Observed);
+    let skips: [(&str, Skip); 6] = [
+        ("other requests", |it| it.others = not_read()),
+        ("ports", |it| {
+            it.sides.get_mut(WEST).unwrap().ports = not_read()
+        }),
+        ("nodes", |it| {
+            it.sides.get_mut(WEST).unwrap().site = not_read()
+        }),
+        ("storage classes", |it| {
+            it.sides.get_mut(WEST).unwrap().storage_classes = not_read()
+        }),
+        ("migrations", |it| {
+            it.sides.get_mut(EAST).unwrap().migrations = not_read()
+        }),
+        ("users of its claims", |it| {
+            it.sides.get_mut(EAST).unwrap().claim_users = not_read()
+        }),
+    ];
+    for (what, skip) in skips {
+        let mut seen = validating();
+        skip(&mut seen);
+        let found = verdict(&seen);
+        assert!(
+            found.contains("Validated=Unknown") && found.contains(what),
+            "{what}: {found}"
+        );
+    }
 }
 
 fn held(port: i32) -> std::sync::Arc<crate::placement::Held> {
@@ -385,7 +426,7 @@ fn held(port: i32) -> std::sync::Arc<crate::placement::Held> {
 #[test]
 fn ports_of_others_are_passed_over_and_kept_once_chosen() {
     let mut seen = validating();
-    seen.taken_ports.push(("shop/drbd-new".into(), 7000));
+    others(&mut seen).ports.push(("shop/drbd-new".into(), 7000));
     seen.sides.get_mut(WEST).unwrap().ports = Seen::Present(vec![held(7002)]);
     let decision = decide(&seen, "2026-01-01T00:00:30Z".parse().unwrap());
     let ports: Vec<i32> = decision.status.volumes.iter().map(|v| v.port).collect();
@@ -417,7 +458,7 @@ fn the_node_of_a_left_over_resource_is_the_only_candidate() {
         }});
         let mut seen = validating();
         let west = seen.sides.get_mut(WEST).unwrap();
-        west.site = Some(Seen::Present(serde_json::from_value(site.clone()).unwrap()));
+        west.site = Seen::Present(serde_json::from_value(site.clone()).unwrap());
         west.resource = Seen::Present(serde_json::from_value(resource).unwrap());
         let verdict = verdict(&seen);
         match cause {

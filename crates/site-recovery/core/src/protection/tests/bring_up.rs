@@ -1,7 +1,6 @@
 //! From a request to a protected VM.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_site_recovery_api::rule::{LABEL, RESTART_NOT_ALLOWED, RESTART_UNTIL};
 use serde_json::json;
@@ -75,6 +74,7 @@ pub(super) fn story(mut world: World) -> (World, String) {
             break;
         }
         let decision = decide(&world.seen, world.now);
+        let seen = world.seen.clone();
         let wrote = world.reconcile();
         if wrote {
             let phase = decision.status.phase.map_or("-", ProtectionPhase::as_str);
@@ -83,7 +83,7 @@ pub(super) fn story(mut world: World) -> (World, String) {
                 decision.status.sync_percent.unwrap_or(0)
             ));
             for step in &decision.steps {
-                told.push_str(&format!("    {}\n", short(step)));
+                told.push_str(&format!("    {}\n", short(step, &seen)));
             }
         }
         for cluster in [EAST, WEST] {
@@ -94,7 +94,7 @@ pub(super) fn story(mut world: World) -> (World, String) {
     (world, told)
 }
 
-fn short(step: &Step) -> String {
+fn short(step: &Step, seen: &crate::protection::Observed) -> String {
     match step {
         Step::CreateResource { cluster, resource } => format!(
             "create DRBDResource on {cluster}: {} epoch {}, ports {:?}",
@@ -107,13 +107,9 @@ fn short(step: &Step) -> String {
                 .map(|v| v.port)
                 .collect::<Vec<_>>()
         ),
-        Step::PatchResource { cluster, patch } => {
-            let options = patch["metadata"]["annotations"].get(annotations::OPTIONS);
-            let options = options.map_or(String::new(), |o| format!(", options {o}"));
-            format!(
-                "patch DRBDResource on {cluster}: {}{options}",
-                patch["spec"]
-            )
+        Step::PatchResource { cluster, .. } => {
+            let patch = step.patch(seen).unwrap();
+            format!("patch DRBDResource on {cluster}: {}", patch["spec"])
         }
         Step::PatchVm {
             cluster, purpose, ..

@@ -94,12 +94,10 @@ fn the_short_path_writes_what_the_whole_decision_would() {
             panic!("no patch for {expected}")
         };
         assert_eq!(cluster, expected);
-        let cluster = cluster.into();
-        assert!(
-            whole
-                .steps
-                .contains(&Step::PatchResource { cluster, patch })
-        );
+        assert!(whole.steps.iter().any(|step| {
+            matches!(step, Step::PatchResource { cluster: of, basis: crate::protection::Basis::Caches, .. } if of == cluster)
+                && step.patch(&world.seen).as_ref() == Some(&patch)
+        }));
         world.act(&whole, usize::MAX);
         let agent_has_seen = |world: &mut World, seen| {
             change_resource(world, expected, |resource| {

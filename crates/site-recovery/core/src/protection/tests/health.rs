@@ -311,7 +311,7 @@ fn only_the_whole_side_can_be_kept(witnesses: &[&str]) {
     let told_to_keep = |world: &World| {
         let steps = decide(&world.seen, world.now).steps;
         let patches = steps.into_iter().filter_map(|step| match step {
-            Step::PatchResource { patch, .. } => patch["metadata"]["annotations"][name]
+            Step::PatchResource { .. } => step.patch(&world.seen)?["metadata"]["annotations"][name]
                 .as_str()
                 .map(str::to_owned),
             _ => None,
@@ -927,7 +927,7 @@ fn a_vm_is_verified_monthly_and_only_a_few_at_a_time() {
     ] {
         let mut world = on_drbd(version);
         world.seen.others_at_work =
-            Some((crate::protection::pair::turn::Work::Verification, others));
+            Seen::Present((crate::protection::pair::turn::Work::Verification, others));
         world.seen.policies[0].spec.verify_schedule = schedule.map(Into::into);
         let created = world.seen.request.metadata.creation_timestamp.clone();
         let now = created.unwrap().0 + jiff::SignedDuration::from_hours(days * 24);
@@ -964,7 +964,8 @@ fn an_unknown_drbd_is_a_doubt_and_its_skipped_verification_is_reported() {
         panic!("no replica")
     };
     resource.status.as_mut().unwrap().module_version = None;
-    world.seen.others_at_work = Some((crate::protection::pair::turn::Work::Verification, 0));
+    world.seen.others_at_work =
+        Seen::Present((crate::protection::pair::turn::Work::Verification, 0));
     let later = world.now + jiff::SignedDuration::from_hours(31 * 24);
     let all = decide(&world.seen, later).status.conditions;
     for (type_, reason, part) in [

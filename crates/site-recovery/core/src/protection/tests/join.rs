@@ -9,6 +9,7 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, agrees, claim, observed, stop_both};
+use crate::drbd::restore::{Phase, Restore};
 use crate::protection::decide;
 use crate::protection::manifest::disks;
 use crate::vm::{self, Source};
@@ -149,7 +150,8 @@ fn a_disk_that_the_vm_writes_to_joins_when_the_vm_is_restarted() {
     ]}});
     world.side(EAST).vmi = Seen::Present(runs);
     world.settle();
-    assert_eq!(disks(&world, EAST), (2, false));
+    assert!(world.resource(EAST).unwrap().spec.options.joining_staged);
+    assert_eq!(disks(&world, WEST), (2, false));
     assert_eq!(extra(&world, EAST).unwrap(), "db01-extra-drbd");
     insta::assert_snapshot!("disk_in_use", world.says("Protected").unwrap().2);
     world.side(EAST).vmi = Seen::Absent;
@@ -428,13 +430,19 @@ fn disks_are_neither_added_nor_removed_until_a_restore_has_ended() {
     removing.settle();
     remove_root(&mut removing, EAST);
     for (mut world, after) in [(removing, 1), (with_new_disk(), 3)] {
-        for (phase, count) in [("Cloned", 2), ("Written", after)] {
-            let record = json!({"request": "r", "point": "noon", "phase": phase, "until": "2100-01-01T00:00:00Z", "disks": []});
+        let until = "2100-01-01T00:00:00Z".parse().unwrap();
+        let mut record = Restore::new("r", "shop", "noon", Vec::new(), until);
+        for (phases, count) in [
+            (&[Phase::Readable, Phase::Cloned][..], 2),
+            (&[Phase::Detached, Phase::Swapped], after),
+        ] {
+            for phase in phases {
+                record.reach(*phase);
+            }
             let Seen::Present(resource) = &mut world.side(WEST).resource else {
                 panic!("no DRBDResource")
             };
-            let notes = resource.metadata.annotations.get_or_insert_default();
-            notes.insert(crate::drbd::restore::ANNOTATION.into(), record.to_string());
+            resource.spec.restore = Some(Box::new(record.clone()));
             (0..20).for_each(|_| step(&mut world));
             assert_eq!(
                 [EAST, WEST].map(|it| disks(&world, it)),

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::{from_value, json};
 
 use super::world::{EAST, WEST, World, claim, observed};
-use crate::drbd::node_move::{ANNOTATION, NodeMove, Stage};
+use crate::drbd::node_move::Stage;
 use crate::placement::{HOSTNAME, Held, Node, OUT_OF_SERVICE, Topology};
 use crate::protection::pair::health;
 use crate::protection::{Site, Step, decide, replace_node};
@@ -20,10 +20,10 @@ fn settled() -> (World, String) {
     let node = health::node(&world.seen.sides[WEST]).unwrap().to_owned();
     for side in world.seen.sides.values_mut() {
         let nodes = [health::node(side).unwrap(), "spare"].map(eligible).into();
-        side.site = Some(Seen::Present(Site {
+        side.site = Seen::Present(Site {
             nodes,
             ..Site::default()
-        }));
+        });
         for name in replace_node::claims(side) {
             let found = Seen::Present(from_value(claim(&name, "Block")).unwrap());
             side.pvcs.entry(name).or_insert(found);
@@ -39,7 +39,7 @@ fn eligible(name: &str) -> Node {
 
 fn site<'a>(world: &'a mut World, cluster: &str) -> &'a mut Site {
     match &mut world.side(cluster).site {
-        Some(Seen::Present(site)) => site,
+        Seen::Present(site) => site,
         _ => panic!("no site"),
     }
 }
@@ -48,7 +48,16 @@ fn site<'a>(world: &'a mut World, cluster: &str) -> &'a mut Site {
 fn begins(world: &World) -> Option<Stage> {
     let steps = decide(&world.seen, world.now).steps;
     let record = steps.iter().find_map(|step| match step {
-        Step::PatchResource { patch, .. } => patch["metadata"]["annotations"][ANNOTATION].as_str(),
+        Step::PatchResource {
+            cluster, desired, ..
+        } => {
+            let stored = &world.resource(cluster)?.spec.node_move;
+            desired
+                .spec
+                .node_move
+                .as_ref()
+                .filter(|new| stored.as_ref() != Some(*new))
+        }
         _ => None,
     });
     assert_eq!(
@@ -62,7 +71,7 @@ fn begins(world: &World) -> Option<Stage> {
         replace_node::preview(&world.seen, world.now).is_ok(),
         record.is_some()
     );
-    record.map(|text| serde_json::from_str::<NodeMove>(text).unwrap().stage)
+    record.map(|record| record.stage)
 }
 
 fn replace(world: &mut World, node: &str) {
@@ -229,8 +238,7 @@ fn a_move_is_cancelled_while_its_old_node_can_take_the_replica_or_is_redirected(
         let Seen::Present(resource) = &mut world.side(holder).resource else {
             panic!("no DRBDResource")
         };
-        let notes = resource.metadata.annotations.get_or_insert_default();
-        notes.insert(ANNOTATION.into(), record.to_string());
+        resource.spec.node_move = from_value(record).unwrap();
         replace(&mut world, value);
         assert_eq!(begins(&world), next, "{stage} {from} {value}");
     }
@@ -243,6 +251,44 @@ fn a_request_from_before_the_end_of_the_first_sync_is_dropped() {
     replace(&mut world, &node);
     world.reconcile();
     assert_eq!(replace_node::requested(&world.seen.request), None);
+}
+
+#[test]
+fn two_edits_of_a_vm_are_one_write() {
+    let (mut world, _) = settled();
+    replace(&mut world, "primary/east-1");
+    world.reconcile();
+    let Seen::Present(machine) = &mut world.side(EAST).vm else {
+        panic!("no VM")
+    };
+    let zone = farshore_site_recovery_api::meta::labels::ZONE;
+    crate::vm::label(machine, zone, None);
+    world.reconcile();
+    let machine = world.seen.sides[EAST].vm.present().unwrap();
+    assert!(crate::vm::is_halted(machine));
+    assert_eq!(machine["metadata"]["labels"][zone], "metro1");
+}
+
+#[test]
+fn a_move_does_not_begin_in_the_write_that_begins_a_verification() {
+    let (mut world, _) = settled();
+    replace(&mut world, "primary/east-1");
+    let notes = world
+        .seen
+        .request
+        .metadata
+        .annotations
+        .get_or_insert_default();
+    notes.insert(
+        farshore_site_recovery_api::meta::annotations::VERIFY.into(),
+        "true".into(),
+    );
+    world.reconcile();
+    let spec = &world.resource(EAST).unwrap().spec;
+    assert!(
+        spec.options.verify.is_some() != spec.node_move.is_some(),
+        "{spec:?}"
+    );
 }
 
 #[test]
@@ -266,8 +312,7 @@ fn unprotecting_releases_the_volumes_that_a_move_has_retained() {
     let Seen::Present(resource) = &mut world.side(EAST).resource else {
         panic!("no DRBDResource")
     };
-    let notes = resource.metadata.annotations.get_or_insert_default();
-    notes.insert(ANNOTATION.into(), record.to_string());
+    resource.spec.node_move = from_value(record).unwrap();
     world.delete();
     world.reconcile();
     let release = Step::SetReclaimPolicy {

@@ -7,7 +7,6 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase::{
 };
 
 use super::world::{EAST, WEST, World, observed};
-use crate::drbd::options::Options;
 use crate::new_condition::NewCondition;
 
 fn report(world: &mut World, truth: Truth) {
@@ -35,7 +34,7 @@ fn lvms_keeps_a_new_protection_waiting_and_ends_none() {
             assert!(
                 world
                     .resource(cluster)
-                    .is_none_or(|r| Options::of(r).staged)
+                    .is_none_or(|r| r.spec.options.staged)
             );
         }
         for truth in [Truth::Unknown, Truth::False] {

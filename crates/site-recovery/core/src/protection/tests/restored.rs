@@ -35,7 +35,7 @@ fn restore_on_west(world: &mut World) {
 fn only_a_vm_that_is_known_to_be_gone_on_both_sites_leads_to_a_restore() {
     let mut world = protected();
     (*world.side(EAST), *world.side(WEST)) = (side(), side());
-    world.seen.group = Some("shop".into());
+    world.seen.group = farshore_common::Seen::Present("shop".into());
     world.act(&decide(&world.look(&[EAST]), world.now), 1);
     assert!(!world.seen.request.is_vm_gone());
     world.settle();

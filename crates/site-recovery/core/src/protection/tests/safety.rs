@@ -8,7 +8,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use proptest::prelude::*;
 
 use super::world::{EAST, WEST, World, agrees, observed, stop_both};
-use crate::drbd::options::Options;
 use crate::protection::{Decision, Step, decide};
 use crate::run_state::{self, Guest};
 
@@ -57,7 +56,8 @@ fn other(cluster: &str) -> &'static str {
 /// The rule of the role flip, checked on the decision and the world that it was made from.
 fn asks_only_after_giving_way(world: &World, decision: &Decision) {
     for step in &decision.steps {
-        let Step::PatchResource { cluster, patch } = step else {
+        let (Step::PatchResource { cluster, .. }, Some(patch)) = (step, step.patch(&world.seen))
+        else {
             continue;
         };
         if patch.pointer("/spec/role").and_then(|r| r.as_str()) != Some("Primary") {
@@ -100,7 +100,7 @@ fn check(world: &World) {
             .is_some_and(|vm| !vm.to_string().contains("-drbd\""));
         let held = world.resource(cluster).is_some_and(|r| {
             // What is being deleted will never be a replica.
-            r.status.is_some() && !Options::of(r).staged && r.metadata.deletion_timestamp.is_none()
+            r.status.is_some() && !r.spec.options.staged && r.metadata.deletion_timestamp.is_none()
         });
         assert!(
             !(world.runs(cluster) && beside && held),

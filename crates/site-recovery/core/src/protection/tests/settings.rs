@@ -5,7 +5,6 @@ use farshore_site_recovery_api::drbd::Protocol;
 use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, claim, observed};
-use crate::drbd::options::Options;
 use crate::protection::manifest::{disks, volumes};
 use crate::protection::pair::backing;
 use crate::protection::{Revision, decide, policy};
@@ -187,7 +186,7 @@ fn each_site_gets_its_own_class_for_metadata_and_state() {
     world.seen.policies[0].spec.metadata_storage_classes = [(EAST.into(), "plain".into())].into();
     world.reconcile();
     let east = world.resource(EAST).unwrap();
-    assert_eq!(Options::of(east).metadata_class.as_deref(), Some("plain"));
+    assert_eq!(east.spec.options.metadata_class.as_deref(), Some("plain"));
     assert_eq!(east.spec.volumes[0].storage_class, "lab-block");
     assert_eq!(east.spec.volumes[2].storage_class, "plain");
 
@@ -199,7 +198,7 @@ fn each_site_gets_its_own_class_for_metadata_and_state() {
         world.reconcile();
     }
     let west = world.resource(WEST).unwrap();
-    assert_eq!(Options::of(west).metadata_class, None);
+    assert_eq!(west.spec.options.metadata_class, None);
     assert_eq!(west.spec.volumes[2].storage_class, "lab-block");
 }
 
@@ -220,7 +219,6 @@ fn stored_fields_without_effect_are_reported() {
 
 #[test]
 fn a_split_brain_ends_strict_mode_on_a_standby_that_has_it_alone() {
-    use farshore_site_recovery_api::meta::annotations::OPTIONS;
     for primary_is_strict in [true, false] {
         let mut world = World::new(observed());
         world.seen.policies[0].spec.strict = true;
@@ -230,15 +228,10 @@ fn a_split_brain_ends_strict_mode_on_a_standby_that_has_it_alone() {
         };
         primary.status.as_mut().unwrap().split_brain = Some(true);
         if !primary_is_strict {
-            primary
-                .metadata
-                .annotations
-                .as_mut()
-                .unwrap()
-                .remove(OPTIONS);
+            primary.spec.options.strict = false;
         }
         world.reconcile();
         let standby = world.side(WEST).resource.present().unwrap();
-        assert_eq!(Options::of(standby).strict, primary_is_strict);
+        assert_eq!(standby.spec.options.strict, primary_is_strict);
     }
 }

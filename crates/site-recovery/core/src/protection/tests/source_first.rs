@@ -65,8 +65,7 @@ fn a_vm_whose_copied_disk_gets_no_first_connection_is_rolled_back() {
         let Seen::Present(resource) = &mut world.side(EAST).resource else {
             panic!("no DRBDResource")
         };
-        let notes = resource.metadata.annotations.get_or_insert_default();
-        notes.insert(annotations::OPTIONS.into(), options.into());
+        resource.spec.options = serde_json::from_str(options).unwrap();
         let status = resource.status.as_mut().unwrap();
         status.role = Some(Role::Secondary);
         status.connection_state = Some(ConnectionState::Connecting);

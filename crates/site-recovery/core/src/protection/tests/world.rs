@@ -9,7 +9,7 @@ use farshore_site_recovery_api::conditions::{
 };
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{
-    DRBDResourceStatus, DRBDVolumeSpec, DRBDVolumeStatusEntry, Endpoint,
+    BackingDisk, DRBDResourceStatus, DRBDVolumeSpec, DRBDVolumeStatusEntry, Endpoint,
 };
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
 use farshore_site_recovery_api::{
@@ -19,9 +19,10 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
-use crate::drbd::options::Options;
 use crate::points::reclaim::OWN_POLICY;
-use crate::protection::{Decision, Found, Namespace, Observed, Side, Step, decide};
+use crate::protection::{
+    Decision, Found, Namespace, Observed, Others, Side, Step, decide, not_read,
+};
 use crate::run_state::{self, Guest};
 use crate::surroundings::{Checks, Comparison};
 use crate::vm;
@@ -91,7 +92,18 @@ pub fn claim(name: &str, mode: &str) -> Value {
 pub fn side() -> Side {
     Side {
         storage_classes: Seen::Present(vec!["lab-block".into()]),
-        ..Side::empty()
+        vm: Seen::Absent,
+        vmi: Seen::Absent,
+        resource: Seen::Absent,
+        namespace: Seen::Absent,
+        secret: Seen::Absent,
+        site: Seen::Absent,
+        migrations: Seen::Present(Vec::new()),
+        ports: Seen::Present(Vec::new()),
+        mirrored: Seen::Present(false),
+        services: Seen::Present(Vec::new()),
+        claim_users: Seen::Present(Vec::new()),
+        ..Side::unread()
     }
 }
 
@@ -116,18 +128,16 @@ pub fn observed() -> Observed {
         zone: Some(zone()),
         zone_namespace_uid: "zone-uid".into(),
         policies: vec![policy],
-        others: Vec::new(),
-        taken_ports: Vec::new(),
-        starting: Vec::new(),
-        other_syncs: Vec::new(),
-        group: None,
+        others: Seen::Present(Others::default()),
+        other_syncs: Seen::Present(Vec::new()),
+        group: not_read(),
         drbd_volumes: Vec::new(),
         lock: Seen::Absent,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
-        others_at_work: None,
+        others_at_work: not_read(),
         sync_budget: None,
-        swept: false,
+        swept: Seen::Present(false),
         checks: Checks {
             objects: Some(Ok(Comparison::default())),
             shortages: None,
@@ -205,6 +215,7 @@ impl World {
     /// Carries out at most `writes` writes of a decision; stops at the first that fails, as a
     /// reconcile does.
     pub fn act(&mut self, decision: &Decision, mut writes: usize) {
+        writes_each_object_once(decision);
         let old = self.seen.request.status.clone().unwrap_or_default();
         if farshore_common::status_differs(&old, &decision.status) {
             if writes == 0 {
@@ -214,7 +225,7 @@ impl World {
             self.write_status(decision.status.clone());
         }
         for step in &decision.steps {
-            if writes == 0 || self.apply(step).is_err() {
+            if writes == 0 || self.apply(step, step.patch(&self.seen)).is_err() {
                 return;
             }
             writes -= 1;
@@ -279,7 +290,7 @@ impl World {
         volumes.as_array_mut().unwrap().pop();
     }
 
-    fn apply(&mut self, step: &Step) -> Result<(), &'static str> {
+    fn apply(&mut self, step: &Step, patch: Option<Value>) -> Result<(), &'static str> {
         let version = self.next_version();
         match step {
             Step::AddFinalizer => {
@@ -397,7 +408,12 @@ impl World {
                 resource.metadata.resource_version = Some(version);
                 side.resource = Seen::Present(resource);
             }
-            Step::PatchResource { cluster, patch } => {
+            Step::PatchResource {
+                cluster, desired, ..
+            } => {
+                let Some(patch) = &read_at(patch, &json!(desired.metadata)) else {
+                    return Ok(());
+                };
                 let side = self.side(cluster);
                 let Seen::Present(live) = &side.resource else {
                     return Err("gone");
@@ -417,7 +433,12 @@ impl World {
                 vm["metadata"]["resourceVersion"] = json!(version);
                 self.side(cluster).vm = Seen::Present(vm);
             }
-            Step::PatchVm { cluster, patch, .. } => {
+            Step::PatchVm {
+                cluster, desired, ..
+            } => {
+                let Some(patch) = &read_at(patch, &desired["metadata"]) else {
+                    return Ok(());
+                };
                 let side = self.side(cluster);
                 let Seen::Present(live) = &side.vm else {
                     return Err("gone");
@@ -489,7 +510,7 @@ impl World {
         let peer = if cluster == EAST { WEST } else { EAST };
         let peer_up = self
             .resource(peer)
-            .is_some_and(|r| r.status.is_some() && r.spec.peer.is_some() && !Options::of(r).staged);
+            .is_some_and(|r| r.status.is_some() && r.spec.peer.is_some() && !r.spec.options.staged);
         let device_open = self.runs(cluster);
         let machine = self.seen.sides[cluster].vm.present();
         let swapped = machine.is_none_or(|vm| vm.to_string().contains("-drbd\""));
@@ -522,7 +543,7 @@ impl World {
             }
             return;
         }
-        let staged = Options::of(live).staged;
+        let staged = live.spec.options.staged;
         let mut status = live.status.clone().unwrap_or_default();
         if staged {
             status.volumes = live.spec.volumes.iter().map(measured).collect();
@@ -628,14 +649,18 @@ impl World {
         };
         let volumes = live.spec.volumes.iter();
         status.volumes = volumes.map(|v| entry(v, copied)).collect();
-        status.joining = live.spec.joining.as_ref().map(|v| entry(v, joined));
+        let joins = live.spec.joining.is_some() && !live.spec.options.joining_staged;
+        status.joining = None;
+        if joins {
+            status.joining = live.spec.joining.as_ref().map(|v| entry(v, joined));
+        }
+        status.backing_disks = live.spec.all_volumes().map(inspected).collect();
         status.disk_state = Some(disk(primary_data));
         set_frontend(&mut status, now);
         if live.status.as_ref() != Some(&status) {
             live.metadata.resource_version = Some(version);
         }
         live.status = Some(status);
-        let joins = live.spec.joining.is_some();
         if connected && cluster == WEST {
             self.copied = (self.copied + 50).min(100);
             self.joined = if joins { (joined + 20).min(100) } else { 0 };
@@ -664,6 +689,18 @@ impl World {
     }
 }
 
+fn writes_each_object_once(decision: &Decision) {
+    let mut written = std::collections::BTreeSet::new();
+    for step in &decision.steps {
+        let object = match step {
+            Step::PatchVm { cluster, .. } => ("VM", cluster),
+            Step::PatchResource { cluster, .. } => ("DRBDResource", cluster),
+            _ => continue,
+        };
+        assert!(written.insert(object), "{object:?} is written twice");
+    }
+}
+
 /// The sides without resourceVersions, which move with every look of an agent.
 fn timeless(sides: &BTreeMap<String, Side>) -> Value {
     let mut value = serde_json::to_value(sides).unwrap();
@@ -674,6 +711,10 @@ fn timeless(sides: &BTreeMap<String, Side>) -> Value {
         }
     }
     value
+}
+
+fn inspected(volume: &DRBDVolumeSpec) -> BackingDisk {
+    from_json(json!({"pvcName": volume.pvc_name, "contentBytes": volume.size_bytes}))
 }
 
 /// A volume of a staged resource.
@@ -695,6 +736,13 @@ fn set_frontend(status: &mut DRBDResourceStatus, now: Timestamp) {
         None,
         now,
     );
+}
+
+/// A patch that holds only for the version from which the desired object with this metadata was made.
+fn read_at(patch: Option<Value>, metadata: &Value) -> Option<Value> {
+    let mut patch = patch?;
+    patch["metadata"]["resourceVersion"] = metadata["resourceVersion"].clone();
+    Some(patch)
 }
 
 /// Applies a merge patch that must carry the live resourceVersion.

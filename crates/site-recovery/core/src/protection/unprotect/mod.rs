@@ -20,14 +20,14 @@ use farshore_site_recovery_api::protection_request::{
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use super::context::RequestContext;
+use super::context::{RequestContext, Which};
 use super::downtime::{self, AFTER_FAULT, Stage, TIMEOUT};
 use super::manifest::{disks, volumes};
 use super::pair::{backing, backup, disk_labels, health, marks, report, resource, state};
 use super::protect::rollback;
 use super::replace_node::{self, MOVING_NODE};
 use super::standby::lost_site;
-use super::{Decision, DryRun, MOVING, Observed, Step, roles, settled, standby};
+use super::{Basis, Decision, DryRun, MOVING, Observed, Step, roles, settled, standby};
 use crate::activity::{Activity, Running, Standing};
 use crate::drbd::node::was_up_to_date;
 use crate::{refs, run_state, vm};
@@ -67,19 +67,19 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     keep_current(ctx, decision);
     let machine = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none());
     let down = machine.and_then(|machine| downtime::track(ctx, decision, machine, Stage::Stopped));
-    // A VM that never left its own disks waits for nothing.
-    let untouched = machine
-        .filter(|vm| !has_replica(ctx) && !disks::is_swapped_in_part(vm, &decision.status.volumes));
-    let mut at_once = untouched.map_or_else(Vec::new, |machine| {
-        rollback::give_back(ctx, decision, machine)
-    });
-    at_once.extend(keep_writable(ctx, decision));
+    if !begins {
+        // A VM that never left its own disks waits for nothing.
+        let is_untouched = |vm| !disks::is_swapped_in_part(vm, &decision.status.volumes);
+        if !has_replica(ctx) && machine.is_some_and(is_untouched) {
+            rollback::give_back(ctx, decision);
+        }
+        keep_writable(ctx, decision);
+    }
     let mut reason = "Unprotecting";
     let wait = if begins {
         let step = Problem::new("Unprotecting the VM", "it leaves its groups first");
         Wait::Step(step.advise("Then it is restarted on its own disks"))
-    } else if !at_once.is_empty() {
-        decision.steps.extend(at_once);
+    } else if !decision.steps.is_empty() {
         let cause = ctx.about_vm(ctx.source, "this has not finished");
         Wait::Step(Problem::new("Giving the VM back to its owner", cause))
     } else if let Some((cluster, why)) = lost_site::awaited(ctx)
@@ -91,9 +91,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         Wait::Blocked(problem.advise(lost_site::advice(ctx, cluster)))
     } else {
         match next(ctx, decision) {
-            Ok(steps) => {
-                let step = steps.first().and_then(|step| doing(ctx, step));
-                decision.steps.extend(steps);
+            Ok(()) => {
+                let step = decision.steps.first().and_then(|step| doing(ctx, step));
                 // With the last step the request itself goes.
                 let Some(step) = step else { return };
                 Wait::Step(step)
@@ -114,20 +113,16 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
 }
 
-/// The step without which the VM could not write while the removal waits: it ends strict mode, or confirms the role of
-/// a node that has restarted.
-fn keep_writable(ctx: &RequestContext, decision: &Decision) -> Option<Step> {
-    let live = ctx.s.resource.present()?;
-    let asked = live.status.as_ref().and_then(|s| s.role_asked_at.as_ref());
-    let confirm = || {
-        asked.filter(|asked| live.spec.role_confirmed_for.as_ref() != Some(asked))?;
-        let epoch = decision.status.role_epoch?;
-        let mut changes = resource::changes(ctx, epoch, |_, _, _| {}).into_iter();
-        changes.find(
-            |step| matches!(step, Step::PatchResource { cluster, .. } if cluster == ctx.source),
-        )
-    };
-    resource::set_options(ctx, ctx.source, |o| o.strict = false).or_else(confirm)
+/// Lets the VM write while the removal waits: ends strict mode, and confirms the role of a node that has restarted.
+fn keep_writable(ctx: &RequestContext, decision: &mut Decision) {
+    resource::set_options(ctx, decision, ctx.source, |o| o.strict = false);
+    if let Some(live) = ctx.s.resource.present()
+        && let Some(asked) = live.status.as_ref().and_then(|s| s.role_asked_at.as_ref())
+        && live.spec.role_confirmed_for.as_ref() != Some(asked)
+        && let Some(epoch) = decision.status.role_epoch
+    {
+        resource::follow_side(ctx, decision, Which::Source, epoch, |_, _| {});
+    }
 }
 
 /// Whether the VM still uses a replicated volume, be it only for its persistent state.
@@ -168,9 +163,8 @@ fn end_downtime(
         // The second write of a start.
         _ => !vm::is_halted(machine) && downtime::awaits_restart(machine),
     };
-    let written =
-        |step: &Step| matches!(step, Step::PatchVm { cluster, .. } if cluster == ctx.source);
-    if !due || decision.steps.iter().any(written) && !stalls {
+    // A VM that gets its own disks back in this pass must not start with that write: DRBD still has them.
+    if !due || decision.writes_vm(ctx.source) && !stalls {
         return;
     }
     if let (true, true, Wait::Step(step)) = (stalls, vm::is_halted(machine), wait) {
@@ -183,18 +177,21 @@ fn end_downtime(
     } else if stalls {
         return;
     }
-    let mut new = machine.clone();
-    downtime::release(&mut new, ctx.guest());
-    let mut steps = Vec::from_iter(
-        resource::set_options(ctx, ctx.source, |o| o.export_state = false).filter(|_| swapped),
-    );
-    let labels = state::use_replicated(ctx, ctx.source, &decision.status.volumes);
-    steps.extend(labels.filter(|_| swapped).into_iter().flatten());
-    steps.extend(ctx.patch_vm(ctx.source, machine, &new, "start it again"));
-    if !stalls {
-        steps.append(&mut decision.steps);
+    // The start takes the place of a step that stalls, and comes before all others.
+    if stalls {
+        decision.steps.clear();
     }
-    decision.steps = steps;
+    let others = decision.steps.len();
+    if swapped {
+        resource::set_options(ctx, decision, ctx.source, |o| o.export_state = false);
+        let labels = state::use_replicated(ctx, ctx.source, &decision.status.volumes);
+        decision.steps.extend(labels.into_iter().flatten());
+    }
+    let why = ("start it again", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |new| {
+        downtime::release(new, ctx.guest())
+    });
+    decision.steps.rotate_left(others);
 }
 
 /// What would keep the VM from running on its own disks, and can be known before it is stopped.
@@ -368,8 +365,7 @@ fn doing(ctx: &RequestContext, step: &Step) -> Option<Problem> {
         Step::CancelStart { cluster, .. } => vm(
             format!("Cancelling a pending start of the standby on {cluster}"),
             cluster,
-        )
-        .advise("It needs the permissions of the current charts/zone-access.yaml"),
+        ),
         Step::DeleteVm { cluster } => vm(format!("Deleting the standby VM on {cluster}"), cluster),
         Step::DeleteResource { cluster } | Step::Release { cluster } => tearing_down(ctx, cluster),
         Step::PatchResource { cluster, .. }
@@ -405,7 +401,8 @@ enum Wait {
     Blocked(Problem),
 }
 
-type Next = Result<Vec<Step>, Box<Wait>>;
+/// `Ok` when the next steps are in the decision, which had none before.
+type Next = Result<(), Box<Wait>>;
 
 fn in_progress<T>(step: Problem) -> Result<T, Box<Wait>> {
     Err(Box::new(Wait::Step(step)))
@@ -417,7 +414,7 @@ fn blocked<T>(cause: Cause, advice: String) -> Result<T, Box<Wait>> {
     )))
 }
 
-/// The next steps, from what is left.
+/// Adds the next steps, from what is left.
 fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     let (source, target) = (ctx.source, ctx.target);
     let keep_or_discard = format!(
@@ -447,12 +444,10 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     }
     // Nothing is given back or removed on either side while the VM runs on the side that is to lose
     // its data, or while the side that is to keep its data does not have the newest.
-    if ctx.s.vmi.present().is_some()
-        && ctx.t.vmi.present().is_some()
-        && let Some(step) = ctx.halt_standby()
+    if ctx.s.vmi.present().is_some() && ctx.t.vmi.present().is_some() && ctx.halt_standby(decision)
     {
         // It was left by an unplanned failover and lives on. Nobody else stops it any more.
-        return Ok(vec![step]);
+        return Ok(());
     }
     if !ctx.t.vmi.is_absent() {
         return blocked(
@@ -464,7 +459,8 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     }
     // With its own disks back, the standby would start beside the source.
     if let Some(step) = standby::cancel_start(ctx) {
-        return Ok(vec![step]);
+        decision.steps.push(step);
+        return Ok(());
     }
     // The last steps delete the source's spare copies, and the standby's may stay.
     let is_back = |vm: &Value| !disks::is_swapped_in_part(vm, &decision.status.volumes);
@@ -506,15 +502,15 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
         ));
     }
     if let Seen::Present(machine) = &ctx.s.vm {
-        let steps = restore_source(ctx, decision, machine)?;
-        if !steps.is_empty() {
-            return Ok(steps);
-        }
+        restore_source(ctx, decision, machine)?;
     }
-    if let Some(steps) = release_standby_vm(ctx)? {
-        return Ok(steps);
+    if decision.steps.is_empty() {
+        release_standby_vm(ctx, decision)?;
     }
-    tear_down(ctx, decision)
+    if decision.steps.is_empty() {
+        tear_down(ctx, decision)?;
+    }
+    Ok(())
 }
 
 /// The whole removal on the source alone. Nothing is seen of the standby, so no step goes there.
@@ -522,42 +518,44 @@ fn without_standby(ctx: &RequestContext, decision: &mut Decision) -> Next {
     if let Some(problem) = lost_site::refusal(ctx, has_replica(ctx)) {
         return Err(Box::new(Wait::Blocked(problem)));
     }
-    let mut steps = match ctx.s.vm.present() {
-        Some(machine) => restore_source(ctx, decision, machine)?,
-        None => Vec::new(),
-    };
-    if steps.is_empty() {
-        steps = tear_down(ctx, decision)?;
+    if let Some(machine) = ctx.s.vm.present() {
+        restore_source(ctx, decision, machine)?;
     }
-    if steps.contains(&Step::RemoveFinalizer) {
+    if decision.steps.is_empty() {
+        tear_down(ctx, decision)?;
+    }
+    if decision.steps.contains(&Step::RemoveFinalizer) {
         decision.notes.push(lost_site::note(ctx));
     }
-    Ok(steps)
+    Ok(())
 }
 
 /// Gets a VM that we have stopped running on its own disks. Nothing on the standby is touched or waited for.
 fn restart(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> Next {
-    let steps = restore_source(ctx, decision, machine)?;
-    if !steps.is_empty() {
-        return Ok(steps);
+    restore_source(ctx, decision, machine)?;
+    if decision.steps.is_empty() {
+        decision.steps.extend(resource::remove(ctx, ctx.source));
+        start(ctx, decision);
     }
-    match resource::remove(ctx, ctx.source).or_else(|| start(ctx, machine)) {
-        Some(step) => Ok(vec![step]),
-        None => in_progress(tearing_down(ctx, ctx.source)),
+    if decision.steps.is_empty() {
+        return in_progress(tearing_down(ctx, ctx.source));
     }
+    Ok(())
 }
 
-/// The step that starts the VM, as soon as DRBD on its own side has released its disks.
-fn start(ctx: &RequestContext, machine: &Value) -> Option<Step> {
-    let mut new = machine.clone();
-    downtime::release(&mut new, ctx.guest());
-    ctx.patch_vm(ctx.source, machine, &new, "start it from its own disks")
-        .filter(|_| ctx.s.resource.is_absent())
+/// Starts a VM that we have stopped, as soon as DRBD on its own side has released its disks.
+fn start(ctx: &RequestContext, decision: &mut Decision) {
+    if ctx.s.resource.is_absent() {
+        let why = ("start it from its own disks", Basis::Everything);
+        decision.edit_vm(ctx, ctx.source, why, |new| {
+            downtime::release(new, ctx.guest())
+        });
+    }
 }
 
 /// Stops the VM, copies its persistent state back and gives it its own disks. No steps once it has them.
 fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value) -> Next {
-    let (source, volumes) = (ctx.source, &decision.status.volumes);
+    let (source, volumes) = (ctx.source, &decision.status.volumes.clone());
     if uses_drbd(ctx, decision, machine) {
         if let Some((_, problem)) = obstacle(ctx) {
             return Err(Box::new(Wait::Blocked(problem)));
@@ -574,9 +572,10 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
                 ),
             );
         }
-        let options = resource::set_options(ctx, source, |o| o.export_state = exports && at_rest);
-        if let Some(step) = options {
-            return Ok(vec![step]);
+        if resource::set_options(ctx, decision, source, |o| {
+            o.export_state = exports && at_rest
+        }) {
+            return Ok(());
         }
         let failed = conditions::get(&decision.status.conditions, condition::ROLLED_BACK);
         if failed.is_some() && !at_rest && !ctx.discards_replica() {
@@ -589,16 +588,16 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
             );
         }
         if !at_rest {
-            return match downtime::stop_to_restore(ctx, machine) {
-                Some(step) => Ok(vec![step]),
-                None => in_progress(
-                    Problem::new(
-                        format!("Stopping the VM on {source}"),
-                        ctx.about_vm(source, "it is still running"),
-                    )
-                    .advise("It is started again on its own disks"),
-                ),
-            };
+            if downtime::stop_to_restore(ctx, decision) {
+                return Ok(());
+            }
+            return in_progress(
+                Problem::new(
+                    format!("Stopping the VM on {source}"),
+                    ctx.about_vm(source, "it is still running"),
+                )
+                .advise("It is started again on its own disks"),
+            );
         }
         if exports && !state::is_copied(ctx.s, resource_condition::EXPORTED) {
             let cause = ctx.about_resource(source, "its node agent has not finished that");
@@ -624,9 +623,11 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
                 .push(Note::warning("RunStrategyWithheld", message));
         }
     }
-    let mut steps = state::use_plain(ctx, source, volumes);
-    steps.extend(restore(ctx, source, machine));
-    Ok(steps)
+    decision
+        .steps
+        .extend(state::use_plain(ctx, source, volumes));
+    restore(ctx, decision, source);
+    Ok(())
 }
 
 /// Whether the source's claim of a volume is a copy, which the VM does not need once it is back on its own claims.
@@ -643,9 +644,9 @@ fn is_spare(ctx: &RequestContext, volume: &ProtectedVolume) -> bool {
 }
 
 /// Deletes the standby VM if the product made it; else gives it back its own disks.
-fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wait>> {
+fn release_standby_vm(ctx: &RequestContext, decision: &mut Decision) -> Next {
     let Seen::Present(standby) = &ctx.t.vm else {
-        return Ok(None);
+        return Ok(());
     };
     let ours = disks::creator(standby) == Some(&ctx.owner());
     if ours && !ctx.keeps_standby() {
@@ -659,43 +660,40 @@ fn release_standby_vm(ctx: &RequestContext) -> Result<Option<Vec<Step>>, Box<Wai
             );
         }
         if !farshore_common::object::is_deleted(standby) {
-            return Ok(Some(vec![Step::DeleteVm {
+            decision.steps.push(Step::DeleteVm {
                 cluster: ctx.target.into(),
-            }]));
+            });
+            return Ok(());
         }
         return in_progress(Problem::new(
             format!("Deleting the standby VM on {}", ctx.target),
             ctx.about_vm(ctx.target, "it still exists"),
         ));
     }
-    let protected = disks::owner(standby) == Some(&ctx.owner());
-    let mut steps = state::use_plain(ctx, ctx.target, ctx.seen.request.volumes());
-    steps.extend(restore(ctx, ctx.target, standby));
-    Ok(Some(steps).filter(|steps| protected && !steps.is_empty()))
+    if disks::owner(standby) == Some(&ctx.owner()) {
+        let labels = state::use_plain(ctx, ctx.target, ctx.seen.request.volumes());
+        decision.steps.extend(labels);
+        restore(ctx, decision, ctx.target);
+    }
+    Ok(())
 }
 
 /// Removes the pair, then what stood behind it, then starts the VM and lets the request go.
 fn tear_down(ctx: &RequestContext, decision: &mut Decision) -> Next {
-    let mut steps = Vec::new();
     let mut left = Vec::new();
     // The target's first: `not_current` goes by that.
     for (cluster, side) in [(ctx.target, ctx.t), (ctx.source, ctx.s)] {
-        steps.extend(resource::remove(ctx, cluster));
+        decision.steps.extend(resource::remove(ctx, cluster));
         left.extend(side.resource.present().map(|_| cluster));
     }
-    let held = ctx
-        .s
-        .vm
-        .present()
-        .filter(|machine| downtime::awaits_restart(machine));
-    steps.extend(held.and_then(|machine| start(ctx, machine)));
-    if !steps.is_empty() {
-        return Ok(steps);
+    start(ctx, decision);
+    if !decision.steps.is_empty() {
+        return Ok(());
     }
     if let Some(cluster) = left.first() {
         return in_progress(tearing_down(ctx, cluster));
     }
-    if held.is_some() {
+    if ctx.s.vm.present().is_some_and(downtime::awaits_restart) {
         let cause = ctx.about_vm(
             ctx.source,
             "it gets its run strategy back when its instance exists",
@@ -705,6 +703,7 @@ fn tear_down(ctx: &RequestContext, decision: &mut Decision) -> Next {
             cause,
         ));
     }
+    let mut steps = Vec::new();
     for volume in (ctx.seen.request.all_volumes()).chain(ctx.seen.request.leaving()) {
         if is_spare(ctx, volume) {
             steps.extend(backing::delete(ctx, ctx.source, &volume.pvc));
@@ -738,5 +737,6 @@ fn tear_down(ctx: &RequestContext, decision: &mut Decision) -> Next {
     if steps.is_empty() {
         steps.push(Step::RemoveFinalizer);
     }
-    Ok(steps)
+    decision.steps.extend(steps);
+    Ok(())
 }

@@ -7,15 +7,17 @@ use crate::protection::context::RequestContext;
 use crate::protection::manifest::{disk_io, disks, volumes};
 use crate::protection::pair::{backing, health};
 use crate::protection::protect::staging;
-use crate::protection::{DryRun, Observed, Step, downtime};
+use crate::protection::{Basis, Decision, DryRun, Observed, downtime};
 use crate::run_state::{self, Guest};
-use crate::vm;
+use farshore_common::merge_patch::difference;
 
-/// The step that takes protection out of a cluster's VM.
-pub(crate) fn restore(ctx: &RequestContext, cluster: &str, machine: &Value) -> Option<Step> {
+/// Takes protection out of a cluster's VM.
+pub(crate) fn restore(ctx: &RequestContext, decision: &mut Decision, cluster: &str) {
     let keeps_templates = !matches!(ctx.side(cluster).restore, DryRun::WithoutTemplates(_));
-    let new = with_own_disks(ctx, cluster, machine, keeps_templates);
-    ctx.patch_vm(cluster, machine, &new, "restore its own disks")
+    let why = ("restore its own disks", Basis::Everything);
+    decision.edit_vm(ctx, cluster, why, |machine| {
+        *machine = with_own_disks(ctx, cluster, machine, keeps_templates)
+    });
 }
 
 fn with_own_disks(
@@ -53,7 +55,7 @@ pub fn dry_run_patches(seen: &Observed, cluster: &str, now: Timestamp) -> Option
     let patch = |keeps_templates| {
         let mut new = with_own_disks(&ctx, cluster, machine, keeps_templates);
         run_state::stop(&mut new, Guest::of(ctx.side(cluster).vmi.present()));
-        vm::difference(machine, &new)
+        difference(machine, &new)
     };
     Some([patch(true)?, patch(false)?])
 }
@@ -77,5 +79,5 @@ pub fn swap_patch(seen: &Observed, now: Timestamp) -> Option<Value> {
         health::hostname(ctx.s)?,
     );
     disk_io::follow(&ctx, &mut new);
-    vm::difference(machine, &new)
+    difference(machine, &new)
 }

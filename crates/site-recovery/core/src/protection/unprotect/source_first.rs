@@ -2,6 +2,7 @@
 
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::drbd::{DiskState, Role};
+use farshore_site_recovery_api::drbd_resource::DRBDResourceSpec;
 use farshore_site_recovery_api::meta::labels::PROTECTION_REQUEST_UID;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use serde_json::Value;
@@ -71,10 +72,12 @@ pub(crate) fn order(ctx: &RequestContext, steps: &mut [Step]) {
     // The claims are recognized by the DRBDResource's old label, so a write that has overtaken them leaves that in place.
     for step in steps.iter_mut() {
         if urgency(ctx, step) != Urgency::Housekeeping
-            && let Step::PatchResource { patch, .. } = step
-            && let Some(metadata) = patch["metadata"].as_object_mut()
+            && let Step::PatchResource {
+                cluster, desired, ..
+            } = step
+            && let Some(live) = ctx.side(cluster).resource.present()
         {
-            metadata.remove("labels");
+            desired.metadata.labels.clone_from(&live.metadata.labels);
         }
     }
 }
@@ -84,10 +87,14 @@ fn adopts_claim(step: &Step) -> bool {
 }
 
 fn urgency(ctx: &RequestContext, step: &Step) -> Urgency {
-    let sets = |patch: &Value, field: &str| !patch["spec"][field].is_null();
-    let sets_role = |patch: &Value| sets(patch, "role") || sets(patch, "roleEpoch");
+    let live = |cluster: &str| ctx.side(cluster).resource.present().map(|it| &it.spec);
+    let sets_role = |cluster: &str, new: &DRBDResourceSpec| {
+        live(cluster).is_some_and(|old| (old.role, old.role_epoch) != (new.role, new.role_epoch))
+    };
     let is_awaited = match step {
-        Step::PatchResource { cluster, patch } if cluster == ctx.source => {
+        Step::PatchResource {
+            cluster, desired, ..
+        } if cluster == ctx.source => {
             let ends_strict =
                 ctx.s.options().strict && (ctx.allows_single_site() || !ctx.seen.is_strict());
             // A second request may add force to a promotion that the agent has refused.
@@ -97,12 +104,15 @@ fn urgency(ctx: &RequestContext, step: &Step) -> Urgency {
             // A failover also waits for options, such as the one that powers a frozen guest off.
             ctx.seen.lock.present().is_some()
                 && crate::protection::settled::drain::depends_on_failover(ctx.seen)
-                || sets_role(patch)
-                || sets(patch, "roleConfirmedFor")
+                || sets_role(cluster, &desired.spec)
+                || live(cluster)
+                    .is_some_and(|old| old.role_confirmed_for != desired.spec.role_confirmed_for)
                 || is_promoting
                 || ends_strict
         }
-        Step::PatchResource { patch, .. } if sets_role(patch) => return Urgency::Demotion,
+        Step::PatchResource {
+            cluster, desired, ..
+        } if sets_role(cluster, &desired.spec) => return Urgency::Demotion,
         Step::LabelPvc { cluster, .. } if cluster == ctx.source && !adopts_claim(step) => {
             return Urgency::StateLabel;
         }

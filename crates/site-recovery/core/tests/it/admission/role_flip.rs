@@ -171,7 +171,8 @@ fn told(
         namespace: Seen::Present(protection::Namespace::default()),
         secret: Seen::Present(()),
         resource,
-        ..protection::Side::empty()
+        vmi: Seen::Absent,
+        ..protection::Side::unread()
     };
     // These agents know no TLS. The lab has the default.
     let mut policy = policy("metro1-default", true);
@@ -182,18 +183,16 @@ fn told(
         zone: Some(zone()),
         zone_namespace_uid: "uid".into(),
         policies: vec![policy],
-        others: vec![],
-        taken_ports: vec![],
-        starting: vec![],
-        other_syncs: Vec::new(),
-        group: None,
+        others: Seen::Present(Default::default()),
+        other_syncs: protection::not_read(),
+        group: protection::not_read(),
         drbd_volumes: vec![],
         lock: Seen::Absent,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
-        others_at_work: None,
+        others_at_work: protection::not_read(),
         sync_budget: None,
-        swept: false,
+        swept: Seen::Present(false),
         checks: Default::default(),
     };
     seen.request.metadata.finalizers = Some(vec![finalizers::UNPROTECT.into()]);

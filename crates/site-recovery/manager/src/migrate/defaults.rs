@@ -1,12 +1,14 @@
-//! Gives a ProtectionRequest of an earlier release the defaults of this one.
+//! Gives the ProtectionRequests and policies of an earlier release the defaults of this one. Who chose a field shows only in
+//! other objects too, so these are no steps.
 
+use farshore_common::migrate::MANAGER;
 use farshore_common::{Note, meta};
 use farshore_runtime::reconcile::ReconcileError;
-use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, rule};
+use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionGroup, ProtectionRequest, rule};
 use farshore_site_recovery_core::migrate::request::{
     RuleChoice, may_have_old_default, rule_choice,
 };
-use farshore_site_recovery_core::migrate::{DEFAULT_CHANGED, is_chosen};
+use farshore_site_recovery_core::migrate::{DEFAULT_CHANGED, is_chosen, policy};
 use serde_json::json;
 
 use crate::hub::Hub;
@@ -14,7 +16,7 @@ use crate::reads;
 
 /// Where a request stands.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Migration {
+pub(crate) enum Migration {
     /// It has the defaults, and its next status records that.
     Done,
     /// A later reconcile tries again.
@@ -24,7 +26,7 @@ pub(super) enum Migration {
 }
 
 /// A migration that fails or has to wait never holds up the protection.
-pub(super) async fn run(
+pub(crate) async fn of_request(
     hub: &Hub,
     request: &ProtectionRequest,
 ) -> Result<Migration, ReconcileError> {
@@ -35,7 +37,8 @@ pub(super) async fn run(
     if is_deleted || hub.is_in_failover(meta::name(&request.metadata)) {
         return Ok(Migration::Open);
     }
-    let outcome = turn_copying_on(hub, request).await;
+    let hub = hub.with(|frame| frame.with_manager(MANAGER));
+    let outcome = turn_copying_on(&hub, request).await;
     Ok(outcome.unwrap_or_else(|why| {
         tracing::debug!(%why, "cannot migrate the request");
         Migration::Open
@@ -73,4 +76,25 @@ async fn turn_copying_on(
     hub.publish(request, &[Note::normal(DEFAULT_CHANGED, message)])
         .await;
     Ok(Migration::Written)
+}
+
+/// Replaces a policy's old defaults. Its next status records that.
+pub(crate) async fn of_policy(
+    hub: &Hub,
+    own: &mut DRBDReplicationPolicy,
+) -> Result<(), ReconcileError> {
+    if !policy::is_due(own) {
+        return Ok(());
+    }
+    let stored =
+        reads::with_owners(hub, "drbdreplicationpolicies", meta::name(&own.metadata)).await?;
+    let zone = reads::with_owners(hub, "protectionzones", &hub.zone).await?;
+    if let Some(patch) = policy::patch(&stored, &zone) {
+        let message = policy::describe(&patch);
+        let policies = hub.with_manager(MANAGER).beside(own);
+        policies.patch(&mut own.metadata, patch).await?;
+        hub.publish(own, &[Note::normal(DEFAULT_CHANGED, message)])
+            .await;
+    }
+    Ok(())
 }
