@@ -77,6 +77,8 @@ charts:
       exempt:
         spec.protectionGroupRef: It is in the same namespace.
         spec.targetCluster: One of the zone's two sites.
+        spec.point: A point of that group.
+        spec.vms: Members of that group.
     testfailovers.siterecovery.trilio.io:
       requester: AtCreation
       checked:
@@ -85,6 +87,7 @@ charts:
       exempt:
         spec.protectionGroupRef: It is in the same namespace.
         spec.targetCluster: One of the zone's two sites.
+        spec.point: A point of that group.
         spec.vmNames: Members of the group. They start in a new namespace.
     restorerequests.siterecovery.trilio.io:
       requester: AtCreation
@@ -308,6 +311,7 @@ charts:
         spec.pvcSelector: It selects within the checked namespaces.
         spec.kubeObjectProtection.kubeObjectSelector: It selects within the checked namespaces.
         spec.volSync: Only entries for the VRG's own PVCs count.
+        spec.primaryReport: It is compared, and a failback deletes only what this VRG has captured in its own namespaces.
         spec.s3Profiles: A store is offered to all namespaces, each under its own prefix.
         spec.async: Any PVC may use a class.
         spec.sync: Any PVC may use a class.

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: ramen
   name: volumereplicationgroups.ramendr.openshift.io
 spec:
   group: ramendr.openshift.io
@@ -301,6 +305,142 @@ spec:
               prepareForFinalSync:
                 description: A relocation is about to remove the application.
                 type: boolean
+              primaryReport:
+                description: "Set by the hub: what the other cluster last reported as the primary. A secondary checks its own cluster against it."
+                nullable: true
+                properties:
+                  needs:
+                    description: Its status.needs.
+                    nullable: true
+                    properties:
+                      apis:
+                        description: The custom resources in the capture.
+                        items:
+                          description: A version of a custom resource.
+                          properties:
+                            group:
+                              description: Its API group.
+                              type: string
+                            plural:
+                              description: The resource.
+                              type: string
+                            version:
+                              description: The version.
+                              type: string
+                          required:
+                          - group
+                          - plural
+                          - version
+                          type: object
+                        type: array
+                      objects:
+                        description: The cluster-scoped objects that it names.
+                        items:
+                          description: A cluster-scoped object.
+                          properties:
+                            essential:
+                              description: Whether a pod cannot start without it.
+                              type: boolean
+                            kind:
+                              description: Its kind.
+                              type: string
+                            name:
+                              description: Its name.
+                              type: string
+                            neededBy:
+                              description: The first objects that name it.
+                              type: string
+                          required:
+                          - essential
+                          - kind
+                          - name
+                          - neededBy
+                          type: object
+                        type: array
+                    type: object
+                  objects:
+                    description: Its status.inventory.objects.
+                    nullable: true
+                    properties:
+                      captured:
+                        additionalProperties:
+                          type: string
+                        description: >-
+                          The captured objects, as `Kind namespace/name`. One has a checksum if a restore
+                          would not update an existing copy.
+                        type: object
+                      deleted:
+                        description: The objects that a restore has brought, and that you have deleted since.
+                        items:
+                          type: string
+                        type: array
+                      excluded:
+                        description: The types that its cluster neither captures nor restores.
+                        items:
+                          type: string
+                        type: array
+                      fields:
+                        additionalProperties:
+                          items:
+                            type: string
+                          type: array
+                        description: >-
+                          For each `plural.group/version` of a captured custom resource, the paths of the
+                          fields that its objects set.
+                        type: object
+                      required:
+                        description: The objects that neither a restore nor GitOps creates.
+                        items:
+                          description: >-
+                            An object that the other site should have. It can be stored and passed between
+                            clusters, and has no content.
+                          properties:
+                            apiVersion:
+                              default: ""
+                              description: The API version in which it was read.
+                              type: string
+                            digest:
+                              description: A hash of its content. Empty if only its existence is compared.
+                              type: string
+                            droppedFields:
+                              description: "Of a CRD: the fields of the application's objects that it lacks on the other site."
+                              items:
+                                type: string
+                              type: array
+                            grants:
+                              description: "Of a binding: its role with each subject. Any binding on the other site may grant these."
+                              items:
+                                type: string
+                              type: array
+                            kind:
+                              default: ""
+                              description: Its kind.
+                              type: string
+                            name:
+                              default: ""
+                              description: Its name.
+                              type: string
+                            namespace:
+                              description: Empty for a cluster-scoped object.
+                              type: string
+                            plural:
+                              default: ""
+                              description: The resource of its kind.
+                              type: string
+                          type: object
+                        type: array
+                      secrets:
+                        additionalProperties:
+                          type: boolean
+                        description: >-
+                          The Secrets that a restore has brought, each with whether you have recreated it
+                          since.
+                        type: object
+                      truncated:
+                        description: Whether there are more than fit here.
+                        type: boolean
+                    type: object
+                type: object
               protectedNamespaces:
                 description: The namespaces of the PVCs, for a VRG in the ops namespace.
                 items:
@@ -1343,6 +1483,11 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              observedSpec:
+                description: >-
+                  Checksum of that generation's spec, without primaryReport. The volumes' state
+                  holds while only that field changes.
+                type: string
               prepareForFinalSyncComplete:
                 description: prepareForFinalSync has been processed.
                 type: boolean

@@ -88,10 +88,22 @@ rules:
   - apiGroups: ["snapshot.storage.k8s.io"]
     resources: ["volumesnapshotcontents"]
     verbs: ["get", "list", "create", "delete"]
-  # To report a CRD that lacks fields.
+  # It keeps its own CRDs current, which Helm does not.
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
     verbs: ["get", "list", "watch"]
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    resourceNames:
+      - drclusterconfigs.ramendr.openshift.io
+      - maintenancemodes.ramendr.openshift.io
+      - protectedvolumereplicationgrouplists.ramendr.openshift.io
+      - recipes.ramendr.openshift.io
+      - replicationgroupdestinations.ramendr.openshift.io
+      - replicationgroupsources.ramendr.openshift.io
+      - volumereplicationgroups.ramendr.openshift.io
+      - volumereplicationgrouptests.ramendr.openshift.io
+    verbs: ["create", "patch"]
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["create", "patch"]
@@ -210,7 +222,7 @@ rules:
   - apiGroups: ["volsync.backube"]
     resources: ["replicationsources"]
     verbs: ["get", "list"]
-  {{- /* With --reuse-values, the values of release 0.1.0 lack the key. */}}
+  {{- /* With --reuse-values, the values may lack the key. */}}
   {{- $settings := default .Values.config .Values.config.kubeObjectProtection }}
   {{- if $settings.disabled }}
   {{- else }}

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: ramen
   name: drclusters.ramendr.openshift.io
 spec:
   group: ramendr.openshift.io
@@ -123,6 +127,11 @@ spec:
                   - type
                   type: object
                 type: array
+              fenceIgnored:
+                description: >-
+                  Whether spec.clusterFence was set to Fenced when that had no effect. It has
+                  none until you remove it and set it again.
+                type: boolean
               maintenanceModes:
                 description: The maintenance modes that failovers to this cluster need.
                 items:

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: ramen
   name: drplacementcontrols.ramendr.openshift.io
 spec:
   group: ramendr.openshift.io
@@ -380,6 +384,12 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              failsOverWithoutCapture:
+                description: >-
+                  Whether spec.kubeObjectProtection has taken effect only with an upgrade, and
+                  nothing is captured yet. A failover then restores only the volumes, as it did
+                  before.
+                type: boolean
               lastGroupSyncBytes:
                 description: Bytes transferred by the last syncs of all PVCs.
                 format: int64

@@ -18,6 +18,10 @@ rules:
   - apiGroups: ["ramendr.openshift.io"]
     resources: ["drpolicies/status", "drclusters/status", "drplacementcontrols/status", "drglobalgroups/status", "drtests/status"]
     verbs: ["update"]
+  # To store what an upgrade has migrated.
+  - apiGroups: ["ramendr.openshift.io"]
+    resources: ["drclusters/status", "drplacementcontrols/status"]
+    verbs: ["patch"]
   - apiGroups: ["cluster.open-cluster-management.io"]
     resources: ["placements"]
     verbs: ["get", "list", "watch", "patch"]
@@ -36,10 +40,19 @@ rules:
   - apiGroups: ["argoproj.io"]
     resources: ["applicationsets"]
     verbs: ["list"]
-  # To report a CRD that lacks fields.
+  # It keeps its own CRDs current, which Helm does not.
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
     verbs: ["get", "list", "watch"]
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    resourceNames:
+      - drclusters.ramendr.openshift.io
+      - drglobalgroups.ramendr.openshift.io
+      - drplacementcontrols.ramendr.openshift.io
+      - drpolicies.ramendr.openshift.io
+      - drtests.ramendr.openshift.io
+    verbs: ["create", "patch"]
   - apiGroups: [""]
     resources: ["events"]
     verbs: ["create", "patch"]

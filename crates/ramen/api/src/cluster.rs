@@ -65,6 +65,9 @@ pub struct DRClusterStatus {
         skip_serializing_if = "String::is_empty"
     )]
     pub cluster_id: String,
+    /// Whether spec.clusterFence was set to Fenced when that had no effect. It has none until you remove it and set it again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fence_ignored: bool,
     /// `Validated`, `Fenced`, `Clean` and `CIDRsValidated`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,

@@ -2,10 +2,12 @@
 
 /// DRPolicy, DRCluster: it can be used.
 pub const VALIDATED: &str = "Validated";
-/// Any kind, present only while it is not True: the installed CRD has every field that the operator uses.
+/// Any kind, present only while it is False: the CRDs that RamenDR or OLM has installed have every field that the operator uses.
 pub const CRD_CURRENT: &str = "CRDCurrent";
 /// Reason of [`CRD_CURRENT`] while the object is not reconciled. With another reason it is.
 pub const CRD_MISMATCH: &str = "CRDMismatch";
+/// DRCluster, present only while it is False: the hub's credential has every permission that the chart grants.
+pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
 /// DRCluster: the cluster is cut off from the shared storage.
 pub const FENCED: &str = "Fenced";
 /// DRCluster: nothing of a fence is left.

@@ -219,6 +219,10 @@ pub struct DRPlacementControlStatus {
     pub relocations: Option<i64>,
     /// When the capture ended from which a failover would restore the application's resources.
     pub last_kube_object_protection_time: Option<Time>,
+    /// Whether spec.kubeObjectProtection has taken effect only with an upgrade, and nothing is captured yet. A failover then
+    /// restores only the volumes, as it did before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fails_over_without_capture: bool,
     /// The first sync or resync that the condition Syncing names. The storage reports only completed syncs, so this counts
     /// whole PVCs by their requested size.
     pub progress: Option<Progress>,

@@ -86,14 +86,8 @@ pub mod annotations {
     pub const STEP_TIMEOUT: &str = "farshore.io/step-timeout";
     /// On a VRG: a number that rises with each promotion of one of the application's VRGs.
     pub const EPOCH: &str = "ramendr.openshift.io/epoch";
-    /// On a secondary VRG: `status.needs` of the primary, as JSON.
-    pub const NEEDS: &str = "ramendr.openshift.io/needs";
-    /// On a secondary VRG: `status.inventory.objects` of the primary, as JSON.
-    pub const INVENTORY: &str = "ramendr.openshift.io/inventory";
     /// On a DRPC and its VRGs: what the application needs and Ramen need not provide, such as `Secret shop/tls`, with commas.
     pub const IGNORE_NEEDS: &str = "ramendr.openshift.io/ignore-needs";
-    /// On a DRPC: an earlier release has ignored its `spec.kubeObjectProtection`, and nothing has been captured since.
-    pub const INACTIVE_KUBE_OBJECTS: &str = "ramendr.openshift.io/inactive-kube-object-protection";
     /// On a secondary VRG: the epoch and the DRPC's generation for which a relocation has checked that the cluster responds.
     pub const RELOCATION_CHECK: &str = "ramendr.openshift.io/relocation-check";
     /// On a VRG: the global group to which the hub has admitted its DRPC.

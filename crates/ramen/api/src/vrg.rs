@@ -10,7 +10,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::inventory::{Comparison, InventoryStatus, Needs};
+use super::inventory::{Comparison, InventoryStatus, Needs, ObjectList};
 use super::kube_objects::{CaptureProgress, KubeObjectProtectionStatus};
 use super::meta::annotations::DISCARD_VOLUMES;
 use super::policy::{PeerClass, PeerClasses};
@@ -80,6 +80,18 @@ pub struct VolumeReplicationGroupSpec {
     #[serde(default, rename = "staticIPTranslationSpec")]
     #[schemars(schema_with = "upstream_fields::static_ip_translation")]
     pub static_ip_translation_spec: Option<Opaque>,
+    /// Set by the hub: what the other cluster last reported as the primary. A secondary checks its own cluster against it.
+    pub primary_report: Option<PrimaryReport>,
+}
+
+/// What the hub repeats of the primary's status.
+#[serde_with::skip_serializing_none]
+#[derive(JsonSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct PrimaryReport {
+    /// Its status.needs.
+    pub needs: Option<Needs>,
+    /// Its status.inventory.objects.
+    pub objects: Option<ObjectList>,
 }
 
 impl VolumeReplicationGroupStatus {
@@ -113,6 +125,15 @@ impl VolumeReplicationGroupSpec {
         [Role::Primary, Role::Secondary]
             .into_iter()
             .find(|role| role.as_str() == self.replication_state)
+    }
+
+    /// What `status.observedSpec` is for this spec.
+    pub fn checksum(&self) -> String {
+        let own = Self {
+            primary_report: None,
+            ..self.clone()
+        };
+        farshore_common::digest::of(&serde_json::json!(own))
     }
 }
 
@@ -176,6 +197,9 @@ pub struct VolumeReplicationGroupStatus {
     pub conditions: Vec<Condition>,
     /// The generation that this status describes.
     pub observed_generation: Option<i64>,
+    /// Checksum of that generation's spec, without primaryReport. The volumes' state holds while only that field changes.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub observed_spec: String,
     /// The highest epoch received. A spec with a lower epoch is ignored.
     pub observed_epoch: Option<i64>,
     /// When this status last changed.

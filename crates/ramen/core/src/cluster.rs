@@ -9,7 +9,9 @@ use farshore_common::meta::{self, annotation};
 use farshore_common::text::shell;
 use farshore_common::{Cause, CauseKind, Problem, Seen, words};
 use farshore_ramen_api::cluster::{ClusterMaintenanceMode, DRClusterConfigSpec, DRClusterStatus};
-use farshore_ramen_api::conditions::{CIDRS_VALIDATED, FAILOVER_ACTIVATED, PROCESSED, VALIDATED};
+use farshore_ramen_api::conditions::{
+    CIDRS_VALIDATED, FAILOVER_ACTIVATED, PERMISSIONS_COMPLETE, PROCESSED, VALIDATED,
+};
 use farshore_ramen_api::drpc::{Phase, RequiredMode};
 use farshore_ramen_api::meta::annotations;
 use farshore_ramen_api::{
@@ -31,13 +33,7 @@ const IN_PROGRESS: &str = "DRClusterConfigInProgress";
 /// The condition of a cluster that responds, but rejects the hub's credential or fails the certificate check.
 pub fn rejection(cluster: &DRCluster) -> Option<&Condition> {
     let problem = cluster.condition(credential::CONDITION);
-    // Operators up to 0.2.0 report only this.
-    let certificate = cluster
-        .condition(VALIDATED)
-        .filter(|it| it.reason == CERTIFICATE_INVALID);
-    problem
-        .filter(|it| it.reason != credential::EXPIRING)
-        .or(certificate)
+    problem.filter(|it| it.reason != credential::EXPIRING)
 }
 
 /// The hub's kubeconfig for a cluster, with the transport `direct`.
@@ -49,13 +45,17 @@ pub struct Access {
     pub expires: Option<Timestamp>,
 }
 
+fn grant_command(site: &str) -> String {
+    format!("kubectl dr install ramen --site {site}")
+}
+
 fn credential_problem(o: &Observed, now: Timestamp) -> Option<(&'static str, String)> {
     let (name, access) = (meta::name(&o.cluster.metadata), o.access.as_ref()?);
     let credential = Credential {
         site: name.into(),
         stored_in: format!("Secret {}/{name}", access.namespace),
         renew: format!("kubectl dr renew ramen --site {name}"),
-        grant: format!("kubectl dr install ramen --site {name}"),
+        grant: grant_command(name),
     };
     let failure = o.identity.as_ref().err().or(o.config.unknown());
     if let Some(why) = failure
@@ -83,6 +83,8 @@ pub struct Observed {
     pub refusal: Option<Cause>,
     /// The reason and the message of the condition Copied, unless that stays as it is.
     pub copied: Option<(&'static str, String)>,
+    /// The permissions that the hub's credential lacks, if they have just been checked.
+    pub missing_permissions: Option<Vec<String>>,
     /// Its fence.
     pub fence: Verdict,
     /// The policies that name it.
@@ -198,6 +200,17 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     report.set(CIDRS_VALIDATED, valid, reason, message);
     if let Some((reason, message)) = &o.copied {
         report.set(COPIED, *reason == COPIED, reason, message);
+    }
+    match o.missing_permissions.as_deref() {
+        None => {}
+        Some([]) => report.remove(PERMISSIONS_COMPLETE),
+        Some(missing) => {
+            let name = meta::name(&o.cluster.metadata);
+            let fact = format!("The hub's role on cluster {name} is outdated");
+            let problem = Problem::new(fact, format!("it may not {}", words::list(missing)));
+            let problem = problem.run(grant_command(name));
+            report.set(PERMISSIONS_COMPLETE, false, "PermissionsMissing", problem);
+        }
     }
     let before = o.cluster.status.clone().unwrap_or_default();
     if o.fence.state == State::Available
@@ -356,6 +369,7 @@ mod tests {
         let mut o = Observed {
             access: None,
             copied: None,
+            missing_permissions: None,
             cluster: serde_json::from_value(cluster).unwrap(),
             identity: Ok("id".into()),
             store: Ok(()),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::object::{annotation, items, label, name, text};
-use farshore_common::{Cause, Problem, words};
+use farshore_common::{Problem, words};
 use farshore_ramen_api::DRClusterConfig;
 use farshore_ramen_api::cluster::{DRClusterConfigStatus, StorageAccessDetail};
 use farshore_ramen_api::conditions::PROCESSED;
@@ -24,8 +24,8 @@ pub struct Observed {
     pub names: Vec<String>,
     /// The cluster's classes.
     pub classes: Classes,
-    /// Its CSIAddonsNodes, or why the operator may not read them or the NetworkFenceClasses.
-    pub nodes: Result<Vec<Value>, Cause>,
+    /// Its CSIAddonsNodes.
+    pub nodes: Vec<Value>,
 }
 
 /// The status.
@@ -33,23 +33,17 @@ pub fn decide(o: &Observed, now: Timestamp) -> DRClusterConfigStatus {
     let old = o.config.status.as_ref();
     let old = old.map_or(&[][..], |status| &status.conditions);
     let mut report = Report::new(old, o.config.metadata.generation, now);
-    match &o.nodes {
-        _ if o.names.len() > 1 => {
-            let problem = Problem::new("multiple DRClusterConfigs found", words::list(&o.names))
-                .advise("Delete those whose name matches no DRCluster on the hub");
-            report.set(PROCESSED, false, "Failed", problem);
-        }
-        Ok(_) => report.set(
+    if o.names.len() > 1 {
+        let problem = Problem::new("multiple DRClusterConfigs found", words::list(&o.names))
+            .advise("Delete those whose name matches no DRCluster on the hub");
+        report.set(PROCESSED, false, "Failed", problem);
+    } else {
+        report.set(
             PROCESSED,
             true,
             "Succeeded",
             "Configuration processed and validated",
-        ),
-        Err(why) => {
-            let problem = Problem::new("Configuration processed, without fencing", why)
-                .advise("Upgrade the chart ramen-dr-cluster, which grants the permission");
-            report.set(PROCESSED, true, "Succeeded", problem);
-        }
+        );
     }
     let with = |classes: &[Value], key| {
         let marked = classes.iter().filter(|class| !label(class, key).is_empty());
@@ -71,7 +65,7 @@ fn fencing(o: &Observed) -> DRClusterConfigStatus {
     let classes = o.classes.fence.iter();
     let classes = Vec::from_iter(classes.filter(|class| !annotation(class, STORAGE_ID).is_empty()));
     let mut clients = BTreeMap::<&str, BTreeSet<String>>::new();
-    let nodes = o.nodes.iter().flatten();
+    let nodes = o.nodes.iter();
     for seen in nodes.flat_map(|node| items(&node["status"]["networkFenceClientStatus"])) {
         for class in classes
             .iter()

@@ -1,11 +1,8 @@
-//! Whether the installed CRDs keep what the operators write. Helm never replaces a CRD, so it may be RamenDR's, or that
-//! of an earlier release.
+//! Whether CRDs that RamenDR or OLM owns keep what the operators write. The operators apply all others themselves.
 
+use farshore_common::Problem;
 use farshore_common::conditions::{self, Truth};
-use farshore_common::crds::dropped_fields;
-use farshore_common::object::name;
-use farshore_common::words::list;
-use farshore_common::{Problem, Seen};
+use farshore_common::object::items;
 use farshore_ramen_api::conditions::{
     AVAILABLE, CRD_CURRENT, CRD_MISMATCH, PEER_READY, PROCESSED, PROTECTED, VALIDATED,
 };
@@ -15,77 +12,40 @@ use serde_json::Value;
 
 use crate::report::Report;
 
-/// One of our CRDs.
-pub struct Wanted {
-    /// As the chart has it.
-    pub whole: Value,
-    /// The part without which no decision is safe; null if there is none.
-    pub essential: Value,
+/// Whether an installed CRD has RamenDR's schema, whose generator lists `apiVersion` as a field. Labels and annotations would
+/// not tell: they stay when a takeover applies our CRD over RamenDR's.
+pub fn is_ramendrs(crd: &Value) -> bool {
+    let mut versions = items(&crd["spec"]["versions"]);
+    versions.any(|it| it["schema"]["openAPIV3Schema"]["properties"]["apiVersion"].is_object())
 }
 
 /// What is wrong with the CRDs of a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mismatch {
-    truth: Truth,
-    reason: &'static str,
+    /// Whether nothing may be reconciled.
+    pub pauses: bool,
     /// The CRDs, what they lack, and what to apply.
     pub message: String,
 }
 
 impl Mismatch {
-    /// Whether nothing may be reconciled.
-    pub fn pauses(&self) -> bool {
-        self.reason == CRD_MISMATCH
-    }
-}
-
-/// Compares the CRDs of a chart with those that are installed. Unknown stands for a role that may not read them.
-pub fn compare(chart: &str, all: &[(&Wanted, Seen<Value>)]) -> Option<Mismatch> {
-    let lacking = |part: fn(&Wanted) -> &Value| {
-        let of = |(wanted, seen): &(&Wanted, Seen<Value>)| {
-            let (wanted, crd) = (part(wanted), name(&wanted.whole));
-            match seen {
-                Seen::Absent if !wanted.is_null() => Some(format!("CRD {crd} is not installed")),
-                Seen::Present(installed) => {
-                    let fields = dropped_fields(wanted, installed);
-                    (!fields.is_empty()).then(|| format!("CRD {crd} lacks {}", list(&fields)))
-                }
-                _ => None,
-            }
+    /// From the clauses about the outdated CRDs of a chart: those without which no decision is safe, and the others.
+    pub fn new(chart: &str, essential: &[String], others: &[String]) -> Option<Self> {
+        let (fact, outdated) = match (essential, others) {
+            ([], []) => return None,
+            ([], _) => ("Some features are unavailable", others),
+            _ => ("Reconciliation is paused", essential),
         };
-        let each: Vec<String> = all.iter().filter_map(of).collect();
-        (!each.is_empty()).then(|| each.join("; "))
-    };
-    let found = |reason, fact, cause| Mismatch {
-        truth: Truth::False,
-        reason,
-        message: Problem::new(fact, cause)
-            .advise("Helm does not replace CRDs")
+        let problem = Problem::new(fact, outdated.join("; "))
+            .advise("The operator does not replace a CRD of RamenDR or OLM")
             .run(format!(
                 "kubectl apply --server-side --force-conflicts -f charts/{chart}/crds"
-            ))
-            .into(),
-    };
-    if let Some(cause) = lacking(|wanted| &wanted.essential) {
-        return Some(found(CRD_MISMATCH, "Reconciliation is paused", cause));
+            ));
+        Some(Self {
+            pauses: !essential.is_empty(),
+            message: problem.into(),
+        })
     }
-    if let Some(cause) = lacking(|wanted| &wanted.whole) {
-        return Some(found(
-            "Outdated",
-            "Features of this release are unavailable",
-            cause,
-        ));
-    }
-    let cause = all.iter().find_map(|(_, seen)| seen.unknown())?;
-    Some(Mismatch {
-        truth: Truth::Unknown,
-        reason: "Forbidden",
-        message: Problem::new("The CRDs cannot be checked", cause.clone())
-            .advise(format!(
-                "Upgrade the Helm release of {chart}, which grants the permission"
-            ))
-            .into(),
-    })
 }
 
 /// The conditions that an object of this kind must have, if they differ from those that it has.
@@ -101,13 +61,18 @@ pub fn conditions(
         report.remove(CRD_CURRENT);
         return (report.conditions != old).then_some(report.conditions);
     };
-    let (reason, message) = (mismatch.reason, &mismatch.message);
+    let reason = if mismatch.pauses {
+        CRD_MISMATCH
+    } else {
+        "Outdated"
+    };
+    let message = &mismatch.message;
     let is_drpc = kind == "DRPlacementControl";
     // Printer columns rely on the order of a DRPC's conditions, so its first decision comes first.
-    if is_drpc && old.is_empty() && !mismatch.pauses() {
+    if is_drpc && old.is_empty() && !mismatch.pauses {
         return None;
     }
-    if mismatch.pauses() {
+    if mismatch.pauses {
         let shown = match kind {
             _ if is_drpc => {
                 report.init(AVAILABLE, Truth::Unknown, reason, message);
@@ -123,79 +88,46 @@ pub fn conditions(
             report.set(type_, false, reason, message);
         }
     }
-    report.set(CRD_CURRENT, mismatch.truth, reason, message);
+    report.set(CRD_CURRENT, false, reason, message);
     (report.conditions != old).then_some(report.conditions)
 }
 
 #[cfg(test)]
 mod tests {
+    use farshore_ramen_api::crds;
     use serde_json::json;
 
     use super::*;
 
-    fn wanted() -> Wanted {
-        let mut all = farshore_ramen_api::crds::hub().into_iter();
-        let whole = json!(all.find(|crd| crd.spec.names.kind == "DRPlacementControl"));
-        let essential = removed(&whole, "status.lastKubeObjectProtectionTime");
-        Wanted { whole, essential }
-    }
-
-    fn removed(crd: &Value, path: &str) -> Value {
-        let (mut crd, pointer) = (
-            crd.clone(),
-            path.replace('.', "/properties/").replace("[]", "/items"),
-        );
-        let (parent, field) = pointer.rsplit_once('/').unwrap();
-        let parent = format!("/spec/versions/0/schema/openAPIV3Schema/properties/{parent}");
-        crd.pointer_mut(&parent)
-            .and_then(Value::as_object_mut)
-            .unwrap()
-            .remove(field);
-        crd
-    }
-
-    fn without(path: &str) -> Option<Mismatch> {
-        let wanted = wanted();
-        let installed = removed(&wanted.whole, path);
-        compare("ramen-hub", &[(&wanted, Seen::Present(installed))])
+    fn lacking(field: &str) -> Vec<String> {
+        vec![format!("CRD things lacks {field}")]
     }
 
     #[test]
-    fn a_released_field_pauses_and_a_later_one_is_only_named() {
-        assert_eq!(without("status.none"), None);
-        // Its parent keeps unknown fields, as in release 0.1.0.
-        assert_eq!(without("spec.kubeObjectProtection.recipeRef"), None);
-        for (path, pauses) in [
-            ("status.primary", true),
-            ("status.primary.epoch", true),
-            ("status.requiredMaintenanceModes[].targetID", true),
-            ("spec.protectedNamespaces", true),
-            ("status.lastKubeObjectProtectionTime", false),
-        ] {
-            let found = without(path).unwrap();
-            let lacks = format!(
-                "CRD drplacementcontrols.ramendr.openshift.io lacks {}.",
-                path.replace("[]", "")
-            );
-            assert!(found.message.contains(&lacks), "{}", found.message);
+    fn only_an_essential_crd_pauses() {
+        assert_eq!(Mismatch::new("ramen-hub", &[], &[]), None);
+        for (essential, pauses, field) in [(lacking("a"), true, "a"), (Vec::new(), false, "b")] {
+            let found = Mismatch::new("ramen-hub", &essential, &lacking("b")).unwrap();
+            assert_eq!(found.pauses, pauses);
+            assert!(found.message.contains(&format!("lacks {field}.")));
             assert!(found.message.ends_with("-f charts/ramen-hub/crds"));
-            assert_eq!(found.pauses(), pauses, "{path}");
         }
     }
 
     #[test]
-    fn a_role_that_may_not_read_crds_pauses_nothing() {
-        let found = compare(
-            "ramen-hub",
-            &[(&wanted(), Seen::Unknown("forbidden".into()))],
-        )
-        .unwrap();
-        assert_eq!((found.pauses(), found.truth), (false, Truth::Unknown));
+    fn none_of_our_crds_is_taken_for_ramendrs() {
+        for crd in [crds::hub(), crds::cluster()].concat() {
+            let mut crd = json!(crd);
+            assert!(!is_ramendrs(&crd));
+            let root = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+            root["properties"]["apiVersion"] = json!({"type": "string"});
+            assert!(is_ramendrs(&crd));
+        }
     }
 
     #[test]
     fn the_conditions_are_written_once_and_in_their_order() {
-        let paused = without("status.primary");
+        let paused = Mismatch::new("ramen-hub", &lacking("status.primary"), &[]);
         let after = |mismatch, old| {
             conditions(
                 mismatch,

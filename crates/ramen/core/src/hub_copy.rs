@@ -1,11 +1,11 @@
 //! What each site keeps of the hub's objects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use farshore_common::hub::{self, Access, Hub, Stored, only, portable};
 use farshore_common::object::{annotation, has_finalizer, is_deleted, items, label, name};
 use farshore_common::object::{namespace, text};
-use farshore_common::{Cause, Seen, meta, words};
+use farshore_common::{Cause, Seen, meta, migrate, words};
 use farshore_ramen_api::conditions::{CANCELLED, DATA_LOSS_ACCEPTED};
 use farshore_ramen_api::conditions::{CLEAN, FENCED};
 use farshore_ramen_api::hub_copy::{
@@ -14,10 +14,12 @@ use farshore_ramen_api::hub_copy::{
 };
 use farshore_ramen_api::meta::annotations::ACCEPT_DATA_LOSS;
 use farshore_ramen_api::meta::{NO_S3, finalizers, labels};
-use farshore_ramen_api::{API_VERSION, DRCluster, DRPlacementControl};
+use farshore_ramen_api::{API_VERSION, DRCluster};
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::{Value, json};
+
+use crate::migrate::wrote;
 
 /// Largest annotation, in bytes. An API server takes 256 KiB for all of an object's.
 const LARGEST: usize = 200 << 10;
@@ -78,47 +80,16 @@ pub fn access<'a>(site: &str, uid: Option<&'a str>, clusters: &[DRCluster]) -> A
     Access::to(site, uid, clusters.iter().map(|it| &it.metadata), EPOCH)
 }
 
-/// Whether the hub with this DRCluster and these DRPCs wrote a copy of release 0.1.0. Only the hub that began an action has
-/// its time in a status, or has gone on to further actions with a DRPC that is older. A copy without an action needs a
-/// DRCluster that is older than it is.
-pub fn wrote(stored: &Stored, cluster: Option<&DRCluster>, own: &[DRPlacementControl]) -> bool {
-    let last_action = |drpc: &DRPlacementControl| {
-        let status = drpc.status.as_ref()?;
-        let count = status.failovers.unwrap_or(0) + status.relocations.unwrap_or(0);
-        Some((status.action_start_time.clone()?, count))
-    };
-    let copied = stored.decode::<HubCopy>().unwrap_or_default().applications;
-    let copied = copied
-        .iter()
-        .filter_map(|it| DRPlacementControl::deserialize(&it.drpc).ok());
-    let copied = BTreeMap::from_iter(
-        copied.filter_map(|it| Some((meta::path(&it.metadata), last_action(&it)?))),
-    );
-    if copied.is_empty() {
-        let created = cluster.and_then(|it| it.metadata.creation_timestamp.as_ref());
-        return created.is_some_and(|at| at.0.as_second() <= stored.saved_at);
-    }
-    own.iter().any(|drpc| {
-        let both = copied
-            .get(&meta::path(&drpc.metadata))
-            .zip(last_action(drpc));
-        both.is_some_and(|((then, earlier), (began, count))| {
-            let is_older = (drpc.metadata.creation_timestamp.as_ref()).is_some_and(|at| at <= then);
-            began == *then || (is_older && count > *earlier)
-        })
-    })
-}
-
 /// Whether the hub with this identity may delete the DRClusterConfig of a DRCluster that leaves, and with it the copy.
 pub fn may_delete(cluster: &DRCluster, uid: Option<&str>, shown: &Seen<Value>) -> bool {
     let copied = cluster.condition(hub::COPIED);
     let is_refused =
         copied.map(|it| [hub::SUPERSEDED, hub::NOT_RECOVERED].contains(&it.reason.as_str()));
-    match shown
-        .present()
-        .and_then(|it| SLOT.read(it))
-        .map(|it| it.writer.uid)
-    {
+    let stored = shown.present().and_then(|it| SLOT.read(it));
+    if (stored.as_ref()).is_some_and(|it| migrate::check(it.format).is_err()) {
+        return false;
+    }
+    match stored.map(|it| it.writer.uid) {
         Some(Some(writer)) => Some(writer.as_str()) == uid,
         Some(None) => is_refused == Some(false),
         None => is_refused != Some(true),
@@ -302,8 +273,10 @@ fn manifest(object: &Value, keep: impl Fn(&str) -> bool) -> Value {
 }
 
 fn cluster(object: &Value) -> Value {
-    let mut copy = manifest(object, |key| matches!(key, "clusterID" | "phase"));
-    // Their reasons tell a fence that was begun from one that has never had an effect.
+    let mut copy = manifest(object, |key| {
+        matches!(key, "clusterID" | "phase" | "fenceIgnored")
+    });
+    // Their reasons tell how far a fence has come.
     let fence = items(&object["status"]["conditions"])
         .filter(|condition| [FENCED, CLEAN].contains(&text(&condition["type"])))
         .map(|condition| {
@@ -347,7 +320,7 @@ fn application(hub: &Objects, drpc: &Value) -> Application {
 
 /// A DRPC without what changes at each sync or capture: that would rewrite the copy all the time.
 fn record(drpc: &Value) -> Value {
-    const KEPT: [&str; 11] = [
+    const KEPT: [&str; 12] = [
         "phase",
         "progression",
         "observedAction",
@@ -359,6 +332,7 @@ fn record(drpc: &Value) -> Value {
         "failovers",
         "relocations",
         "refusedByGroup",
+        "failsOverWithoutCapture",
     ];
     let known = &drpc["status"]["resourceConditions"]["resourceMeta"];
     // Without PVCs, only this time tells that there is something to fail over.

@@ -32,5 +32,6 @@ kinds! {
     PLACEMENT = "cluster.open-cluster-management.io/v1beta1" "Placement" "placements";
     PLACEMENT_DECISION = "cluster.open-cluster-management.io/v1beta1" "PlacementDecision" "placementdecisions";
     PLACEMENT_RULE = "apps.open-cluster-management.io/v1" "PlacementRule" "placementrules";
+    SELF_RULES_REVIEW = "authorization.k8s.io/v1" "SelfSubjectRulesReview" "selfsubjectrulesreviews";
     APPLICATION_SET = "argoproj.io/v1alpha1" "ApplicationSet" "applicationsets";
 }

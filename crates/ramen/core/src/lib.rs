@@ -6,6 +6,7 @@
 //! Applications of one global group agree three times: their DRPCs on the action (`drpc::consensus`), their VRGs on the state, and
 //! then that no PVC is in use (both in `vrg::global`).
 
+pub mod access;
 pub mod cidrs;
 pub mod cluster;
 pub mod cluster_config;
@@ -16,6 +17,7 @@ pub mod group;
 pub mod hub_copy;
 pub mod kinds;
 pub mod lateness;
+pub mod migrate;
 pub mod peer_classes;
 pub mod permission;
 pub mod policy;
@@ -26,16 +28,22 @@ pub mod stored;
 pub mod superseded;
 pub mod test;
 pub mod vrg;
-mod write;
 
 use farshore_common::hub::epoch_in;
 use farshore_common::meta::path;
+use farshore_common::object::{Object, finalizers};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-pub use write::Write;
+use serde_json::Value;
 
 /// A VRG's epoch; 0 for one that no hub of ours has written.
 pub fn epoch(of: &ObjectMeta) -> i64 {
     epoch_in(of, farshore_ramen_api::meta::annotations::EPOCH)
+}
+
+/// An object's finalizers, with or without this one.
+fn with_finalizer(of: &dyn Object, finalizer: &str, wanted: bool) -> Value {
+    let others = finalizers(of).into_iter().filter(|f| *f != finalizer);
+    others.chain(wanted.then_some(finalizer)).collect()
 }
 
 /// Of two objects that compete, the older one wins. Their names break a tie.

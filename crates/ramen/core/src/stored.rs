@@ -3,6 +3,7 @@
 
 use farshore_common::Seen;
 use farshore_common::meta::annotation;
+use farshore_common::migrate::{FIELD, FORMAT, NewerFormat, check};
 use farshore_common::object::{WithJson, items, name, namespace, text};
 use farshore_common::projection::Claim;
 use farshore_common::storage::{Volume, mark};
@@ -12,8 +13,8 @@ use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Map, Value, json};
 
-use super::epoch;
-use super::kinds::{Kind, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
+use super::kinds::{Kind, PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT, VRG};
+use super::{epoch, migrate};
 
 /// Key of the VRG itself. It is written last and deleted last, so it vouches for the others.
 pub const VRG_KEY: &str = "v1alpha1.VolumeReplicationGroup/a";
@@ -92,7 +93,7 @@ impl Stored {
             object = unbound(object);
             to_destination(found, &mut object);
         }
-        // RamenDR's early releases stored a PVC without its namespace in the key, and never update that copy.
+        // RamenDR may have stored a PVC without its namespace in the key, and never updates that copy.
         match self
             .objects
             .iter_mut()
@@ -115,6 +116,21 @@ impl Stored {
             .iter()
             .filter(move |object| object["kind"] == kind.kind)
     }
+}
+
+/// A VRG as it is written. RamenDR passes over the field with its format.
+pub fn encode_vrg(vrg: &VolumeReplicationGroup) -> Value {
+    let mut stored = json!(vrg);
+    stored[FIELD] = FORMAT.into();
+    stored
+}
+
+/// A stored VRG in the current format.
+pub fn open_vrg(mut stored: Map<String, Value>) -> Result<Value, NewerFormat> {
+    check(stored.remove(FIELD).and_then(|it| it.as_i64()).unwrap_or(0))?;
+    let mut vrg = stored.into();
+    migrate::open(VRG, &mut vrg);
+    Ok(vrg)
 }
 
 /// The copy that was written last: a store that was away has an older one.
@@ -263,6 +279,19 @@ mod tests {
         ] {
             assert_eq!(kind_at(key), None, "{key}");
         }
+    }
+
+    #[test]
+    fn a_vrg_is_read_with_or_without_its_format_but_not_with_a_newer_one() {
+        let vrg = VolumeReplicationGroup::new("shop", Default::default());
+        let open = |stored: &Value| open_vrg(stored.as_object().unwrap().clone());
+        let mut stored = encode_vrg(&vrg);
+        assert_eq!(
+            [open(&stored), open(&json!(vrg))],
+            [Ok(json!(vrg)), Ok(json!(vrg))]
+        );
+        stored[FIELD] = (FORMAT + 1).into();
+        assert_eq!(open(&stored), Err(NewerFormat(FORMAT + 1)));
     }
 
     #[test]

@@ -1,20 +1,18 @@
-//! Follows the installed CRDs, and keeps reconcilers from acting on a status that the API server would not keep.
+//! Keeps the CRDs current, and keeps reconcilers from acting on a status that a CRD of RamenDR or OLM would not keep.
 
 use std::convert::Infallible;
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
+use farshore_common::kind::Kind;
 use farshore_common::object::{items, name, namespace, text};
-use farshore_common::{CauseKind, Seen};
 use farshore_ramen_api::conditions::CRD_CURRENT;
-use farshore_ramen_api::{
-    API_VERSION, DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, VolumeReplicationGroup,
-    crds,
-};
-use farshore_ramen_core::crds::{Mismatch, Wanted, compare, conditions};
-use farshore_ramen_core::kinds;
+use farshore_ramen_api::crds;
+use farshore_ramen_core::crds::{Mismatch, conditions, is_ramendrs};
+use farshore_ramen_core::kinds::{DR_CLUSTER, DR_CLUSTER_CONFIG, DR_POLICY, DRPC, VRG};
+use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{self, Controller, Frame, Own, lock};
-use kube::CustomResourceExt;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -22,60 +20,60 @@ use tokio::time::sleep;
 
 use crate::{ReconcileError, Result};
 
-/// Pause after the CRDs could not be read.
+/// Pause after the CRDs could not be applied.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// The CRDs of a chart. Of each kind that is reconciled, the fields of release 0.1.0 are essential.
-pub(crate) struct Chart(&'static str, Vec<Wanted>);
-
-pub(crate) static HUB: LazyLock<Chart> = LazyLock::new(|| {
-    let essential = json!([DRPolicy::crd(), DRCluster::crd(), DRPlacementControl::crd()]);
-    Chart::new("ramen-hub", &json!(crds::hub()), &essential)
-});
-
-pub(crate) static CLUSTER: LazyLock<Chart> = LazyLock::new(|| {
-    let essential = json!([DRClusterConfig::crd(), VolumeReplicationGroup::crd()]);
-    Chart::new("ramen-dr-cluster", &json!(crds::cluster()), &essential)
-});
+/// The CRDs of a chart.
+pub(crate) struct Chart {
+    name: &'static str,
+    /// The kinds whose status the decisions rest on.
+    kinds: &'static [Kind],
+    /// The CRDs of those.
+    essential: Definitions,
+    others: Definitions,
+}
 
 impl Chart {
-    fn new(chart: &'static str, all: &Value, essential: &Value) -> Self {
-        let wanted = |whole: &Value| Wanted {
-            essential: items(essential)
-                .find(|crd| name(crd) == name(whole))
-                .cloned()
-                .unwrap_or_default(),
-            whole: whole.clone(),
-        };
-        Self(chart, items(all).map(wanted).collect())
+    pub fn hub() -> Self {
+        static ALL: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(crds::hub);
+        Self::new("ramen-hub", &ALL, &[DR_POLICY, DR_CLUSTER, DRPC])
     }
 
-    async fn compare(&self, frame: &Frame) -> Result<Option<Mismatch>> {
-        let (installed, mut all) = (frame.local::<Value>(kinds::DEFINITION, ""), Vec::new());
-        for wanted in &self.1 {
-            match installed.look(name(&wanted.whole)).await {
-                Seen::Unknown(cause) if cause.kind != CauseKind::Forbidden => {
-                    return Err(cause.into());
-                }
-                seen => all.push((wanted, seen)),
-            }
+    pub fn cluster() -> Self {
+        static ALL: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(crds::cluster);
+        Self::new("ramen-dr-cluster", &ALL, &[DR_CLUSTER_CONFIG, VRG])
+    }
+
+    fn new(name: &'static str, all: &[CustomResourceDefinition], kinds: &'static [Kind]) -> Self {
+        let (essential, others) = (all.iter().cloned())
+            .partition(|crd| kinds.iter().any(|it| it.kind == crd.spec.names.kind));
+        let [essential, others] =
+            [essential, others].map(|crds| Definitions::new(crds).unless(is_ramendrs));
+        Self {
+            name,
+            kinds,
+            essential,
+            others,
         }
-        Ok(compare(self.0, &all))
     }
 
-    /// Has every object of the reconciled kinds reconciled again.
+    async fn apply(&self, frame: &Frame) -> Result<Option<Mismatch>> {
+        let essential = self.essential.apply(&frame.home()).await?.outdated;
+        let others = self.others.apply(&frame.home()).await?.outdated;
+        Ok(Mismatch::new(self.name, &essential, &others))
+    }
+
+    /// Has every object of the essential kinds reconciled again.
     async fn wake(&self, frame: &Frame) -> Result<()> {
-        for wanted in self.1.iter().filter(|wanted| !wanted.essential.is_null()) {
-            let names = &wanted.essential["spec"]["names"];
-            let (kind, plural) = (text(&names["kind"]), text(&names["plural"]));
-            let objects = frame
-                .home()
-                .of_resource(plural, &json!({"apiVersion": API_VERSION, "kind": kind}));
+        for kind in self.kinds {
             let wake = |object: Value| {
-                frame.wake(kind, namespace(&object), name(&object));
+                frame.wake(kind.kind, namespace(&object), name(&object));
                 None::<()>
             };
-            objects.filter_map_if_served("", wake).await?;
+            frame
+                .local(*kind, "")
+                .filter_map_if_served("", wake)
+                .await?;
         }
         Ok(())
     }
@@ -89,7 +87,7 @@ pub(crate) struct Crds {
 }
 
 impl Crds {
-    /// Runs the controllers, once the CRDs have been compared.
+    /// Runs the controllers, once the CRDs have been applied or compared.
     pub async fn run(&self, frame: &Frame, chart: &Chart, controllers: Vec<Controller>) {
         let run = async {
             let shutdown = &frame.process().shutdown;
@@ -108,20 +106,20 @@ impl Crds {
         }
     }
 
-    /// Compares the CRDs whenever one of them changes.
+    /// Applies the CRDs again whenever one of them changes.
     async fn follow(&self, frame: &Frame, chart: &Chart) -> Infallible {
         let (mut running, mut stale) = (false, false);
         loop {
             let (following, changed) = frame.following("the CRDs");
             let checked = async {
-                let found = chart.compare(&following).await?;
+                let found = chart.apply(&following).await?;
                 let same = std::mem::replace(&mut *lock(&self.mismatch), found.clone()) == found;
                 stale |= running && !same;
                 running = true;
                 self.compared.notify_one();
                 match &found {
                     _ if same => {}
-                    Some(mismatch) if mismatch.pauses() => tracing::error!("{}", mismatch.message),
+                    Some(mismatch) if mismatch.pauses => tracing::error!("{}", mismatch.message),
                     Some(mismatch) => tracing::warn!("{}", mismatch.message),
                     None => tracing::info!("the CRDs are current"),
                 }
@@ -134,7 +132,7 @@ impl Crds {
             match checked.await {
                 Ok(()) => changed.await,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot check the CRDs; retrying in {} s", RETRY.as_secs());
+                    tracing::error!(%error, "cannot apply the CRDs; retrying in {} s", RETRY.as_secs());
                     sleep(RETRY).await;
                 }
             }
@@ -152,7 +150,7 @@ impl Crds {
         let is_marked = items(&whole["status"]["conditions"]).any(|c| c["type"] == CRD_CURRENT);
         if !leaves && (mismatch.is_some() || is_marked) {
             let written = show(frame, &K::plural(&()), &whole, mismatch.as_ref()).await?;
-            return Ok(!written && mismatch.is_none_or(|mismatch| !mismatch.pauses()));
+            return Ok(!written && mismatch.is_none_or(|mismatch| !mismatch.pauses));
         }
         Ok(true)
     }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::object::{name, namespace, text, uid};
+use farshore_common::converge::Write;
+use farshore_common::object::text;
 use farshore_ramen_api::GROUP;
 use farshore_ramen_api::config::{self, RamenConfig};
-use farshore_ramen_core::{Write, kinds};
-use farshore_runtime::Process;
+use farshore_ramen_core::{kinds, migrate};
 use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Own, Readable, Watch};
 use farshore_runtime::reconcile::Requeue;
+use farshore_runtime::{Process, converge};
 use futures::future::BoxFuture;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -87,7 +88,7 @@ pub(crate) fn frame(
         kubeconfig,
         remote_read_timeout: Duration::from_secs(10),
         strict: true,
-        migrations: &[],
+        migrations: migrate::STEPS,
     };
     Frame::new(process, engine)
 }
@@ -142,15 +143,6 @@ pub(crate) async fn config<T: Readable>(frame: &Frame, name: &str) -> Result<T> 
 
 /// Carries out a write on the process's own cluster.
 pub(crate) async fn write(frame: &Frame, write: &Write) -> Result<()> {
-    let (Write::Create(kind, object)
-    | Write::Patch(kind, object)
-    | Write::PatchStatus(kind, object)
-    | Write::Delete(kind, object)) = write;
-    let objects = frame.local::<Value>(*kind, namespace(object));
-    match write {
-        Write::Create(..) => objects.create(object).await.map(drop),
-        Write::Patch(..) => objects.merge(name(object), object).await,
-        Write::PatchStatus(..) => objects.merge_status(name(object), object).await,
-        Write::Delete(..) => objects.delete_uid(name(object), uid(object)).await,
-    }
+    let cluster = |kind, namespace: &str| frame.local(kind, namespace);
+    converge::write(&cluster, std::slice::from_ref(write)).await
 }

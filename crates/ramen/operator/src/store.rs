@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use farshore_common::Seen;
 use farshore_common::kind::Kind;
-use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::meta::NO_S3;
+use farshore_ramen_core::migrate;
 use farshore_ramen_core::stored::{self, Stored, Stores, VRG_KEY};
 use farshore_ramen_core::vrg::Reading;
 use farshore_runtime::frame::{Frame, lock};
@@ -20,7 +20,7 @@ use flate2::write::GzEncoder;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
 /// How long the other stores are waited for once one has answered with what is sought. The store of a lost site would
@@ -167,10 +167,9 @@ impl Store<'_> {
         reading: Reading,
     ) -> Result<Seen<Stored>, String> {
         let bucket = self.bucket(profile).await?;
-        let head: Option<VolumeReplicationGroup> =
-            object(&bucket, &format!("{vrg}/{VRG_KEY}")).await?;
+        let head = stored_vrg(&bucket, &format!("{vrg}/{VRG_KEY}")).await?;
         let mut stored = Stored {
-            vrg: head,
+            vrg: head.map(migrate::open_vrg),
             objects: Vec::new(),
             whole: reading != Reading::Heads,
             withheld: Vec::new(),
@@ -209,7 +208,11 @@ impl Store<'_> {
         }
         let head = format!("{vrg}/{VRG_KEY}");
         match &stored.vrg {
-            Some(object) => bucket.put(&head, packed(&json!(object))?).await,
+            Some(object) => {
+                bucket
+                    .put(&head, packed(&stored::encode_vrg(object))?)
+                    .await
+            }
             None => bucket.delete(&head).await,
         }
     }
@@ -232,7 +235,7 @@ impl Store<'_> {
             .iter()
             .filter(|key| key.ends_with(VRG_KEY))
         {
-            all.extend(object(&bucket, key).await?);
+            all.extend(stored_vrg(&bucket, key).await?);
         }
         Ok(all)
     }
@@ -248,6 +251,18 @@ async fn own_keys(bucket: &Bucket, vrg: &str) -> Result<Vec<(String, Kind)>, Str
     Ok(bucket.keys(&prefix).await?.iter().filter_map(own).collect())
 }
 
+/// A newer format is an error, so that the store is neither used nor written.
+async fn stored_vrg<T: DeserializeOwned>(bucket: &Bucket, key: &str) -> Result<Option<T>, String> {
+    let Some(found) = object(bucket, key).await? else {
+        return Ok(None);
+    };
+    let vrg = stored::open_vrg(found).map_err(|newer| format!("{key} {newer}"))?;
+    Ok(unless_corrupt(
+        key,
+        serde_json::from_value(vrg).map_err(|why| why.to_string()),
+    ))
+}
+
 /// One that is damaged counts as missing: the primary uploads it again, and a failover misses its PVC.
 async fn object<T: DeserializeOwned>(bucket: &Bucket, key: &str) -> Result<Option<T>, String> {
     let Some(packed) = bucket.get(key).await? else {
@@ -259,9 +274,13 @@ async fn object<T: DeserializeOwned>(bucket: &Bucket, key: &str) -> Result<Optio
         .read_to_end(&mut json)
         .map_err(|why| why.to_string());
     let decoded = read.and_then(|_| serde_json::from_slice(&json).map_err(|why| why.to_string()));
-    Ok(decoded
+    Ok(unless_corrupt(key, decoded))
+}
+
+fn unless_corrupt<T>(key: &str, decoded: Result<T, String>) -> Option<T> {
+    decoded
         .inspect_err(|why| tracing::warn!(key, why, "a stored object is corrupt"))
-        .ok())
+        .ok()
 }
 
 fn packed(object: &Value) -> Result<Vec<u8>, String> {

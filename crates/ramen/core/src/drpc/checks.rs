@@ -1,6 +1,7 @@
 //! Validation of a DRPC, and the labels, annotations and finalizers on the DRPC and its placement.
 
 use farshore_common::Problem;
+use farshore_common::converge::Write;
 use farshore_common::meta::{self, annotation, label, path};
 use farshore_common::object::{self, has_finalizer, is_deleted};
 use farshore_common::text::given;
@@ -11,7 +12,7 @@ use super::{
     Observed, Outcome, Pass, Placement, Site, Step, is_namespace, namespaces, placement, refused,
     routine, volsync,
 };
-use crate::{Write, write};
+use crate::with_finalizer;
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
@@ -129,7 +130,7 @@ fn mark(pass: &mut Pass) {
     {
         let patch = json!({"metadata": {
             "annotations": {annotations::DRPC_NAME: name, annotations::DRPC_NAMESPACE: namespace},
-            "finalizers": write::finalizers(placement, finalizers::DRPC, true),
+            "finalizers": with_finalizer(placement, finalizers::DRPC, true),
         }});
         pass.steps
             .push(Step::Write(Write::patch(kind, placement, patch)));

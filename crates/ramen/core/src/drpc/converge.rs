@@ -102,7 +102,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     report_running(pass, &primary, home, cleaned);
     if cleaned {
         let label = o.placement.exclude_from_backup();
-        pass.steps.extend(label.map(Step::WriteIfAllowed));
+        pass.steps.extend(label.map(Step::Write));
     }
     Ok(())
 }

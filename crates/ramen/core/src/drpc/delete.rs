@@ -1,6 +1,7 @@
 //! Ends an application's protection. The application and its PVCs stay where they are. While its cluster cannot be read, the
 //! standby may have the only copy: the deletion then waits for that cluster, a failover, or a consent.
 
+use farshore_common::converge::Write;
 use farshore_common::last_copy::{Discard, OtherCopy, may_discard};
 use farshore_common::meta::annotation;
 use farshore_common::object::{has_finalizer, is_deleted};
@@ -18,7 +19,7 @@ use super::{
     Observed, Outcome, Pass, Site, Step, at, checks, consensus, converge, desired_vrg, routine,
     volsync,
 };
-use crate::{Write, epoch, write};
+use crate::{epoch, with_finalizer};
 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
@@ -48,7 +49,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
         }
         let patch = json!({"metadata": {
             "annotations": {annotations::DRPC_NAME: null, annotations::DRPC_NAMESPACE: null},
-            "finalizers": write::finalizers(placement, finalizers::DRPC, false),
+            "finalizers": with_finalizer(placement, finalizers::DRPC, false),
         }});
         pass.steps
             .push(Step::Write(Write::patch(kind, placement, patch)));

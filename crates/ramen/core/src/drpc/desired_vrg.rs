@@ -8,9 +8,9 @@ use farshore_common::meta::{self, annotation, label};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_ramen_api::policy::{DrType, PeerClass, PeerClasses};
-use farshore_ramen_api::vrg::{AsyncSpec, VolumeReplicationGroupSpec};
+use farshore_ramen_api::vrg::{AsyncSpec, PrimaryReport, VolumeReplicationGroupSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::site::DesiredState;
 use super::{Observed, Pass, Site, Step, left_out, volsync};
@@ -109,6 +109,7 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
         action: want.action,
         protected_namespaces: o.protected_namespaces(),
         kube_object_protection: (o.drpc.spec.kube_object_protection.clone()).filter(|_| captures),
+        primary_report: primary_report(o, site, want),
         sync,
         async_,
         ..VolumeReplicationGroupSpec::default()
@@ -120,35 +121,30 @@ fn manifest(o: &Observed, site: &Site, want: &DesiredState) -> VolumeReplication
     }
 }
 
+/// What the primary reports, or else what the site was told last.
+fn primary_report(o: &Observed, site: &Site, want: &DesiredState) -> Option<PrimaryReport> {
+    let sent = site.vrg().and_then(|vrg| vrg.spec.primary_report.as_ref());
+    let home = o.site(&want.primary);
+    let Some(home) = home.filter(|it| it.name != site.name && it.view.present().is_some()) else {
+        return sent.cloned();
+    };
+    let report = PrimaryReport {
+        needs: home.shown().needs.clone(),
+        objects: home.objects().cloned(),
+    };
+    // It is emptied instead of removed, because an apply does not remove what another field manager has set.
+    (sent.is_some() || report != PrimaryReport::default()).then_some(report)
+}
+
 /// The annotations that repeat the DRPC's, or the primary's status. One is cleared by an empty value, which [`covers`] notices.
 fn repeated(o: &Observed, site: &Site, want: &DesiredState) -> Vec<(&'static str, String)> {
     let sent = |key: &str| site.vrg().map_or("", |vrg| annotation(&vrg.metadata, key));
-    let home = o.site(&want.primary);
-    let reported = home.filter(|it| it.name != site.name && it.view.present().is_some());
-    let mut all = match reported {
-        Some(home) => {
-            let text = |it: Option<Value>| it.map(|it| it.to_string()).unwrap_or_default();
-            vec![
-                (
-                    annotations::NEEDS,
-                    text(home.shown().needs.as_ref().map(|it| json!(it))),
-                ),
-                (
-                    annotations::INVENTORY,
-                    text(home.objects().map(|it| json!(it))),
-                ),
-            ]
-        }
-        None => Vec::from(
-            [annotations::NEEDS, annotations::INVENTORY].map(|key| (key, sent(key).to_owned())),
-        ),
-    };
     let own = [
         annotations::IGNORE_NEEDS,
         annotations::DISCARD_VOLUMES,
         ACCEPT,
     ];
-    all.extend(own.map(|key| (key, annotation(&o.drpc.metadata, key).to_owned())));
+    let mut all = Vec::from(own.map(|key| (key, annotation(&o.drpc.metadata, key).to_owned())));
     all.extend(left_out::annotations(o, site, want));
     all.extend(volsync::annotations(o));
     all.retain(|(key, value)| !(value.is_empty() && sent(key).is_empty()));

@@ -41,7 +41,7 @@ pub fn chosen_timeout(drpc: &DRPlacementControl) -> Result<Option<SignedDuration
     }
 }
 
-/// A step only lengthens a default. Earlier releases let a relocation complete after its step had timed out.
+/// A step only lengthens a default. A relocation that may still complete does not roll back because its step has timed out.
 pub(super) fn lengthened_by_step(
     drpc: &DRPlacementControl,
     default: SignedDuration,

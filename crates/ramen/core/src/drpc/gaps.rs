@@ -146,7 +146,7 @@ fn lags(o: &Observed, site: &Site) -> Option<(Cause, bool)> {
         }
         None if site.status().is_none() => ("has not confirmed spec.kubeObjectProtection", true),
         None => (
-            "reports nothing about spec.kubeObjectProtection; upgrade that cluster's operator",
+            "reports nothing about spec.kubeObjectProtection; check or upgrade that cluster's operator",
             false,
         ),
     };

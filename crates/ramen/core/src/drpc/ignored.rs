@@ -2,13 +2,11 @@
 
 use farshore_common::meta::annotation;
 use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::UNSUPPORTED;
 use farshore_ramen_api::drpc::Stage;
-use farshore_ramen_api::meta::annotations::{APP_NAMESPACE, INACTIVE_KUBE_OBJECTS, IS_CG_ENABLED};
+use farshore_ramen_api::meta::annotations::{APP_NAMESPACE, IS_CG_ENABLED};
 use farshore_ramen_api::vrg::Role;
-use serde_json::json;
 
-use super::{Observed, Pass, Site, Step, namespaces};
+use super::{Observed, Pass, Site, namespaces};
 use crate::report::ignored_in;
 
 /// Annotations of a DRPC that RamenDR knows.
@@ -31,10 +29,9 @@ impl Observed {
         let Some(primary) = self.primary() else {
             return false;
         };
-        // Its failover needed no capture before the upgrade, and the sites may have no Velero.
         let fails_over =
             primary.stage == Stage::Promoting && primary.action == Some(Action::Failover);
-        if fails_over && self.has_no_capture_since_upgrade() {
+        if fails_over && self.fails_over_without_capture() {
             return true;
         }
         let role = self.site(&primary.cluster).and_then(Site::role);
@@ -47,25 +44,17 @@ impl Observed {
         has_left && !self.has_capture() && vrgs.all(|vrg| vrg.spec.kube_object_protection.is_none())
     }
 
-    /// Whether an earlier release has ignored the field, and the first capture is still to come.
-    fn has_no_capture_since_upgrade(&self) -> bool {
-        // Release 0.1.0 left no other record of it.
-        let said = self.drpc.condition(UNSUPPORTED);
-        let was_ignored = !annotation(&self.drpc.metadata, INACTIVE_KUBE_OBJECTS).is_empty()
-            || said.is_some_and(|it| it.message.contains("spec.kubeObjectProtection"));
-        was_ignored && self.drpc.spec.kube_object_protection.is_some() && !self.has_capture()
+    /// `status.failsOverWithoutCapture`, which ends with the first capture. The sites may have no Velero until then.
+    pub(super) fn fails_over_without_capture(&self) -> bool {
+        (self.status()).is_some_and(|status| status.fails_over_without_capture)
+            && self.drpc.spec.kube_object_protection.is_some()
+            && !self.has_capture()
     }
 }
 
 /// Sets the condition Unsupported.
 pub(super) fn report(pass: &mut Pass, ignores_app_namespace: bool) {
     let (o, spec) = (pass.o, &pass.o.drpc.spec);
-    let is_due = o.has_no_capture_since_upgrade();
-    let is_noted = !annotation(&o.drpc.metadata, INACTIVE_KUBE_OBJECTS).is_empty();
-    if is_due != is_noted && o.drpc.metadata.deletion_timestamp.is_none() {
-        let patch = json!({"annotations": {INACTIVE_KUBE_OBJECTS: is_due.then_some("true")}});
-        pass.steps.push(Step::PatchMetadata(patch));
-    }
     let copies_scc = o.retains_scc && !spec.protected_namespaces.is_empty();
     let unlabelled = o.last_error.as_ref();
     let mut all = vec![
@@ -75,7 +64,7 @@ pub(super) fn report(pass: &mut Pass, ignores_app_namespace: bool) {
             spec.retain_namespace_scc_across_peers && !copies_scc,
         ),
         (
-            "labels and annotations of spec.protectedNamespaces (upgrade the standby's chart, so that the hub may patch namespaces)",
+            "labels and annotations of spec.protectedNamespaces (the standby does not let the hub patch namespaces)",
             unlabelled.is_some_and(namespaces::lacks_permission_to_label),
         ),
         (APP_NAMESPACE, ignores_app_namespace),

@@ -49,12 +49,13 @@ use std::time::Duration;
 
 pub use consensus::Peer;
 use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::converge::Write;
 use farshore_common::meta::{self, annotation};
 use farshore_common::progress::Timeout;
 use farshore_common::text::{is_name, shell};
 use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, CRD_CURRENT, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED, SYNCING,
+    AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED, SYNCING,
 };
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{
@@ -70,7 +71,6 @@ pub use relocate::{is_removed_by_user, removal_notice};
 use serde_json::Value;
 pub use site::{Delivery, Namespace, Site};
 
-use super::Write;
 use super::report::{Report, holds, with_last_error};
 use super::stored::Stores;
 
@@ -83,7 +83,7 @@ const IDLE_INTERVAL: Duration = Duration::from_mins(10);
 /// The same during an action.
 const POLL: Duration = Duration::from_secs(30);
 
-/// What the decision needs. Its methods say which of the later fields must be read.
+/// What the decision needs. Its methods say which of its fields must be read.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// The DRPC.
@@ -125,8 +125,6 @@ pub enum Step {
     Delete,
     /// Writes the placement.
     Write(Write),
-    /// The same, and it is no error if the hub's role, which may be that of release 0.1.0, does not allow it.
-    WriteIfAllowed(Write),
     /// Makes a namespace on a cluster, or adds to its labels and annotations. It is never deleted.
     Namespace {
         /// The cluster.
@@ -199,13 +197,6 @@ impl Observed {
         self.last_error.as_ref().filter(|error| {
             error.kind != CauseKind::Unreachable && !lacks_permission_to_label(error)
         })
-    }
-
-    /// Whether the later fields of the status are stored. One that an old CRD drops would be written at each look.
-    fn has_current_crd(&self) -> bool {
-        self.drpc
-            .condition(CRD_CURRENT)
-            .is_none_or(|it| it.status != "False")
     }
 
     /// Whether its action is too young for the cause of a wait to be of interest.

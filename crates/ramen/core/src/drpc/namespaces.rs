@@ -94,7 +94,7 @@ pub(super) fn lacking(site: &Site) -> Option<(Cause, bool)> {
     })
 }
 
-/// Whether an error only means that a credential of release 0.1.0 may not label namespaces.
+/// Whether an error only means that the hub may not label a namespace. That must not hold up an action.
 pub fn lacks_permission_to_label(error: &Cause) -> bool {
     error.kind == CauseKind::Forbidden
         && (error.object.as_ref()).is_some_and(|object| object.kind == "Namespace")

@@ -1,11 +1,11 @@
 //! Where GitOps is told to deploy the application.
 
+use farshore_common::converge::Write;
 use farshore_common::object::{annotation, items, label, name, namespace, text};
 use farshore_ramen_api::meta::{annotations, labels};
 use serde_json::{Value, json};
 
 use super::{Observed, is_namespace};
-use crate::Write;
 use crate::kinds::{Kind, PLACEMENT, PLACEMENT_DECISION, PLACEMENT_RULE};
 
 /// Reason of a decision that keeps the application on a cluster that was failed over from. Were it removed before that

@@ -128,6 +128,7 @@ pub(super) fn repeat_captures_and_syncs(pass: &mut Pass) {
     let home = placed.and_then(|primary| o.site(&primary.cluster));
     let captured = home.and_then(|home| last_capture(home.shown())?.end_time.clone());
     let status = &mut pass.status;
+    status.fails_over_without_capture = o.fails_over_without_capture() && captured.is_none();
     let time = &mut status.last_kube_object_protection_time;
     *time = captured
         .or(time.take())
@@ -140,8 +141,6 @@ pub(super) fn repeat_captures_and_syncs(pass: &mut Pass) {
         }
         status.newest_group_sync_time = match home.shown().rbd_syncs[..] {
             [] => None,
-            // An older CRD would drop the field, and it would be written at each look.
-            _ if !o.has_current_crd() => None,
             _ => syncing::newest_group_sync(home).map(Time),
         };
     }

@@ -59,14 +59,14 @@ pub(super) fn report(pass: &mut Pass, home: &Site, standby: &Site) {
         None if is_unchecked => {
             let cause = Cause::of(standby.object(), "has not reported on them");
             let problem = Problem::new("The application's needs are not checked yet", cause)
-                .advise("If this lasts, upgrade that cluster's operator and CRDs");
+                .advise("If this lasts, check or upgrade that cluster's operator");
             pass.report
                 .set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
         }
         None if is_link_unchecked => {
             let cause = Cause::of(home.object(), "has not reported on it");
             let problem = Problem::new("The replication link is not checked yet", cause)
-                .advise("If this lasts, upgrade that cluster's operator and CRDs");
+                .advise("If this lasts, check or upgrade that cluster's operator");
             pass.report
                 .set(RECOVERABLE, Truth::Unknown, CHECKING, problem);
         }

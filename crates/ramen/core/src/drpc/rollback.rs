@@ -213,7 +213,7 @@ pub(super) fn set_deadline(pass: &mut Pass) {
         .report
         .current(AVAILABLE)
         .is_some_and(|it| it.reason == hold::HELD);
-    if !leaves || is_held || !o.has_current_crd() {
+    if !leaves || is_held {
         (pass.status.stop_time, pass.status.rollback_time) = (None, None);
         return;
     }

@@ -148,15 +148,16 @@ impl Site {
         VolumeReplicationGroupStatus::or_empty(self.view.present())
     }
 
-    /// The status of the view, if it answers the view's spec.
+    /// The status of the view, if it answers the view's spec. A new report of the primary changes nothing about the volumes.
     pub(super) fn status(&self) -> Option<&VolumeReplicationGroupStatus> {
         let vrg = self
             .view
             .present()
             .filter(|vrg| vrg.metadata.deletion_timestamp.is_none())?;
-        vrg.status
-            .as_ref()
-            .filter(|status| status.observed_generation == vrg.metadata.generation)
+        vrg.status.as_ref().filter(|status| {
+            status.observed_generation == vrg.metadata.generation
+                || status.observed_spec == vrg.spec.checksum()
+        })
     }
 
     /// The status, if it answers this desired state: a view from an earlier time as primary looks the same but for its epoch.

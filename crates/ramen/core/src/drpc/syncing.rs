@@ -221,7 +221,7 @@ pub(super) fn report(pass: &mut Pass) {
     if !continues {
         pass.report.restart(SYNCING);
     }
-    if sync.reason == FINAL_SYNC || !pass.o.has_current_crd() {
+    if sync.reason == FINAL_SYNC {
         return;
     }
     let total = total_size(pvcs(sync.home)).max(left);

@@ -124,7 +124,7 @@ pub fn decide(o: &Observed) -> Decision {
 }
 
 fn inactive(name: &str) -> String {
-    let cause = "spec.clusterFence was set to Fenced under release 0.1.0, where it had no effect";
+    let cause = "spec.clusterFence was set to Fenced at a time when that had no effect";
     Problem::new(format!("Cluster {name} is not fenced"), cause)
         .advise("Remove the field. Setting it again cuts the cluster off from the shared storage")
         .run(format!(

@@ -69,6 +69,7 @@ impl Verdict {
         };
         report.set(CLEAN, clean, reason, &self.message);
         (status.phase, status.conditions) = (phase.into(), report.conditions);
+        status.fence_ignored = self.state == State::Inactive;
         status
     }
 }
@@ -85,10 +86,9 @@ pub(super) fn carrier(cluster: &DRCluster) -> Option<&str> {
     Some(meta::annotation(&cluster.metadata, FENCED_FROM)).filter(|name| !name.is_empty())
 }
 
-/// Whether release 0.1.0 has seen `Fenced` here, and the field has not changed since. No other status has these two reasons.
-/// To carry it out would cut off a cluster that has been in use ever since.
+/// Whether `Fenced` is without effect. To carry it out would cut off a cluster that has been in use ever since it was set.
 pub fn is_inactive(cluster: &DRCluster) -> bool {
-    [FENCED, CLEAN].map(|type_| reason(cluster, type_)) == ["FenceError", "Clean"]
+    (cluster.status.as_ref()).is_some_and(|status| status.fence_ignored)
 }
 
 /// Whether its status shows a fence that has not been lifted and removed. RamenDR's has the same reasons.

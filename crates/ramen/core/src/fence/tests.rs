@@ -357,9 +357,10 @@ fn an_upgrade_does_not_fence() {
             condition("Clean", "True", clean),
         ];
         let mut hub = Hub::new();
-        hub.0.cluster.status =
-            serde_json::from_value(json!({"phase": "Available", "conditions": conditions}))
-                .unwrap();
+        let mut cluster = json!(hub.0.cluster);
+        cluster["status"] = json!({"phase": "Available", "conditions": conditions});
+        farshore_common::migrate::open(crate::migrate::STEPS, "DRCluster", &mut cluster);
+        hub.0.cluster = serde_json::from_value(cluster).unwrap();
         hub.set(Some(Fence::Fenced));
         hub
     };

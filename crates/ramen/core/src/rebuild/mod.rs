@@ -20,8 +20,9 @@ use serde_json::{Value, json};
 
 use self::copied::{Application, Copied};
 use self::site::Found;
-use crate::hub_copy::{access, wrote};
+use crate::hub_copy::access;
 use crate::kinds::{self, DR_CLUSTER, DR_POLICY, DRPC};
+use crate::migrate::wrote;
 
 /// The chart, its Deployment and its release. A site has the release `ramen` already.
 const OPERATOR: &str = "ramen-hub";

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::kinds;
+use crate::migrate::STEPS;
 
 /// The ServiceAccount of a site's operator.
 const OPERATOR: &str = "ramen-dr-cluster";
@@ -71,9 +72,14 @@ pub(super) fn read(facts: &Facts, place: Place, site: &Site, plan: &mut Rebuild)
         ));
         return None;
     };
-    let copies = configs.iter().map(|config| (SLOT.read(config), config));
+    let open = |config| SLOT.read(config).map(|stored| stored.open(STEPS));
+    let copies = configs.iter().map(|config| (open(config), config));
     let newest = copies.max_by_key(|(stored, _)| stored.as_ref().map(Stored::revision));
-    let copy = (newest.as_ref()).and_then(|(stored, _)| stored.as_ref()?.decode());
+    let stored = newest.as_ref().and_then(|(stored, _)| stored.as_ref());
+    if stored.is_some_and(|stored| plan.refuse_newer(site, stored)) {
+        return None;
+    }
+    let copy = stored.and_then(Stored::decode);
     if copy.is_none() && !vrgs.is_empty() {
         plan.warn_of_missing_copy(site, "Ramen's hub");
     }

@@ -244,7 +244,7 @@ fn wait(o: &Observed, status: &mut TestStatus, now: Timestamp) {
     if is_late {
         let cause = obstacle.unwrap_or_else(|| "its operator does not report".into());
         let problem = Problem::new(format!("The test timed out on cluster {cluster}"), cause)
-            .advise("Check that ramen-dr-cluster runs there, with the chart and the CRDs of this release");
+            .advise("Check that ramen-dr-cluster runs there, with the same version as the hub");
         conclude(status, reason::TIMED_OUT, problem.into(), now);
     } else if let Some(cause) = obstacle {
         status.message = Problem::new(format!("Waiting for cluster {cluster}"), cause).into();

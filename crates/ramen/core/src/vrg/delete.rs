@@ -1,5 +1,6 @@
 //! A VRG that is being deleted. Its PVCs stay; the replication ends, and what was stored of them goes.
 
+use farshore_common::converge::Write;
 use farshore_common::meta::{self, annotation, path};
 use farshore_common::object::{is_deleted, label, name};
 use farshore_common::words::{list, list_by};
@@ -18,7 +19,7 @@ use super::verdict::Verdict;
 use super::{POLL, Pass, Step, global, left_out, removed, snapshot_source, upload, volsync};
 use crate::kinds::VGR_CONTENT;
 use crate::stored::Pvc;
-use crate::{Write, epoch, stored};
+use crate::{epoch, stored};
 
 /// How long a storage system in the middle of a transition, or an unreachable store, holds up the deletion.
 const DELETION_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);

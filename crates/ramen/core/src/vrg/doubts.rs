@@ -3,7 +3,6 @@
 use farshore_common::doubt::{self, Kind};
 use farshore_common::inventory::Id;
 use farshore_common::object::{annotation, creation_time, name, namespace, path};
-use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::RESTORED;
 
@@ -19,8 +18,7 @@ const MOST_PVCS: usize = 50;
 /// Updates the status. `named` are the objects that other findings name.
 pub(super) fn record(pass: &mut Pass, named: &[String]) {
     let o = pass.o;
-    // An older CRD would drop the fields, and they would be written at each look.
-    let applies = o.is_home() && o.vrg.condition(CRD_CURRENT).is_none();
+    let applies = o.is_home();
     // With a schedule, a late sync shows a broken link.
     let is_unscheduled = (o.vrg.spec.async_.iter()).any(|it| it.scheduling_interval == UNSCHEDULED);
     pass.status.link_reported = (applies && is_unscheduled).then(|| is_link_reported(pass));

@@ -1,6 +1,6 @@
 //! `status.unsyncedPVCs`: the PVCs that are known never to have synced. The list is stored with them, so that a failover has it.
 //!
-//! A PVC enters it only when this VRG starts its replication. So one that an earlier release or RamenDR has protected never
+//! A PVC enters it only when this VRG starts its replication. So one that was replicated before, such as by RamenDR, never
 //! does. It may stay too long, because the storage reports a sync some time after its end.
 
 use farshore_common::object::{annotation, path};

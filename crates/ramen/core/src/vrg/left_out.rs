@@ -3,6 +3,7 @@
 //! The target records each in `status.leftOutPVCs`, and then removes it, so that the application gets an empty volume. The
 //! hub passes that list to the former primary, which has the only copy: it is not demoted or resynced, and its PV is retained.
 
+use farshore_common::converge::Write;
 use farshore_common::meta;
 use farshore_common::object::{annotation, creation_time, is_deleted, name, namespace, path};
 use farshore_common::words::list_by;
@@ -17,9 +18,9 @@ use super::pvc::{self, Volume};
 use super::replication::{self, ReplicationRef};
 use super::verdict::Verdict;
 use super::{Observed, POLL, Pass, ceph};
+use crate::epoch;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::stored::{self, Pvc, Stored};
-use crate::{Write, epoch};
 
 /// An earlier refusal proves nothing: ceph-csi finds an image only after its OMAP generator has seen the restored PV.
 const REFUSAL_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);

@@ -47,6 +47,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth, whole_second};
+use farshore_common::converge::Write;
 use farshore_common::meta::{self, annotation, label};
 use farshore_common::object::Object;
 use farshore_common::projection::Pod;
@@ -54,7 +55,7 @@ use farshore_common::storage::Snapshot;
 use farshore_common::storage::mark::Engine;
 use farshore_common::text::shell;
 
-use farshore_common::{Cause, Note, Problem, object, status_differs};
+use farshore_common::{Cause, Note, Problem, object, same_but_for};
 use farshore_ramen_api::conditions::{
     AUTO_CLEANUP, CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     KUBE_OBJECTS_READY, NO_CLUSTER_DATA_CONFLICT, RECONCILED, STANDBY_READY,
@@ -67,20 +68,31 @@ pub use global::{Sibling, users};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, Time};
 pub use outsiders::Outsider;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::epoch;
 use super::peer_classes::Classes;
 use super::permission::{self, Permission};
 use super::report::{Report, holds, is_error, with_last_error};
 use super::stored::{Pv, Pvc, Stored, Stores};
-use super::{Write, epoch};
 
 /// Time between two looks at a VRG that waits for nothing: a store may have lost what it held.
 const IDLE_INTERVAL: Duration = Duration::from_mins(10);
 /// The same while it waits for a store or a deadline, of which no watch tells.
 const POLL: Duration = Duration::from_secs(15);
 
-/// What the decision needs. Its methods say which of the later fields must be read.
+/// Fields of the status that leave `lastUpdateTime` alone. A secondary would read all its objects again after each sync and
+/// each comparison: see [`Observed::inventory_since`].
+const UNDATED: &[&str] = &[
+    "rdInfo",
+    "volSync",
+    "comparison",
+    "inventory",
+    "needs",
+    "cephPools",
+];
+
+/// What the decision needs. Its methods say which of its fields must be read.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// The VRG.
@@ -117,7 +129,7 @@ pub struct Observed {
     pub bystanders: Vec<String>,
     /// The other volumes on its group's storage, if [`Self::reads_outsiders`]. Their pods are among [`Self::pods`].
     pub outsiders: Option<Vec<Outsider>>,
-    /// The StatefulSets in [`Self::stateful_set_namespaces`], unless the operator may not list them.
+    /// The StatefulSets in [`Self::stateful_set_namespaces`], once they are read.
     pub stateful_sets: Option<Vec<relocation::StatefulSet>>,
     /// Whether the hub says that its DRPC leaves the group.
     pub leaving: bool,
@@ -348,7 +360,7 @@ impl Observed {
             object::label(object, labels::OWNER_NAMESPACE),
             object::label(object, labels::OWNER_NAME),
         );
-        // Early releases of RamenDR set no labels.
+        // RamenDR has not always set labels.
         let controls = |by: object::Owner| self.vrg.metadata.uid.as_deref() == Some(by.uid);
         owner == meta::namespace_and_name(&self.vrg.metadata)
             || object::controller(object).is_some_and(controls)
@@ -588,10 +600,10 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             format!("The volumes are {}", spec.replication_state),
         ));
     }
-    if status_differs(&old, &status) {
+    status.observed_spec = spec.checksum();
+    status.s3_profiles = profiles_so_far(o);
+    if !same_but_for(UNDATED, &json!(old), &json!(status)) {
         status.last_update_time = Some(Time(whole_second(now)));
-        // Never by itself: the CRD of release 0.1.0 drops the field.
-        status.s3_profiles = profiles_so_far(o);
     }
     Decision {
         status,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::converge::Write;
 use farshore_common::meta;
 use farshore_common::object::{is_deleted, label, name, namespace, path, uid};
 use farshore_common::projection::Pod;
@@ -14,7 +15,6 @@ use super::relocation::{is_member_of, is_on_storage_of};
 use super::replication::ReplicationRef;
 use super::unreplicated::{self, Unsaved};
 use super::{Observed, Pass, global, pvc};
-use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use crate::stored::{Pv, Pvc};
 

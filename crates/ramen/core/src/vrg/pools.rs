@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use farshore_common::object::{items, name, text};
-use farshore_ramen_api::conditions::CRD_CURRENT;
 use serde_json::Value;
 
 use super::ceph::{RBD_DRIVER, is_rbd};
@@ -50,8 +49,7 @@ impl Observed {
 /// Updates the status.
 pub(super) fn record(pass: &mut Pass) {
     let o = pass.o;
-    let pools = if o.vrg.condition(CRD_CURRENT).is_some() || o.vrg.spec.async_.is_none() {
-        // An older CRD would drop the field, and it would be written at each look.
+    let pools = if o.vrg.spec.async_.is_none() {
         BTreeSet::new()
     } else if o.is_primary() {
         let volumes = o.mirrored().filter_map(|claim| o.volume(claim));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::Problem;
+use farshore_common::converge::Write;
 use farshore_common::object::{creation_time, has_finalizer, is_deleted, label, name, phase};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
@@ -20,7 +21,6 @@ use super::{
     Observed, Pass, Step, ceph, destination, first_sync, foreign, global, left_out, other_engine,
     rbd_syncs, relocation, removed, restore, upload, volsync,
 };
-use crate::Write;
 use crate::kinds::{VGR, VR};
 use crate::report::holds;
 use crate::stored::Pvc;

@@ -1,6 +1,7 @@
 //! What a VRG leaves on a PVC and its PV. The PVC's finalizer comes first and goes last, so whatever dies in between, the
 //! PV is found again.
 
+use farshore_common::converge::Write;
 use farshore_common::meta;
 use farshore_common::object::{
     self, annotation, has_finalizer, is_deleted, items, label, matches, name, text,
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::Observed;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use crate::stored::{Pv, Pvc};
-use crate::{Write, write};
+use crate::with_finalizer;
 
 /// Prefix of csi-addons' finalizers and annotations on a PVC.
 pub(super) const CSI_ADDONS: &str = "replication.storage.openshift.io/";
@@ -69,7 +70,7 @@ pub(super) fn hold(o: &Observed, claim: &Pvc, group: Option<(&str, &str)>) -> Ve
     let marks = json!({"metadata": {
         "labels": wanted,
         "annotations": {annotations::PROTECTED: "protected"},
-        "finalizers": write::finalizers(claim, o.finalizer_for(claim), true),
+        "finalizers": with_finalizer(claim, o.finalizer_for(claim), true),
     }});
     let marked =
         (!labelled || !o.holds(claim)).then(|| Write::patch(PERSISTENT_VOLUME_CLAIM, claim, marks));
@@ -90,8 +91,14 @@ pub(super) fn rejoin(group: &Value, claim: &Pvc) -> Option<Write> {
         && !is_deleted(claim)
         && listed.any(|entry| entry["name"] == name(claim))
         && selector.is_ok_and(|selector| matches(&selector, claim));
-    let all = write::finalizers(claim, GROUP_MEMBER, true);
-    lacks.then(|| Write::finalizers(PERSISTENT_VOLUME_CLAIM, claim, all))
+    let all = with_finalizer(claim, GROUP_MEMBER, true);
+    lacks.then(|| {
+        Write::patch(
+            PERSISTENT_VOLUME_CLAIM,
+            claim,
+            json!({"metadata": {"finalizers": all}}),
+        )
+    })
 }
 
 /// Keeps a volume beyond its PVC, unless it is kept already.
@@ -201,6 +208,11 @@ pub(super) fn make_way(claim: &Pvc) -> Option<Write> {
             || finalizer.starts_with(CSI_ADDONS)
     };
     let (held, others): (Vec<_>, Vec<_>) = object::finalizers(claim).into_iter().partition(holds);
-    held.first()
-        .map(|_| Write::finalizers(PERSISTENT_VOLUME_CLAIM, claim, json!(others)))
+    held.first().map(|_| {
+        Write::patch(
+            PERSISTENT_VOLUME_CLAIM,
+            claim,
+            json!({"metadata": {"finalizers": others}}),
+        )
+    })
 }

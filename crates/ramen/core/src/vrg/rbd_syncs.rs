@@ -6,25 +6,21 @@
 
 use farshore_common::object::{annotation, creation_time, path};
 use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::meta::annotations::RESTORED;
 use farshore_ramen_api::vrg::RbdSyncs;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
 use super::replication::ReplicationRef;
-use super::{Observed, Pass, ceph, summary};
+use super::{Pass, ceph, summary};
 use crate::stored::Pvc;
-
-/// An older CRD would drop the record, and no PVC would ever have a time.
-fn applies(o: &Observed, claim: &Pvc) -> bool {
-    o.vrg.condition(CRD_CURRENT).is_none() && o.volume(claim).is_some_and(ceph::is_rbd)
-}
 
 /// Records the syncs that the storage has reported since the last look.
 pub(super) fn update(pass: &mut Pass) {
     let o = pass.o;
-    let claims = o.held().filter(|claim| applies(o, claim));
+    let claims = o
+        .held()
+        .filter(|claim| o.volume(claim).is_some_and(ceph::is_rbd));
     pass.status.rbd_syncs = claims.filter_map(|claim| syncs_of(pass, claim)).collect();
 }
 
@@ -51,7 +47,7 @@ fn syncs_of(pass: &Pass, claim: &Pvc) -> Option<RbdSyncs> {
 }
 
 fn before_first_record(pass: &Pass, claim: &Pvc, replication: &Value) -> Option<Time> {
-    // An earlier release or RamenDR has reported this one. An upgrade must not end the protection for an interval.
+    // RamenDR keeps no record, but has reported this one. A takeover must not end the protection for an interval.
     if let Some(time) = summary::entry(pass, claim).and_then(|it| it.last_sync_time.clone()) {
         return Some(time);
     }

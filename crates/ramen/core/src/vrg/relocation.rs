@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::converge::Write;
 use farshore_common::object::{annotation, is_deleted, label, name, namespace, path};
 use farshore_common::projection::{Claim, Pod};
 use farshore_common::words::list;
@@ -19,7 +20,6 @@ use serde_json::{Value, json};
 
 use super::replication::{ReplicationRef, wants};
 use super::{Observed, POLL, Pass, global, pvc};
-use crate::Write;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::stored::Pvc;
 

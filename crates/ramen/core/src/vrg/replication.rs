@@ -1,5 +1,6 @@
 //! A VolumeReplication or VolumeGroupReplication: which one a PVC has, and what it is made of.
 
+use farshore_common::converge::Write;
 use farshore_common::meta;
 use farshore_common::object::{
     deletion_time, has_finalizer, is_deleted, label, name, namespace, text,
@@ -15,7 +16,7 @@ use super::classify::ClassifiedPvc;
 use super::{Observed, Pass, pvc, removed};
 use crate::kinds::{Kind, VGR, VR};
 use crate::stored::Pvc;
-use crate::{Write, write};
+use crate::with_finalizer;
 
 const CSI_ADDONS_FINALIZER: &str = "replication.storage.openshift.io";
 /// After this time, the storage is taken to refuse the deletion of a VolumeReplication.
@@ -187,9 +188,9 @@ impl ReplicationRef {
 
 /// Lets a deleted VolumeReplication go without the storage's consent. Its volume stays as it is.
 pub(super) fn abandon(replication: &Value) -> Option<Write> {
-    let others = write::finalizers(replication, CSI_ADDONS_FINALIZER, false);
+    let others = with_finalizer(replication, CSI_ADDONS_FINALIZER, false);
     has_finalizer(replication, CSI_ADDONS_FINALIZER)
-        .then(|| Write::finalizers(VR, replication, others))
+        .then(|| Write::patch(VR, replication, json!({"metadata": {"finalizers": others}})))
 }
 
 /// Whether a held PVC has left protection, and only waits for its release. Its replica is being deleted, so a failover or

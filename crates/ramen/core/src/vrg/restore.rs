@@ -3,6 +3,7 @@
 //!
 //! If the cluster refuses a PVC, its restored PV stays: Ramen never deletes an application's PV.
 
+use farshore_common::converge::Write;
 use farshore_common::object::{
     deletion_time, find, has_finalizer, is_deleted, label, name, namespace, path, phase, text,
 };
@@ -19,7 +20,6 @@ use serde_json::{Value, json};
 
 use super::replication::{ReplicationRef, group_of};
 use super::{Observed, POLL, Pass, ceph, classify, first_sync, left_out, localize, pvc, volsync};
-use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, VGR, VGR_CONTENT};
 use crate::stored::{self, Pv, Pvc, Stored};
 

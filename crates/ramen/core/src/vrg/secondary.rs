@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use farshore_common::converge::Write;
 use farshore_common::object::{is_deleted, path, true_condition};
 use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
@@ -23,8 +24,8 @@ use super::{
     Observed, POLL, Pass, Step, ceph, cleanup, foreign, global, left_out, outsiders, relocation,
     removed, unreplicated, volsync,
 };
+use crate::stored;
 use crate::stored::Pvc;
-use crate::{Write, stored};
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;

@@ -1,6 +1,7 @@
 //! A second PVC and PV for a volume, of which a snapshot is taken. Kubernetes takes none of a PVC that is being deleted, and
 //! GitOps deletes those of a former primary at once. No pod mounts the pair, and its deletion leaves the volume alone.
 
+use farshore_common::converge::Write;
 use farshore_common::meta;
 use farshore_common::object::{find, is_deleted, label, name, namespace, path, phase};
 use farshore_common::snapshot::SNAPSHOT;
@@ -8,7 +9,6 @@ use farshore_ramen_api::meta::labels;
 use serde_json::{Value, json};
 
 use super::{Observed, Pass, pvc};
-use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use crate::stored::{Pv, Pvc};
 

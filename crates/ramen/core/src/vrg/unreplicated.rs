@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use farshore_common::converge::Write;
 use farshore_common::last_copy::{Discard, OtherCopy, may_discard};
 use farshore_common::object::{annotation, find, is_deleted, label, name, namespace, path, uid};
 use farshore_common::snapshot::{self, SNAPSHOT};
@@ -20,10 +21,10 @@ use serde_json::{Value, json};
 
 use super::replication::{ReplicationRef, wants};
 use super::{Observed, POLL, Pass, global, pvc, snapshot_source};
+use crate::epoch;
 use crate::kinds::VR;
 use crate::peer_classes::same_storage;
 use crate::stored::{Pv, Pvc};
-use crate::{Write, epoch};
 
 /// After this time without a ready snapshot, the consent is offered as a way out.
 const SNAPSHOT_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);

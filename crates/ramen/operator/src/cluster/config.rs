@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use farshore_common::CauseKind;
 use farshore_ramen_api::DRClusterConfig;
 use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::cluster_config::{Observed, decide};
@@ -27,12 +26,7 @@ pub(super) async fn reconcile(cx: &Context, mut config: DRClusterConfig) -> Resu
             .await;
         return removed.map(|()| Requeue::Change);
     }
-    // A role of release 0.1.0 lacks these.
-    let (fence, nodes) = match fencing(frame).await {
-        Ok((classes, nodes)) => (classes, Ok(nodes)),
-        Err(error) if error.0.kind == CauseKind::Forbidden => (Vec::new(), Err(error.0)),
-        Err(error) => return Err(error),
-    };
+    let (fence, nodes) = fencing(frame).await?;
     let classes = Classes {
         fence,
         snapshot: classes_of(frame, kinds::SNAPSHOT_CLASS).await?,

@@ -1,7 +1,7 @@
 //! Uploads the site's copy of the hub to the stores. The site does that, so that the hub never waits for a lost store.
 
 use farshore_common::Note;
-use farshore_common::hub::NOT_COPIED;
+use farshore_common::hub::{NOT_COPIED, Refusal};
 use farshore_ramen_api::{DRClusterConfig, VolumeReplicationGroup};
 use farshore_ramen_core::hub_copy::Upload;
 use futures::future::join_all;
@@ -40,10 +40,13 @@ async fn write(store: &Store<'_>, profile: &str, upload: &Upload) -> Result<(), 
     let bucket = store.bucket(profile).await?;
     let stored = bucket.get(&upload.key).await?;
     if let Some(Err(refusal)) = stored.as_deref().map(|file| upload.check(file)) {
+        let why = match refusal {
+            Refusal::NewerFormat(newer) => newer.to_string(),
+            _ => format!("is another hub's ({})", refusal.reason()),
+        };
         return Err(format!(
-            "{} is another hub's ({}); delete it if you no longer need it",
-            upload.key,
-            refusal.reason()
+            "{} {why}; delete it if you no longer need it",
+            upload.key
         ));
     }
     match upload.manifest.as_ref().map(String::as_bytes) {

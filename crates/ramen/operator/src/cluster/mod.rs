@@ -21,7 +21,7 @@ use farshore_runtime::metrics::Metrics;
 use farshore_runtime::{Process, ProcessError, beside, leader, serve};
 use futures::future::BoxFuture;
 
-use crate::crds;
+use crate::crds::Chart;
 use crate::members::GroupMembers;
 use crate::shared;
 
@@ -64,11 +64,12 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
                 cx.guarded(object, |cx, object| Box::pin(vrg::reconcile(cx, object)))
             }),
         ];
+        let chart = Chart::cluster();
         let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;
                 () = cx.state.siblings.run(&cx.frame, new_groups, |_, _, _| Box::pin(async { Ok(()) })) => {}
-                () = cx.crds.run(&cx.frame, &crds::CLUSTER, controllers) => {}
+                () = cx.crds.run(&cx.frame, &chart, controllers) => {}
             }
             Ok(())
         }));

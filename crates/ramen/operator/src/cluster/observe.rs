@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::CauseKind;
 use farshore_common::meta::path;
 use farshore_common::object::{self, namespace};
 use farshore_common::projection::Pod;
@@ -132,14 +131,12 @@ async fn ceph_configs(frame: &Frame, o: &mut Observed) -> Result<()> {
 async fn deleted(frame: &Frame, names: BTreeSet<String>) -> Result<BTreeSet<String>> {
     let (frame, mut deleted) = (frame.unwatched(), BTreeSet::new());
     for name in names {
-        match frame.local::<Value>(kinds::NAMESPACE, "").get(&name).await {
-            Ok(found) if found.as_ref().is_some_and(object::is_deleted) => {
-                deleted.insert(name);
-            }
-            Ok(_) => {}
-            // The roles of early releases lack this permission.
-            Err(error) if error.0.kind == CauseKind::Forbidden => {}
-            Err(error) => return Err(error),
+        let found = frame
+            .local::<Value>(kinds::NAMESPACE, "")
+            .get(&name)
+            .await?;
+        if found.as_ref().is_some_and(object::is_deleted) {
+            deleted.insert(name);
         }
     }
     Ok(deleted)

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::CauseKind;
 use farshore_common::object::namespace;
 use farshore_common::projection::Pod;
 use farshore_ramen_core::kinds;
@@ -26,12 +25,7 @@ pub(super) async fn observe(frame: &Frame, o: &mut Observed) -> Result<()> {
     let mut all = Vec::new();
     for namespace in o.stateful_set_namespaces() {
         let sets = frame.local::<StatefulSet>(kinds::STATEFUL_SET, &namespace);
-        match sets.list("").await {
-            Ok(found) => all.extend(found),
-            // A role of release 0.1.0 lacks this. The user then deletes the PVCs.
-            Err(error) if error.0.kind == CauseKind::Forbidden => return Ok(()),
-            Err(error) => return Err(error),
-        }
+        all.extend(sets.list("").await?);
     }
     o.stateful_sets = Some(all);
     Ok(())

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use farshore_common::converge::Write;
 use farshore_common::meta::{self, path};
 use farshore_common::{CauseKind, same_but_for};
 use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_core::stored::Stored;
 use farshore_ramen_core::vrg::{Decision, Observed, Step, decide, unobserved};
-use farshore_ramen_core::{Write, kinds};
+use farshore_ramen_core::{kinds, migrate};
 use farshore_runtime::frame::Evidence;
 use farshore_runtime::reconcile::Requeue;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -27,6 +28,7 @@ const ROUTINE: &[&str] = &[
     "pvcgroups",
     "removedPVCs",
     "observedGeneration",
+    "observedSpec",
     "observedEpoch",
     "prepareForFinalSyncComplete",
     "finalSyncComplete",
@@ -35,8 +37,8 @@ const ROUTINE: &[&str] = &[
     "lastGroupSyncBytes",
 ];
 
-pub(super) async fn reconcile(cx: &Context, mut vrg: VolumeReplicationGroup) -> Result<Requeue> {
-    let frame = &cx.frame;
+pub(super) async fn reconcile(cx: &Context, vrg: VolumeReplicationGroup) -> Result<Requeue> {
+    let (frame, mut vrg) = (&cx.frame, migrate::open_vrg(vrg));
     let mut o = match Box::pin(observe::vrg(cx, vrg.clone())).await {
         Ok(o) => o,
         Err(error) => {

@@ -106,6 +106,10 @@ pub(super) async fn reconcile(cx: &Context, mut object: DRCluster) -> Result<Req
             Err(_) => Ok(()),
         },
         refusal: link.refusal(&remote).await,
+        missing_permissions: match identity {
+            Ok(_) => Box::pin(cx.state.roles.check(&link, &object)).await,
+            Err(_) => None,
+        },
         cluster: object.clone(),
         access: link.access(),
         identity,

@@ -11,6 +11,7 @@ use farshore_ramen_api::meta::finalizers;
 use farshore_ramen_core::drpc::{
     Observed, Step, decide, is_namespace, lacks_permission_to_label, unobserved,
 };
+use farshore_ramen_core::migrate;
 use farshore_runtime::frame::{Evidence, Pace};
 use farshore_runtime::reconcile::Requeue;
 use serde_json::json;
@@ -133,10 +134,6 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
             Step::PatchMetadata(marks) => drpcs.merge(name, &json!({"metadata": marks})).await?,
             Step::Delete => drpcs.delete(name).await?,
             Step::Write(write) => shared::write(frame, write).await?,
-            Step::WriteIfAllowed(write) => match shared::write(frame, write).await {
-                Err(error) if error.0.kind == CauseKind::Forbidden => {}
-                written => written?,
-            },
             Step::Namespace {
                 cluster,
                 name,
@@ -153,7 +150,9 @@ async fn act(cx: &Context, o: &mut Observed, steps: &[Step]) -> Result<()> {
                 result = result.and(cx.to(cluster).forget(&namespace_of(name)).await)
             }
             Step::Send(cluster, wish) => {
-                result = result.and(cx.to(cluster).send(&vrg, json!(wish)).await)
+                let site = o.sites.iter().find(|site| site.name == *cluster);
+                let manifest = migrate::vrg_for_site(wish, site.and_then(|it| it.view.present()));
+                result = result.and(cx.to(cluster).send(&vrg, json!(manifest)).await)
             }
             Step::SendKey { cluster, namespace } => {
                 result = result.and(Box::pin(volsync_key::send(cx, cluster, namespace)).await)

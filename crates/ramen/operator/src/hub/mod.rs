@@ -22,9 +22,9 @@ use farshore_runtime::frame::{self, Controller, Pace};
 use farshore_runtime::metrics::Metrics;
 use farshore_runtime::{Process, ProcessError, beside, leader};
 use futures::future::BoxFuture;
-use transport::{Claims, Polling, Transport};
+use transport::{Claims, Polling, Roles, Transport};
 
-use crate::crds;
+use crate::crds::Chart;
 use crate::members::GroupMembers;
 use crate::shared;
 
@@ -38,6 +38,7 @@ type Context = shared::Context<Arc<SharedState>>;
 /// What outlasts a reconcile. Nothing in it is lost with the process.
 struct SharedState {
     claims: Claims,
+    roles: Roles,
     polling: Polling,
     peers: GroupMembers<DRPlacementControl, Peer>,
     /// Held by a DRPC that is about to be the first member of a global group.
@@ -72,6 +73,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             peers,
             polling,
             claims: Claims::default(),
+            roles: Roles::default(),
             first_member_lock: Default::default(),
             transport,
         });
@@ -94,7 +96,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
                 .paced(CLUSTER_PACE),
             Controller::new(&cx, |cx, object| Box::pin(test::reconcile(cx, object))),
         ];
-        let asked = cx.frame.cached();
+        let (chart, asked) = (Chart::hub(), cx.frame.cached());
         let result = farshore_runtime::serve::metrics(
             &cx.frame,
             Metrics::new(move || metrics::read(asked.clone())),
@@ -103,7 +105,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             tokio::select! {
                 biased;
                 () = cx.state.peers.run(&cx.frame, new_groups, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => {}
-                () = cx.crds.run(&cx.frame, &crds::HUB, controllers) => {}
+                () = cx.crds.run(&cx.frame, &chart, controllers) => {}
             }
             Ok(())
         }));

@@ -8,9 +8,9 @@ use farshore_ramen_api::config::HUB;
 use farshore_ramen_api::meta::{finalizers, labels};
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::drpc::{Delivery, Namespace, Observed, Placement, Site};
-use farshore_ramen_core::kinds;
 use farshore_ramen_core::policy::policy_of;
 use farshore_ramen_core::vrg::Reading;
+use farshore_ramen_core::{kinds, migrate};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -97,7 +97,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
     {
         shown.seen = Seen::Unknown(why);
     }
-    let sent = decoded(link.sent(&object, &shown).await);
+    let sent = decoded(link.sent(&object, &shown).await).map_into(migrate::open_vrg);
     let mut delivery = link.delivery(&object).await;
     // The VRG's own error would only say that its namespace is missing.
     if shown.seen.is_absent()
@@ -111,7 +111,7 @@ async fn site(cx: &Context, o: &Observed, cluster: &str, namespace: &str) -> Res
         name: cluster.into(),
         cluster: dr_cluster(cx, cluster).await?,
         sent,
-        view: decoded(shown.seen),
+        view: decoded(shown.seen).map_into(migrate::open_vrg),
         pending: shown.pending,
         delivery: match delivery {
             // Each healthy step passes through this state, which is not worth a status write.
@@ -180,8 +180,6 @@ async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement>
             other => found = found.or(other.map(|other| (kind, other))),
         }
     }
-    // Release 0.1.0 deployed a DRPC without a kind even if its name led nowhere.
-    let deployed = drpc.primary().is_some();
     let by_hand = cx.state.transport == Transport::Direct && kind.is_empty();
     Ok(match found {
         Some((kinds::PLACEMENT, placement)) => {
@@ -190,7 +188,9 @@ async fn placement(cx: &Context, drpc: &DRPlacementControl) -> Result<Placement>
             Placement::Decided(placement, decisions)
         }
         Some((_, rule)) => Placement::Rule(rule),
-        None if by_hand && (name.is_empty() || deployed) => Placement::Manual,
+        None if by_hand && (name.is_empty() || migrate::needs_no_placement(drpc)) => {
+            Placement::Manual
+        }
         None => Placement::Missing,
     })
 }

@@ -93,7 +93,7 @@ impl Ramen {
         lab.write_file(crate::VALUES, &serde_saphyr::to_string(&values)?)?;
         let config = json!({ "s3StoreProfiles": profiles, "volumeUnprotectionEnabled": options.volume_unprotection });
         if options.operators {
-            operators(lab, &options, &config).await?;
+            operators(lab, &options, &config, &CLUSTERS).await?;
         }
         oracle.catch_up(lab)?;
         let ramen = Arc::new(Self {
@@ -115,6 +115,11 @@ impl Ramen {
         hub::follow_placements(lab, &ramen);
         lab.add_plugin(ramen.clone());
         Ok(ramen)
+    }
+
+    /// Installs or upgrades the charts on these clusters of a lab that was started without the operators.
+    pub async fn install_operators(&self, lab: &Lab, clusters: &[&str]) -> Result<()> {
+        operators(lab, &self.options, &self.config, clusters).await
     }
 }
 
@@ -158,7 +163,11 @@ async fn kinds(lab: &Lab, options: &Options) -> Result<()> {
         };
         let peers = peers.into_iter().map(farshore_lab::upstream::or_own);
         let mut all = peers.collect::<Result<Vec<_>>>()?;
-        all.extend(items(own).cloned().chain([namespace(NAMESPACE)]));
+        // As with `helm upgrade`, a resumed lab gets today's CRDs from the operators.
+        if !lab.is_resumed() {
+            all.extend(items(own).cloned());
+        }
+        all.push(namespace(NAMESPACE));
         lab.apply_each(name, &all).await?;
     }
     for name in CLUSTERS {
@@ -230,9 +239,9 @@ async fn join(lab: &Lab, site: &str) -> Result<kube::Client> {
         .await
 }
 
-async fn operators(lab: &Lab, options: &Options, config: &Value) -> Result<()> {
+async fn operators(lab: &Lab, options: &Options, config: &Value, clusters: &[&str]) -> Result<()> {
     let direct = options.transport == Transport::Direct;
-    for site in SITES {
+    for site in SITES.into_iter().filter(|site| clusters.contains(site)) {
         let (chart, values) = (
             "ramen-dr-cluster",
             json!({ "config": config, "directAccess": direct }),
@@ -258,9 +267,11 @@ async fn operators(lab: &Lab, options: &Options, config: &Value) -> Result<()> {
         "ramen-hub",
         json!({ "config": config, "transport": transport }),
     );
-    lab.install_chart("hub", chart, (chart, NAMESPACE), &values)
-        .await?;
-    for name in CLUSTERS {
+    if clusters.contains(&"hub") {
+        lab.install_chart("hub", chart, (chart, NAMESPACE), &values)
+            .await?;
+    }
+    for name in clusters {
         lab.until_all(name, "Deployment", "Available").await?;
     }
     Ok(())

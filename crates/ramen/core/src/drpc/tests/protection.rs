@@ -128,6 +128,26 @@ fn a_suspected_or_unchecked_need_is_named_and_is_no_gap() {
 }
 
 #[test]
+fn a_standby_that_has_yet_to_see_a_new_report_of_the_primary_is_still_a_secondary() {
+    for (is_report, protected) in [(true, "True"), (false, "False")] {
+        let mut env = DrpcEnv::deployed();
+        let checksum = env.site("west").vrg().unwrap().spec.checksum();
+        env.shown("west").observed_spec = checksum;
+        let Seen::Present(vrg) = &mut env.site("west").view else {
+            unreachable!()
+        };
+        vrg.metadata.generation = Some(2);
+        if is_report {
+            vrg.spec.primary_report = Some(of(json!({"needs": {}})));
+        } else {
+            vrg.spec.s3_profiles.clear();
+        }
+        env.run();
+        env.assert_says(PROTECTED, protected, "");
+    }
+}
+
+#[test]
 fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing() {
     let mut env = DrpcEnv::deployed();
     let role = json!([{"kind": "ClusterRole", "name": "reader"}]);
@@ -136,8 +156,8 @@ fn an_object_that_is_not_carried_is_named_until_it_is_accepted_and_holds_nothing
         Some(of(json!({"epoch": epoch, "objects": {"required": role}})));
     env.run();
     env.assert_says(RECOVERABLE, "Unknown Checking", "");
-    let sent = &env.site("west").vrg().unwrap().metadata;
-    assert!(annotation(sent, annotations::INVENTORY).contains("reader"));
+    let sent = &env.spec_on("west")["primaryReport"];
+    assert_eq!(sent["objects"]["required"][0]["name"], "reader");
 
     let checksum = env.site("east").objects().unwrap().checksum();
     env.details("west").comparison = Some(of(json!({"checksum": checksum, "missing": role})));
@@ -267,13 +287,16 @@ fn everything_without_effect_is_named() {
 }
 
 #[test]
-fn a_kube_object_protection_that_an_earlier_release_ignored_takes_effect_and_holds_no_failover() {
+fn a_kube_object_protection_that_was_ignored_takes_effect_and_holds_no_failover() {
     let mut env = DrpcEnv::discovered();
     env.o.drpc.spec.kube_object_protection = Some(Default::default());
     let mut said = condition(UNSUPPORTED, 1);
     said["message"] = json!("Ignored fields: spec.kubeObjectProtection. Storage …");
     let status = env.o.drpc.status.as_mut().unwrap();
     status.conditions.push(of(said));
+    let mut stored = json!(env.o.drpc);
+    crate::migrate::open(kinds::DRPC, &mut stored);
+    env.o.drpc = of(stored);
     env.run();
     for site in ["east", "west"] {
         assert!(env.spec_on(site)["kubeObjectProtection"].is_object());

@@ -19,9 +19,9 @@ use farshore_common::inventory::{
 };
 use farshore_common::meta::annotation;
 use farshore_common::{Cause, Problem};
-use farshore_ramen_api::conditions::{CRD_CURRENT, DATA_READY, KUBE_OBJECTS_READY};
+use farshore_ramen_api::conditions::{DATA_READY, KUBE_OBJECTS_READY};
 use farshore_ramen_api::inventory::ObjectList;
-use farshore_ramen_api::meta::annotations::{IGNORE_NEEDS, INVENTORY};
+use farshore_ramen_api::meta::annotations::IGNORE_NEEDS;
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
 use farshore_ramen_api::vrg::State;
 use jiff::{SignedDuration, Timestamp};
@@ -63,16 +63,13 @@ impl Observed {
     /// Whether [`Self::inventory`] must be read. A slow read continues in the background.
     pub fn reads_inventory(&self, now: Timestamp) -> bool {
         if !self.is_primary() {
-            return self.is_standby() && self.stores_inventory() && self.asked_objects().is_some();
+            return self.is_standby() && self.asked_objects().is_some();
         }
         let is_due = match self.is_captured() {
             true => self.capture_to_check().is_some(),
             false => self.is_home() && self.inventory_since().is_none_or(|since| now >= since),
         };
-        is_due
-            && self.stores_inventory()
-            && !self.is_deleted()
-            && self.vrg.state() == Some(State::Primary)
+        is_due && !self.is_deleted() && self.vrg.state() == Some(State::Primary)
     }
 
     /// The objects on this cluster that must be read one by one, once the inventory is.
@@ -100,11 +97,6 @@ impl Observed {
         Some(changed(DATA_READY)? + DEPLOYMENT_TIME)
     }
 
-    /// An older CRD would drop the fields, and they would be written at each look.
-    fn stores_inventory(&self) -> bool {
-        self.vrg.condition(CRD_CURRENT).is_none()
-    }
-
     fn has_inventory(&self) -> bool {
         (self.recorded().inventory.as_ref()).is_some_and(|it| it.epoch == epoch(&self.vrg.metadata))
     }
@@ -117,7 +109,7 @@ impl Observed {
 
     /// What the other cluster has reported as the primary.
     pub(super) fn asked_objects(&self) -> Option<ObjectList> {
-        serde_json::from_str(annotation(&self.vrg.metadata, INVENTORY)).ok()
+        self.vrg.spec.primary_report.as_ref()?.objects.clone()
     }
 
     /// Whether `ignore-needs` has this text.
@@ -172,7 +164,7 @@ pub(super) fn run(pass: &mut Pass, named: &[String]) -> Vec<(&'static str, Probl
     }
     let fact = "The application's objects are not compared";
     match &o.inventory.error {
-        _ if is_known || !o.stores_inventory() => {}
+        _ if is_known => {}
         Some(why) => all.push(("CheckFailed", Problem::new(fact, why.clone()))),
         None if o.is_home() && o.is_captured() => {
             let problem = Problem::new(format!("{fact} yet"), "that follows the first capture");

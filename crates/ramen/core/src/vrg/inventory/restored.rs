@@ -21,7 +21,7 @@ pub(super) fn record(pass: &mut Pass) {
         pass.status.restored_objects.clear();
         return;
     }
-    let Some(restoring) = o.needs.restoring.as_ref().filter(|_| o.stores_inventory()) else {
+    let Some(restoring) = &o.needs.restoring else {
         return;
     };
     let mut own = Vec::from_iter(restoring.contents.items().filter(|it| {

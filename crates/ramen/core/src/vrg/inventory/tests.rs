@@ -175,9 +175,12 @@ pub(in crate::vrg) fn compare(
     primary: &Observed,
 ) -> Vec<String> {
     standby.vrg.spec.replication_state = "secondary".into();
-    let asked = json!(status(primary).objects).to_string();
-    let annotations = standby.vrg.metadata.annotations.get_or_insert_default();
-    annotations.insert(INVENTORY.into(), asked);
+    standby
+        .vrg
+        .spec
+        .primary_report
+        .get_or_insert_default()
+        .objects = Some(status(primary).objects.clone());
     look(standby, objects);
     let found: &Comparison = standby.recorded().comparison.as_ref().unwrap();
     let lists = [

@@ -1,11 +1,11 @@
 //! Keeps the Jobs that must not run a second time out of a capture, with their pods. Velero itself skips only those that have
 //! succeeded, and selects only by labels.
 
+use farshore_common::converge::Write;
 use farshore_common::object::{items, label, name, namespace, uid};
 use farshore_common::once::must_not_repeat;
 use serde_json::{Value, json};
 
-use crate::Write;
 use crate::kinds::JOB;
 
 /// Kubernetes puts this on the pods of a Job, and on a Job that has no labels of its own.

@@ -25,6 +25,7 @@ use std::time::Duration;
 pub use super::accounts::Account;
 use farshore_common::Problem;
 use farshore_common::conditions::{self, whole_second};
+use farshore_common::converge::Write;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, HOOKS_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY,
     RECIPE_SUPPORTED,
@@ -50,7 +51,6 @@ pub use velero::{CREDENTIAL_KEY, credential_secret};
 pub(crate) use velero::{location as capture_location, recipe_key};
 
 use super::{POLL, Pass};
-use crate::Write;
 use crate::recipe::hook::{Operation, Purpose};
 
 /// Time between two checks that Velero is alive.
@@ -217,23 +217,10 @@ pub(super) fn run(pass: &mut Pass) {
         _ => pass.report.remove(RECIPE_SUPPORTED),
     }
     let stores = velero::locations(pass);
-    let verdict = match o.is_primary() {
-        _ if o.status_is_pruned() => {
-            let problem = Problem::new(
-                "kubeObjectProtection cannot start",
-                "the CRD of VolumeReplicationGroup lacks status.kubeObjectProtection.progress",
-            );
-            let problem = problem.run(
-                o.kubectl("apply --server-side --force-conflicts -f charts/ramen-dr-cluster/crds"),
-            );
-            if o.needs_recovery() {
-                pass.report
-                    .set(KUBE_OBJECTS_READY, false, "Error", problem.clone());
-            }
-            Err(unprotected("Error", problem))
-        }
-        true => primary::run(pass, spec, &stores),
-        false => secondary(pass, &stores),
+    let verdict = if o.is_primary() {
+        primary::run(pass, spec, &stores)
+    } else {
+        secondary(pass, &stores)
     };
     let (reason, problem) = match verdict {
         Ok(message) => {

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::Seen;
 use farshore_common::meta::{self, annotation};
 use farshore_common::object::{label, matches, name, namespace, phase};
-use farshore_ramen_api::conditions::{
-    CLUSTER_DATA_READY, KUBE_OBJECTS_PROTECTED, KUBE_OBJECTS_READY,
-};
+use farshore_ramen_api::conditions::{CLUSTER_DATA_READY, KUBE_OBJECTS_READY};
 use farshore_ramen_api::kube_objects::{Config, KubeObjectProtection, Progress, Run};
 use farshore_ramen_api::meta::{annotations, labels};
 use farshore_velero::stored::{backup_file, restore_file};
@@ -16,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::super::{Observed, invalid_requirement, pvc};
 use super::{digest, last_capture, velero};
+use crate::migrate;
 use crate::recipe::hook::is_name;
 use crate::recipe::{Plan, Recipe, Scope, VM_RECIPE, Volumes};
 use crate::stored::Pvc;
@@ -110,7 +109,7 @@ impl Observed {
             .filter(|(namespace, _)| self.may_read_recipes_of(namespace))
     }
 
-    /// No protection begins with a Recipe from outside the scope. One that an earlier release began goes on, and admission
+    /// No protection begins with a Recipe from outside the scope. One that has begun goes on, and admission
     /// guards a later change of the reference.
     fn may_read_recipes_of(&self, namespace: &str) -> bool {
         let awaits_first_capture = self.is_primary()
@@ -120,7 +119,7 @@ impl Observed {
         self.scope().allows(namespace) || !awaits_first_capture
     }
 
-    /// Whether a DRPC of another namespace has put its VRG into the operator's. Earlier releases gave its Recipe no limits.
+    /// Whether a DRPC of another namespace has put its VRG into the operator's.
     fn is_beside_operator(&self) -> bool {
         let own = meta::namespace(&self.vrg.metadata);
         let of_drpc = annotation(&self.vrg.metadata, annotations::DRPC_NAMESPACE);
@@ -303,12 +302,10 @@ impl Observed {
 
     fn scope(&self) -> Scope {
         let own = meta::namespace(&self.vrg.metadata);
-        // A DRPC's annotation can put its VRG into any namespace, which must not lift the limits. Only the Recipe with which
-        // an earlier release has captured keeps its reach: no user can write the stores, and admission guards the parameters.
+        // A DRPC's annotation can put its VRG into any namespace, which must not lift the limits.
         let k = &self.kube_objects;
-        let is_captured = (k.recipe.present().zip(k.captured_recipe.present()))
-            .is_some_and(|(recipe, captured)| recipe["spec"] == captured["spec"]);
-        let is_limited = self.is_beside_operator() && self.may_run_workflow() && !is_captured;
+        let keeps_reach = migrate::recipe_keeps_reach(&k.recipe, &k.captured_recipe);
+        let is_limited = self.is_beside_operator() && self.may_run_workflow() && !keeps_reach;
         Scope {
             namespaces: self.namespaces().into_iter().map(Into::into).collect(),
             unrestricted: own == self.operator_namespace && !is_limited,
@@ -336,16 +333,6 @@ impl Observed {
 
     pub(super) fn has_started(&self) -> bool {
         self.progress().is_some_and(|progress| progress.started)
-    }
-
-    /// Whether the CRD has dropped what the last decision recorded. No hook could then be run only once.
-    pub(super) fn status_is_pruned(&self) -> bool {
-        // Earlier releases stored NotEnabled for a field that they left off.
-        let active = self
-            .vrg
-            .condition(KUBE_OBJECTS_PROTECTED)
-            .is_some_and(|old| !["NotEnabled", "Disabled"].contains(&&*old.reason));
-        active && !self.has_started()
     }
 
     pub(super) fn has_restored_volumes(&self) -> bool {

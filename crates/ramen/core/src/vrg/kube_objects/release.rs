@@ -1,5 +1,6 @@
 //! Deletes what was created for `kubeObjectProtection`.
 
+use farshore_common::converge::Write;
 use farshore_common::object::is_deleted;
 use farshore_common::{Note, Problem};
 use farshore_ramen_api::conditions::KUBE_OBJECTS_PROTECTED;
@@ -8,7 +9,6 @@ use jiff::SignedDuration;
 use super::super::{POLL, Pass, upload};
 use super::runs::interrupt;
 use super::{Attempt, Step, Task, age, velero};
-use crate::Write;
 use crate::kinds::RECIPE;
 
 /// How long a failing cleanup holds up the deletion.

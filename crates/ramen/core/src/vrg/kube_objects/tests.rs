@@ -353,7 +353,7 @@ fn a_pvc_that_was_deleted_before_a_relocation_does_not_cancel_its_last_capture()
 }
 
 #[test]
-fn a_field_that_an_earlier_release_left_off_takes_effect() {
+fn the_field_takes_effect_whatever_the_conditions_have_said_of_it() {
     for (type_, is_true, reason) in [
         (UNSUPPORTED, true, "FieldsIgnored"),
         (KUBE_OBJECTS_PROTECTED, false, "NotEnabled"),
@@ -363,21 +363,6 @@ fn a_field_that_an_earlier_release_left_off_takes_effect() {
         conditions::set(old, type_, is_true.into(), reason, "", Some(1), world.now);
         assert_eq!(world.after(0), "1/ db/lock db/unlock");
     }
-}
-
-#[test]
-fn nothing_runs_while_the_crd_drops_the_record() {
-    let mut world = World::new(recipe("any-error"));
-    for _ in 0..20 {
-        world.reconcile();
-        world.o.vrg.status.as_mut().unwrap().kube_object_protection = None;
-    }
-    assert!(world.log.is_empty());
-    world.reports(
-        KUBE_OBJECTS_PROTECTED,
-        "False",
-        "charts/ramen-dr-cluster/crds",
-    );
 }
 
 #[test]
@@ -460,7 +445,7 @@ fn a_standby_names_a_recipe_that_ramendr_has_copied() {
 
 #[test]
 fn a_backup_times_out_only_without_progress_unless_the_application_is_quiesced() {
-    for (quiesces, old_crd, ends) in [(false, false, 250), (false, true, 70), (true, false, 20)] {
+    for (quiesces, ends) in [(false, 250), (true, 20)] {
         let mut recipe = recipe("any-error");
         if !quiesces {
             recipe["spec"]["workflows"][0]["sequence"] = json!([{"group": "main"}]);
@@ -474,9 +459,6 @@ fn a_backup_times_out_only_without_progress_unless_the_application_is_quiesced()
         let ended = (10..400).step_by(10).find(|minute: &i64| {
             world.o.kube_objects.backups[0]["status"] =
                 json!({"phase": "InProgress", "progress": {"itemsBackedUp": minute.min(&180)}});
-            if old_crd {
-                world.o.vrg.status.get_or_insert_default().capture_progress = None;
-            }
             world.now += SignedDuration::from_mins(10);
             world.reconcile();
             world.o.run().is_none_or(|run| !run.error.is_empty())
@@ -523,7 +505,7 @@ fn a_drpc_beside_the_operator_keeps_the_reach_of_the_recipe_that_it_has_captured
  {
     let mut world = World::new(recipe("any-error"));
     world.o.vrg.metadata.namespace = Some("ramen-system".into());
-    // Without its DRPC's namespace it has no limits, as under an earlier release.
+    // Without its DRPC's namespace it has no limits.
     world.after(0);
     let key = farshore_ramen_api::meta::annotations::DRPC_NAMESPACE;
     world.o.vrg.metadata.annotations = Some([(key.into(), "team".into())].into());

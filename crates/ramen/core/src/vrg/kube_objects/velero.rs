@@ -1,5 +1,6 @@
 //! Velero's objects for a VRG. Names, keys and filters are the original's, so that either restores what the other captured.
 
+use farshore_common::converge::Write;
 use farshore_common::meta::{self, path};
 use farshore_common::object::{find, is_deleted, items, name, namespace, phase, text};
 use farshore_common::text::given;
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use super::super::{Observed, Pass, pvc};
 use super::{CAPTURE_ERROR, Step, Unprotected, last_capture, unprotected};
-use crate::Write;
 use crate::recipe::Group;
 
 /// The key of the credentials file in the Secret that the operator writes.

@@ -384,8 +384,7 @@ fn prepare(pass: &mut Pass, run: &Run, plan: &Plan) -> Outcome {
     attempt(pass, run, task, "the workflow is starting".into())
 }
 
-/// Records a new maximum of objects, and returns the last progress of this step. Only a stored record counts, because an
-/// older CRD drops the field.
+/// Records a new maximum of objects, and returns the last progress of this step.
 fn note_progress(pass: &mut Pass, run: &Run, items_done: i64) -> Option<Timestamp> {
     let stored = pass.o.recorded().capture_progress.clone();
     let stored = stored.filter(|it| it.last_progress_time > run.step_start_time);
@@ -398,7 +397,7 @@ fn note_progress(pass: &mut Pass, run: &Run, items_done: i64) -> Option<Timestam
         (record.items_done, record.last_progress_time) = (items_done, now(pass));
     }
     pass.status.capture_progress.clone_from(&current);
-    Some(stored.and(current)?.last_progress_time?.0)
+    Some(current?.last_progress_time?.0)
 }
 
 fn backup(pass: &mut Pass, run: &Run, group: &Group) -> Outcome {

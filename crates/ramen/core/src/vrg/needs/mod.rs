@@ -22,7 +22,7 @@ use farshore_common::text::shell;
 use farshore_common::{Cause, Problem, words};
 use farshore_ramen_api::conditions::RECOVERABLE;
 use farshore_ramen_api::inventory::{NeededObject, Needs};
-use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, NEEDS, PRIMARY_CLUSTER};
+use farshore_ramen_api::meta::annotations::{DESTINATION, IGNORE_NEEDS, PRIMARY_CLUSTER};
 
 use super::{Observed, POLL, Pass, doubts, inventory};
 use crate::kinds::{self, Kind, PERSISTENT_VOLUME_CLAIM};
@@ -81,7 +81,7 @@ impl Finding {
     }
 }
 
-/// None for a kind that this release does not look up.
+/// None for a kind that is not looked up.
 pub fn reference(object: &NeededObject) -> Option<Reference> {
     let kind = OF_CLUSTER.into_iter().find(|it| it.kind == object.kind)?;
     Some(Reference::new(kind, "", &object.name))
@@ -96,10 +96,10 @@ impl Observed {
 
     /// What the hub asks a secondary to check its cluster for.
     pub fn asked_needs(&self) -> Option<Needs> {
-        let asked = annotation(&self.vrg.metadata, NEEDS);
-        serde_json::from_str(asked)
-            .ok()
-            .filter(|_| self.is_standby())
+        if !self.is_standby() {
+            return None;
+        }
+        self.vrg.spec.primary_report.as_ref()?.needs.clone()
     }
 }
 

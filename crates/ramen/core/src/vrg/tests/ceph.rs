@@ -33,7 +33,7 @@ fn step(o: &mut Observed, at: Timestamp) -> Decision {
     decision
 }
 
-/// A primary whose PVC waits for its first sync. An earlier release has started its replication, unless `is_new`.
+/// A primary whose PVC waits for its first sync. RamenDR has started its replication, unless `is_new`.
 fn syncing(is_new: bool) -> Observed {
     let mut o = running(false);
     o.replications[0]["status"]["lastSyncTime"] = Value::Null;

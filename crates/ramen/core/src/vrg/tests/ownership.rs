@@ -17,9 +17,13 @@ fn add_claim(o: &mut Observed, name: &str, class: &str, created: Timestamp) {
     o.volumes.push(typed(json!({"metadata": {"name": volume}, "spec": {"csi": {"driver": "csi"}, "persistentVolumeReclaimPolicy": "Delete"}})));
 }
 
+/// Whether a write has this text. A deletion has `Delete`.
 fn touches(decision: &Decision, name: &str) -> bool {
-    let mut steps = decision.steps.iter();
-    steps.any(|step| matches!(step, Step::Write(write) if format!("{write:?}").contains(name)))
+    decision.steps.iter().any(|step| match step {
+        Step::Write(Write::Delete(_, it)) => format!("Delete {it}").contains(name),
+        Step::Write(Write::Create(_, it) | Write::Patch(_, it)) => it.to_string().contains(name),
+        _ => false,
+    })
 }
 
 fn has(decision: &Decision, type_: &str) -> bool {
@@ -334,7 +338,8 @@ fn a_replication_of_another_owner_is_neither_demoted_nor_deleted_nor_waited_for(
     o.vrg.metadata.deletion_timestamp = Some(Time(now()));
     let decision = decide(&o, now());
     assert!(written(&decision, CLAIM).is_some());
-    assert!(!format!("{:?}", decision.steps).contains("Delete"));
+    let empties = |step: &Step| matches!(step, Step::DeleteStored(_));
+    assert!(!touches(&decision, "Delete") && !decision.steps.iter().any(empties));
 }
 
 #[test]

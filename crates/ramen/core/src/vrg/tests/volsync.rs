@@ -385,7 +385,7 @@ fn volsync_receives_only_into_a_volume_that_is_proved_to_be_the_replicas() {
             Some("is protected by Testudo"),
         ),
         (consent, false, None),
-        // Of an earlier release.
+        // Unmarked, but it has synced.
         (json!({}), true, None),
         (json!({}), false, Some("is bound to PV pv")),
     ] {

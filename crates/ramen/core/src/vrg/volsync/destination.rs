@@ -1,6 +1,7 @@
 //! VolSync on a secondary: a former primary hands its volume to the replica, sends the last writes of a relocation, and
 //! then receives.
 
+use farshore_common::converge::Write;
 use farshore_common::last_copy::{Discard, OtherCopy, may_discard};
 use farshore_common::object::{annotation, find, is_deleted, name};
 use farshore_common::storage::mark::{Refusal, Role};
@@ -13,7 +14,6 @@ use serde_json::json;
 use super::movers::{self, FINAL_SYNC, STOP_SCHEDULE, Side};
 use super::parts::{Parts, replica_name};
 use super::{replica, snapshots};
-use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM, REPLICATION_SOURCE};
 use crate::stored::Pvc;
 use crate::vrg::pvc::{self, Volume};

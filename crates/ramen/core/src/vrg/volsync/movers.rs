@@ -1,5 +1,6 @@
 //! The ReplicationSource and the ReplicationDestination of a PVC, with the objects that each needs.
 
+use farshore_common::converge::Write;
 use farshore_common::digest;
 use farshore_common::meta;
 use farshore_common::object::{annotation, find, is_deleted, name, text, uid};
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 
 use super::objects::Mover;
 use super::parts::{Parts, mover_name, replica_name};
-use crate::Write;
 use crate::kinds::{Kind, REPLICATION_DESTINATION, REPLICATION_SOURCE, SECRET, SERVICE_EXPORT};
 use crate::policy::interval_seconds;
 use crate::vrg::{Observed, Pass};

@@ -7,7 +7,6 @@ use farshore_common::object::{
 };
 use farshore_common::storage::Snapshot;
 use farshore_common::{digest, meta, snapshot};
-use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::meta::{annotations, finalizers, labels};
 use farshore_ramen_api::volsync::{Endpoint, FOR_ALL_PVCS, Source, VolSyncPvc};
 use farshore_ramen_api::vrg::VolumeReplicationGroupStatus;
@@ -240,9 +239,6 @@ impl<'a> Parts<'a> {
         let (o, class) = (self.o, &self.pvc.storage_class_name);
         if o.volsync.is_missing {
             return Err("VolSync is not installed".into());
-        }
-        if (o.vrg.condition(CRD_CURRENT)).is_some_and(|it| it.status == "False") {
-            return Err("VolSync needs the CRDs of this release".into());
         }
         let replica = replica_name(&self.pvc);
         if self.replica.is_none() && find(&o.claims, &self.pvc.namespace, &replica).is_some() {

@@ -1,5 +1,6 @@
 //! The PVC that receives, and how a volume passes between it and the application's PVC.
 
+use farshore_common::converge::Write;
 use farshore_common::object::{is_deleted, name, phase, text, uid};
 use farshore_common::projection::Claim;
 use farshore_common::storage::Volume;
@@ -11,8 +12,8 @@ use serde_json::{Value, json};
 
 use super::parts::{Parts, replica_name};
 use super::snapshots;
-use crate::Write;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
+use crate::migrate;
 use crate::stored::{Pv, Pvc};
 use crate::vrg::{Pass, pvc};
 
@@ -76,26 +77,16 @@ fn mark_annotations(parts: &Parts, role: Role, volume: Option<&Pv>) -> Value {
 pub(super) fn may_receive(parts: &Parts, replica: &Pvc) -> Result<Option<Write>, Refusal> {
     let (o, identity) = (parts.o, meta::path(&parts.o.vrg.metadata));
     let (owner, mut claim) = (owner(&identity), Claim::clone(replica));
-    // Earlier releases have given a replica only the labels of its VRG. Its syncs show which volume is its own.
-    let is_unmarked = Mark::read(replica).is_none();
     let has_synced = !parts.snapshots.is_empty()
         || (parts.destination).is_some_and(|it| it.status.last_sync_time.is_some());
-    if is_unmarked {
-        let mark = Mark {
-            owner,
-            role: Role::Standby,
-            volume: None,
-        };
-        let annotations = claim.metadata.annotations.get_or_insert_default();
-        annotations.extend(mark.annotations());
-    }
+    let was_unmarked = migrate::mark_replica(&mut claim, owner);
     let bound = |claim: &Pvc| o.volume(claim).filter(|it| it.is_bound_to(claim));
     let production = Vec::from_iter(o.members().filter_map(bound).map(|it| Volume::clone(it)));
     let mark = mark::may_write(&mark::Write {
         owner,
         claim: &claim,
         volume: o.volume(replica).map(|it| &**it),
-        is_volume_intended: is_unmarked && has_synced,
+        is_volume_intended: was_unmarked && has_synced,
         production: &production,
         is_same_cluster: true,
     })?;

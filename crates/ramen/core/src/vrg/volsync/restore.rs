@@ -1,5 +1,6 @@
 //! Gives the application its PVCs before a cluster becomes primary.
 
+use farshore_common::converge::Write;
 use farshore_common::object::{creation_time, find, is_deleted, name, path};
 use farshore_common::snapshot::data_source;
 use farshore_common::storage::Snapshot;
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use super::parts::Parts;
 use super::{replica, snapshots};
-use crate::Write;
 use crate::kinds::PERSISTENT_VOLUME_CLAIM;
 use crate::stored::{Pv, Pvc};
 use crate::vrg::{Observed, Pass, left_out, other_engine, pvc};

@@ -1,5 +1,6 @@
 //! The snapshots of a replica. The replica itself is inconsistent during each transfer, so they are what a failover uses.
 
+use farshore_common::converge::Write;
 use farshore_common::meta;
 use farshore_common::object::{annotation, find, is_deleted, label, labels, name, path, uid};
 use farshore_common::snapshot::SNAPSHOT;
@@ -13,11 +14,11 @@ use serde_json::{Value, json};
 
 use super::movers;
 use super::parts::{Parts, replica_name};
+use crate::epoch;
 use crate::kinds::REPLICATION_DESTINATION;
 use crate::stored::Pvc;
 use crate::vrg::Pass;
 use crate::vrg::unreplicated::{self, Unsaved};
-use crate::{Write, epoch};
 
 /// VolSync leaves a snapshot with this label alone.
 const DO_NOT_DELETE: &str = "volsync.backube/do-not-delete";

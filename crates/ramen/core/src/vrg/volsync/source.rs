@@ -1,6 +1,7 @@
 //! VolSync on a primary.
 
 use farshore_common::Problem;
+use farshore_common::converge::Write;
 use farshore_common::object::{annotation, creation_time, is_deleted, name, phase, text};
 use farshore_common::snapshot::SELECTED_NODE;
 use farshore_common::words::list;
@@ -12,7 +13,6 @@ use serde_json::json;
 use super::movers::{self, STOP_SCHEDULE};
 use super::parts::{self, Parts};
 use super::replica;
-use crate::Write;
 use crate::kinds::{PERSISTENT_VOLUME_CLAIM, REPLICATION_SOURCE};
 use crate::stored::Pvc;
 use crate::vrg::summary::PvcState;

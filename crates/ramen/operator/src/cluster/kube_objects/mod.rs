@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use farshore_common::converge::Write;
 use farshore_common::object::{items, label, name, namespace, path, phase, text, uid};
 use farshore_common::{Cause, Seen, meta};
 use farshore_ramen_api::config::CLUSTER;
 use farshore_ramen_api::meta::labels::CREATED_BY_RAMEN;
-use farshore_ramen_core::Write;
 use farshore_ramen_core::kinds::{CONFIG_MAP, JOB, RECIPE, SECRET, VRG};
 use farshore_ramen_core::recipe::hook::HOOK_NAME;
 use farshore_ramen_core::vrg::kube_objects::{

@@ -7,6 +7,7 @@ mod direct;
 mod fence;
 mod ocm;
 mod polling;
+mod role;
 
 use std::collections::BTreeSet;
 
@@ -26,6 +27,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(super) use polling::Polling;
+pub(super) use role::Roles;
 
 use crate::Result;
 

@@ -9,6 +9,7 @@ use farshore_ramen_api::meta::annotations::{DRPC_NAME, DRPC_NAMESPACE};
 use farshore_ramen_api::meta::labels::{CREATED_BY_RAMEN, MAINTENANCE_MODES};
 use farshore_ramen_core::drpc::Delivery;
 use farshore_ramen_core::kinds::{self, Kind};
+use farshore_ramen_core::migrate;
 use farshore_runtime::frame::Objects;
 use serde_json::{Value, json};
 
@@ -50,9 +51,9 @@ fn work_name(object: &RemoteObject) -> String {
     }
 }
 
-/// RamenDR's name for a view, and that of release 0.1.0. Whichever exists is used.
+/// The names that a view can have, RamenDR's first. Whichever exists is used.
 pub(super) fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2] {
-    let long = kind.kind.to_lowercase();
+    let (long, other) = (kind.kind.to_lowercase(), migrate::view_type(kind));
     let short = match kind.kind {
         "VolumeReplicationGroup" => "vrg",
         "VolumeReplicationGroupTest" => "vrgtest",
@@ -68,21 +69,18 @@ pub(super) fn view_names(kind: Kind, namespace: &str, name: &str) -> [String; 2]
         "VolumeGroupSnapshotClass" => "vgsc",
         _ => &long,
     };
-    [short, &long].map(|type_| match namespace {
+    [short, other.as_deref().unwrap_or(short)].map(|type_| match namespace {
         "" => format!("{name}-{type_}-mcv"),
         _ => format!("{name}-{namespace}-{type_}-mcv"),
     })
 }
 
 async fn find_view(link: &ClusterLink<'_>, object: &RemoteObject) -> Result<Option<Value>> {
-    let [own, released] = view_names(object.kind, &object.namespace, &object.name);
+    let [own, other] = view_names(object.kind, &object.namespace, &object.name);
     // A view is itself a copy of any age, so a live read would prove no more than the cache.
     let views = cached(link, kinds::VIEW);
     match views.get(&own).await? {
-        // Only these have one name in all releases.
-        None if ![kinds::VRG, kinds::NAMESPACE].contains(&object.kind) => {
-            views.get(&released).await
-        }
+        None if other != own => views.get(&other).await,
         found => Ok(found),
     }
 }
@@ -183,7 +181,7 @@ pub(super) async fn view(link: &ClusterLink<'_>, object: &RemoteObject) -> Resul
     if !is_for(object, &view["spec"]["scope"]) {
         return Err(taken("ManagedClusterView", &own));
     }
-    // RamenDR and release 0.1.0 set no interval. If the hub's role is as old, the view stays slow.
+    // RamenDR sets no interval. A view that stays slow still works.
     if view["spec"]["scope"]["updateIntervalSeconds"].is_null() {
         let patch = json!({"spec": {"scope": {"updateIntervalSeconds": interval(object.kind)}}});
         if let Err(error) = views.merge(&own, &patch).await {
@@ -198,7 +196,9 @@ pub(super) async fn view(link: &ClusterLink<'_>, object: &RemoteObject) -> Resul
                 && one["status"] == "True"
                 && view["status"]["result"].is_object() =>
         {
-            Seen::Present(view["status"]["result"].take())
+            let mut shown = view["status"]["result"].take();
+            migrate::open(object.kind, &mut shown);
+            Seen::Present(shown)
         }
         [one] if one["reason"] == "GetResourceFailed" && is_not_found(text(&one["message"])) => {
             Seen::Absent
@@ -329,7 +329,7 @@ fn is_of_another(carrier: &Value, object: &RemoteObject) -> bool {
     owner != ["", ""] && object.drpc.as_ref().is_some_and(|drpc| !is_own(drpc))
 }
 
-/// Deletes a work, and keeps its object. Older releases of RamenDR did not ask for that in advance.
+/// Deletes a work, and keeps its object. RamenDR does not always ask for that in advance.
 async fn orphan(link: &ClusterLink<'_>, work: &Value) -> Result<()> {
     if is_deleted(work) {
         return Ok(());

@@ -6,6 +6,8 @@ use farshore_lab::topology::CLUSTERS;
 use farshore_lab::upstream;
 use farshore_lab::wait::eventually;
 use farshore_ramen_api::crds;
+use farshore_ramen_core::access;
+use farshore_ramen_core::crds::is_ramendrs;
 use farshore_ramen_lab::classes::VOLUME;
 use farshore_ramen_lab::{App, DRPC, NAMESPACE, SITES, Transport, VR};
 use serde_json::{Value, json};
@@ -36,6 +38,12 @@ pub fn theirs(ours: &Value) -> Result<Value> {
         | "volumereplicationgrouptests.ramendr.openshift.io" => Ok(ours.clone()),
         _ => upstream::or_own(ours.clone()),
     }
+}
+
+/// A CRD that the operators take for RamenDR's, and so do not replace.
+pub fn as_ramendrs(mut crd: Value) -> Value {
+    crd.pointer_mut(ROOT).unwrap()["properties"]["apiVersion"] = json!({ "type": "string" });
+    crd
 }
 
 /// A CRD without these fields of its status.
@@ -181,7 +189,9 @@ async fn a_crd_that_lacks_a_field_and_an_object_without_a_spec_are_named() -> Re
         install(
             &user,
             cluster,
-            ours(cluster).into_iter().map(|crd| without(crd, fields)),
+            ours(cluster)
+                .into_iter()
+                .map(|crd| as_ramendrs(without(crd, fields))),
         )
         .await
     };
@@ -207,25 +217,26 @@ async fn a_crd_that_lacks_a_field_and_an_object_without_a_spec_are_named() -> Re
     user.hears(app, "Protected", "False", &why).await?;
     assert!(user.objects("east", VR, "").list("").await?.is_empty());
 
-    // As in release 0.1.0. What worked then goes on.
-    for site in SITES {
-        lacking(site, &["s3Profiles", "kubeObjectProtection", "rdInfo"]).await?;
-    }
-    user.settled(&apps, "Deployed").await?;
-    user.hears_on(
-        "east",
-        app,
-        "CRDCurrent",
-        "False",
-        &["status.kubeObjectProtection"],
+    // Nothing is missing in east's, and west's operator replaces its own.
+    lacking("east", &[]).await?;
+    let own = ours("west").into_iter();
+    install(
+        &user,
+        "west",
+        own.map(|crd| without(crd, &["observedEpoch"])),
     )
     .await?;
-    pass(20).await;
-    let version =
-        async || anyhow::Ok(user.vrg("west", app).await?["metadata"]["resourceVersion"].take());
-    let before = version().await?;
-    pass(120).await;
-    assert_eq!(version().await?, before);
+    user.settled(&apps, "Deployed").await?;
+    for site in SITES {
+        let vrg = user.vrg(site, app).await?;
+        assert!(condition(&vrg, "CRDCurrent").is_null(), "{vrg}");
+        let crds = user.objects(site, CRD, "");
+        let crd = crds
+            .get("volumereplicationgroups.ramendr.openshift.io")
+            .await?;
+        assert_eq!(is_ramendrs(&crd), site == "east");
+    }
+    is_quiet(&user).await;
 
     let empty = json!({ "metadata": { "name": "empty" } });
     user.objects("hub", "DRPolicy", "")
@@ -249,10 +260,45 @@ async fn a_crd_that_lacks_a_field_and_an_object_without_a_spec_are_named() -> Re
         tells(policy, "Validated", "True", &[])
     })
     .await?;
+    user.fail_over(&apps, "west").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outdated_role_is_named_and_holds_up_no_failover() -> Result<()> {
+    let (user, apps) = (
+        registered(Transport::Direct).await?,
+        [App::of("shop", VOLUME)],
+    );
+    user.protect(&apps).await?;
+    let roles = user.objects("west", "ClusterRole", "");
+    let rules = roles.get("ramen-hub-access").await?["rules"].take();
+    let granted =
+        items(&rules).map(|it| items(&it["resources"]).count() * items(&it["verbs"]).count());
+    let checked = access::GRANTED.map(|(_, verbs)| verbs.len());
+    assert_eq!(granted.sum::<usize>(), checked.iter().sum::<usize>());
+    let clusters = || user.objects("hub", "DRCluster", "");
+    let is_complete = |cluster: &Value| condition(cluster, "PermissionsComplete").is_null();
+    assert!(is_complete(&clusters().get("west").await?));
+
+    let mut outdated = rules.clone();
+    outdated[1]["verbs"] = json!(["get", "create"]);
+    roles
+        .patch("ramen-hub-access", json!({ "rules": outdated }))
+        .await?;
+    user.set_operator("hub", false).await?;
+    user.set_operator("hub", true).await?;
+    let why = [
+        "may not patch namespaces",
+        "Run: kubectl dr install ramen --site west",
+    ];
+    user.until(clusters(), "west", |it| {
+        tells(it, "PermissionsComplete", "False", &why)
+    })
+    .await?;
     user.fail_over(&apps, "west").await?;
 
-    lacking("west", &[]).await?;
-    user.until_vrg("west", app, |vrg| condition(vrg, "CRDCurrent").is_null())
+    roles
+        .patch("ramen-hub-access", json!({ "rules": rules }))
         .await?;
-    Ok(())
+    user.until(clusters(), "west", is_complete).await.map(drop)
 }

@@ -11,7 +11,7 @@ use farshore_ramen_lab::{
 use flate2::{Compression, write::GzEncoder};
 use serde_json::{Value, json};
 
-use super::schemas::{install, ours, theirs, without};
+use super::schemas::{as_ramendrs, install, ours, theirs, without};
 use super::steps::*;
 use super::{CheckedUser, pass};
 
@@ -360,7 +360,8 @@ async fn as_ramendr_leaves_it() -> Result<(CheckedUser, [App; 3])> {
         install(
             &user,
             cluster,
-            all?.into_iter().map(|crd| without(crd, &OURS_ONLY)),
+            all?.into_iter()
+                .map(|crd| as_ramendrs(without(crd, &OURS_ONLY))),
         )
         .await?;
     }
@@ -432,7 +433,11 @@ async fn nothing_restarts_or_resyncs_a_failover_works_and_everything_is_released
         )
         .await?;
         for site in SITES {
-            let why = ["status.observedEpoch", "-f charts/ramen-dr-cluster/crds"];
+            let why = [
+                "Reconciliation is paused",
+                "CRD volumereplicationgroups.ramendr.openshift.io lacks",
+                "-f charts/ramen-dr-cluster/crds",
+            ];
             user.hears_on(site, app, "CRDCurrent", "False", &why)
                 .await?;
         }

@@ -7,15 +7,20 @@ use anyhow::{Context, Result, ensure};
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{annotation, name_of, uid_of};
 use farshore_lab::recording::Recording;
-use farshore_ramen_lab::{App, BUCKET, DRPC, Options, SITES, User, VGR, VR, VRG, classes, peer_of};
+use farshore_lab::topology::CLUSTERS;
+use farshore_ramen_lab::{App, DRPC, Options, SITES, User, VGR, VR, VRG, classes, peer_of};
+use serde_json::Value;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use farshore_lab::upgrade::{
-    OBSERVATION, Recorder, ensure_survived, metrics, recorded, restart_operators, states,
+    OBSERVATION, Recorder, ensure_second_run_writes_nothing, ensure_survived,
+    kill_after_each_migration_write, metrics, recorded, restart_operators, restart_operators_on,
+    states,
 };
 
 const ENGINE: &str = "ramen";
+const INACTIVE: &str = "ramendr.openshift.io/inactive-kube-object-protection";
 
 fn apps() -> [App; 3] {
     [
@@ -79,6 +84,7 @@ async fn no_pod_restarts_no_replication_restarts_and_failovers_end_and_work() ->
         Box::pin(loses_east(protected))
             .await
             .context(file.clone())?;
+        Box::pin(is_killed(protected)).await.context(file.clone())?;
         for (file, state) in states {
             let user = resume(&state).await.context(file.clone())?;
             let (primary, upgraded) = Box::pin(upgrade(&user, &state))
@@ -119,7 +125,7 @@ async fn upgrade(user: &User, before: &Recording) -> Result<(&'static str, Recor
     // Releases before 0.3.0 left VolSync off.
     let groups = after.objects(primary, VRG);
     let has_volsync =
-        |vrg: &&serde_json::Value| annotation(vrg, "ramendr.openshift.io/enable-volsync") == "true";
+        |vrg: &&Value| annotation(vrg, "ramendr.openshift.io/enable-volsync") == "true";
     ensure!(
         groups.into_iter().filter(has_volsync).count() == apps().len(),
         "a VRG on {primary} may not use VolSync"
@@ -158,18 +164,75 @@ async fn goes_on(user: &User, primary: &str) -> Result<()> {
     user.check_invariants()
 }
 
-/// A restarted operator writes its keys in S3 again. If the primary site is lost first, the release's keys must do.
+/// A lab whose operators the test upgrades itself.
+async fn resume_stopped(state: &Recording) -> Result<User> {
+    let options = Options {
+        operators: false,
+        ..Options::default()
+    };
+    User::start(
+        LabOptions::resuming(state)?,
+        options,
+        CancellationToken::new(),
+    )
+    .await
+}
+
+async fn upgrade_on(user: &User, state: &Recording, clusters: &[&str]) -> Result<()> {
+    user.ramen.install_operators(&user.lab, clusters).await?;
+    restart_operators_on(&user.lab, state, clusters).await
+}
+
+/// East is down during the upgrade, and keeps its roles, CRDs and operator. Only the release's keys in S3 describe its volumes.
 async fn loses_east(protected: &Recording) -> Result<()> {
-    let user = resume(protected).await?;
-    restart_operators(&user.lab, protected).await?;
+    let user = resume_stopped(protected).await?;
     user.lab.set_site("east", false).await?;
-    let store = user.ramen.store("west");
-    for key in user.keys("west") {
-        store.remove(BUCKET, &key);
-    }
-    protected.fill_store("s3-west", store)?;
+    upgrade_on(&user, protected, &["west", "hub"]).await?;
     user.fail_over(&apps(), "west").await?;
     let compared = user.ramen.oracle.compared();
     ensure!(compared == apps().len(), "{compared} volumes were compared");
+
+    user.lab.set_site("east", true).await?;
+    upgrade_on(&user, protected, &["east"]).await?;
+    user.settled(&apps(), "FailedOver").await?;
     user.check_invariants()
+}
+
+/// No recording has what the steps migrate, so this adds it: west's fence was ignored, and a DRPC has an annotation of ours.
+fn with_outdated_objects(protected: &Recording) -> Result<Recording> {
+    let mut state = protected.clone();
+    let key = "hub/api/drclusters.ramendr.openshift.io/west";
+    let mut cluster = state.get(key).clone();
+    cluster["spec"]["clusterFence"] = "Fenced".into();
+    let conditions = cluster["status"]["conditions"].as_array_mut();
+    for condition in conditions.context("west has no conditions")? {
+        if condition["type"] == "Fenced" {
+            condition["reason"] = "FenceError".into();
+        }
+    }
+    state.insert(key, cluster);
+    let key = "hub/api/drplacementcontrols.ramendr.openshift.io/solo-ns/solo";
+    let mut drpc = state.get(key).clone();
+    ensure!(drpc.is_object(), "{key} is not recorded");
+    drpc["metadata"]["annotations"][INACTIVE] = "true".into();
+    state.insert(key, drpc);
+    Ok(state)
+}
+
+async fn is_killed(protected: &Recording) -> Result<()> {
+    let state = with_outdated_objects(protected)?;
+    let user = resume_stopped(&state).await?;
+    let crashes = kill_after_each_migration_write(&user.lab);
+    upgrade_on(&user, &state, &CLUSTERS).await?;
+    let clusters = user.objects("hub", "DRCluster", "");
+    let is_migrated = |west: &Value| west["status"]["fenceIgnored"] == true;
+    user.until(clusters.clone(), "west", is_migrated).await?;
+    let is_migrated = |drpc: &Value| annotation(drpc, INACTIVE).is_empty();
+    user.until_drpc(&apps()[2], is_migrated).await?;
+    goes_on(&user, "east").await?;
+    let deaths = crashes.count();
+    ensure!(deaths > CLUSTERS.len(), "{deaths} operators were killed");
+    let west = clusters.get("west").await?;
+    ensure!(west["status"]["phase"] == "Available", "{west}");
+    ensure_second_run_writes_nothing(&user.lab).await
 }
