@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: farshore
   name: recoveryplans.farshore.io
 spec:
   group: farshore.io
@@ -377,6 +381,10 @@ spec:
             description: Whether the plan would work now, and when that was last tested.
             nullable: true
             properties:
+              automaticRun:
+                description: "While a failover is due: the run for it. If you delete that run, it is not created again."
+                nullable: true
+                type: string
               changedSinceVerified:
                 description: >-
                   The steps that were added, changed or removed since that test, or whose
@@ -424,7 +432,7 @@ spec:
                   type: object
                 type: array
               conditions:
-                description: "Conditions: Ready, Verified and Copied."
+                description: "Conditions: Ready, Verified, Copied and PermissionsComplete."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: farshore
   name: recoveryruns.farshore.io
 spec:
   group: farshore.io
@@ -339,6 +343,12 @@ spec:
                   Later changes of the plan do not apply.
                 nullable: true
                 properties:
+                  automatic:
+                    description: >-
+                      Starts an unplanned run, as the plan's author, when one of its ProtectionGroups
+                      has the condition FailoverDue. A workload that could lose data waits for an
+                      approval.
+                    type: boolean
                   primary:
                     description: "The site that normally runs the workloads: the target of a failback."
                     properties:
@@ -451,6 +461,46 @@ spec:
                           required:
                           - name
                           - namespace
+                          type: object
+                        dns:
+                          description: >-
+                            Points a DNS name at the run's target, through external-dns on the hub, and
+                            waits until its servers agree.
+                          nullable: true
+                          properties:
+                            name:
+                              description: The name, in lower case and without a final dot.
+                              type: string
+                            nameServers:
+                              description: >-
+                                The addresses or host names of the authoritative servers that must serve the
+                                targets. The default is all in the zone's NS records.
+                              items:
+                                type: string
+                              type: array
+                            targets:
+                              additionalProperties:
+                                items:
+                                  type: string
+                                type: array
+                              description: "For each of the plan's two sites: IPv4 and IPv6 addresses, or one host name for a CNAME. Both need the same record types."
+                              type: object
+                            ttlSeconds:
+                              default: 10
+                              description: How long clients may cache the record.
+                              format: int32
+                              maximum: 86400.0
+                              minimum: 1.0
+                              type: integer
+                            txtPrefix:
+                              description: >-
+                                The value of external-dns's flag --txt-prefix, by which readiness finds the
+                                record's owner.
+                              nullable: true
+                              type: string
+                          required:
+                          - name
+                          - targets
                           type: object
                         drPlacementControls:
                           description: >-
@@ -714,7 +764,7 @@ spec:
                   description: One action of a run. A step of the plan may have several.
                   properties:
                     action:
-                      description: What it does. A change of DNS counts as a Job, and its name begins with `dns/`.
+                      description: What it does.
                       enum:
                       - Check
                       - Stop
@@ -729,6 +779,7 @@ spec:
                       - Rollback
                       - Cleanup
                       - Verify
+                      - Dns
                       type: string
                     cancelTime:
                       description: "Of a Job or probe: when its deletion began, after an abort or its timeout."

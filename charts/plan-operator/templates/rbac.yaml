@@ -13,7 +13,12 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: ["farshore.io"]
     resources: ["recoveryplans/status", "recoveryruns/status"]
-    verbs: ["update"]
+    verbs: ["update", "patch"]
+  # It applies its own CRDs, which Helm does not upgrade.
+  - apiGroups: ["apiextensions.k8s.io"]
+    resources: ["customresourcedefinitions"]
+    resourceNames: ["recoveryplans.farshore.io", "recoveryruns.farshore.io"]
+    verbs: ["get", "create", "patch"]
   # The clusters that the engines know, against which it checks a plan's sites.
   - apiGroups: ["siterecovery.trilio.io"]
     resources: ["protectionzones"]

@@ -5,9 +5,6 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The DNS name of each step that has one, by the step's name.
-pub type DnsSteps = BTreeMap<String, Dns>;
-
 /// A DNS name, and its targets on each site.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -256,12 +256,6 @@ impl RecoveryPlanSpec {
 }
 
 impl Step {
-    /// Whether this step of a valid plan changes DNS. A run has that field in `status.dns`, so its copy of the
-    /// step shows only that no other is set.
-    pub fn is_dns(&self) -> bool {
-        self.dns.is_some() || self.kinds() == 0
-    }
-
     /// How many of the fields are set that make it a workload, a Job, a probe, an approval or a change of DNS.
     pub fn kinds(&self) -> usize {
         let kinds = [
@@ -320,7 +314,9 @@ pub struct RecoveryPlanStatus {
     pub last_schedule_time: Option<Time>,
     /// The next one.
     pub next_schedule_time: Option<Time>,
-    /// Conditions: Ready, Verified and Copied.
+    /// While a failover is due: the run for it. If you delete that run, it is not created again.
+    pub automatic_run: Option<String>,
+    /// Conditions: Ready, Verified, Copied and PermissionsComplete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -423,6 +419,8 @@ pub mod condition {
     pub const VERIFIED: &str = "Verified";
     /// Both sites have a copy, from which a lost hub is rebuilt.
     pub const COPIED: &str = "Copied";
+    /// The credential for each site has all that `charts/plan-access.yaml` grants. It holds up no run.
+    pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
     /// With `spec.automatic`: the loss of a site would start a run.
     pub const AUTOMATIC: &str = "Automatic";
     /// True if the last author may not create the plan's Jobs or change its names, else absent.
@@ -443,6 +441,9 @@ pub mod reason {
     pub const COPIED: &str = "Copied";
     pub const NOT_COPIED: &str = "NotCopied";
     pub const SUPERSEDED: &str = "Superseded";
+    pub const GRANTED: &str = "Granted";
+    pub const PERMISSIONS_MISSING: &str = "PermissionsMissing";
+    pub const NOT_CHECKED: &str = "NotChecked";
     pub const ARMED: &str = "Armed";
     pub const NOT_ARMED: &str = "NotArmed";
     /// The plan has no author, or its author may not run it.

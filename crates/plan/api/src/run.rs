@@ -10,7 +10,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::dns::DnsSteps;
+use crate::dns::Dns;
 use crate::plan::{Approval, Check, Fingerprint, Mode, Prediction, RecoveryPlanSpec};
 
 /// Executes a RecoveryPlan once, with the permissions of the user who created the run. When it has ended, it is the record.
@@ -125,11 +125,10 @@ pub struct RecoveryRunStatus {
     /// The site that the workloads go to.
     pub target_cluster: Option<String>,
     /// The plan when the run began, with a step for each member of a DisasterGroup. Later changes of the plan do not apply.
-    #[schemars(transform = without_dns_and_automatic)]
     pub plan: Option<RecoveryPlanSpec>,
     /// The field dns of each step that had one when the run began.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub dns: DnsSteps,
+    pub dns: BTreeMap<String, Dns>,
     /// In a test: for each step, the value or hash of each of its fields, and of its workload's, when the run began.
     pub fingerprints: Option<BTreeMap<String, Fingerprint>>,
     /// With `spec.before`: the recovery point of each step that has one, chosen when the run began.
@@ -161,18 +160,6 @@ pub struct RecoveryRunStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// A run's copy of its plan has neither field.
-fn without_dns_and_automatic(plan: &mut schemars::Schema) {
-    for (fields, name) in [
-        ("/properties", "automatic"),
-        ("/properties/steps/items/properties", "dns"),
-    ] {
-        if let Some(fields) = plan.pointer_mut(fields).and_then(|it| it.as_object_mut()) {
-            fields.remove(name);
-        }
-    }
-}
-
 /// The recovery point that a step's workload starts from.
 #[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StepPoint {
@@ -192,7 +179,7 @@ pub struct Task {
     /// The plan's step. Checks have none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub step: String,
-    /// What it does. A change of DNS counts as a Job, and its name begins with `dns/`.
+    /// What it does.
     pub action: Action,
     /// Prepare comes before any workload is touched, and Finish after the recovery.
     pub stage: Stage,
@@ -263,7 +250,7 @@ string_enum! {
     pub enum Action {
         Check = "Check", Stop = "Stop", Start = "Start", Failover = "Failover", Test = "Test", Job = "Job", Probe = "Probe",
         Approval = "Approval", Resync = "Resync", Reprotect = "Reprotect", Rollback = "Rollback", Cleanup = "Cleanup",
-        Verify = "Verify",
+        Verify = "Verify", Dns = "Dns",
     }
 }
 

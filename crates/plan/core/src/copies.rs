@@ -6,7 +6,7 @@ use farshore_common::credential::{self, Credential};
 use farshore_common::hub::{self, Access, Body, Hub, Refusal, Slot, Stored, epoch_in};
 use farshore_common::kind::CONFIG_MAP;
 use farshore_common::object::annotation;
-use farshore_common::{Cause, Seen, conditions, meta};
+use farshore_common::{Cause, Seen, conditions, meta, migrate};
 use farshore_plan_api::plan::{
     RecoveryPlanSpec, RecoveryPlanStatus, Verification, condition, reason,
 };
@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::facts::{Command, Facts, Key, Query, Settings};
+use crate::facts::{Command, Facts, Key, PLAN, Query, Settings};
+use crate::migrate::{STEPS, UnsignedCopy};
 use crate::sites;
 
 const SLOT: Slot = Slot {
@@ -25,6 +26,9 @@ const SLOT: Slot = Slot {
     saved_at: None,
     epoch: None,
 };
+
+/// The reasons of `Copied` by which another hub has the plan.
+const REFUSALS: [&str; 3] = [reason::SUPERSEDED, hub::NOT_RECOVERED, hub::NEWER_FORMAT];
 
 /// What a site keeps. The plan only names its Secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,13 +82,13 @@ impl OnSite {
         }
     }
 
-    fn decoded(&self) -> Option<PlanCopy> {
-        self.copy.as_ref()?.decode()
+    /// None if it is damaged, or has a newer format.
+    pub fn decoded(&self) -> Option<PlanCopy> {
+        let mut copy = self.copy.clone()?;
+        // It has the plan's spec where the plan has it, and no kind.
+        migrate::open(STEPS, PLAN.kind, &mut copy.content);
+        copy.decode()
     }
-}
-
-fn created(plan: &RecoveryPlan) -> Option<Timestamp> {
-    plan.metadata.creation_timestamp.as_ref().map(|time| time.0)
 }
 
 /// Whether a hub may write a plan's copy on `site`, which is one of `all`.
@@ -108,19 +112,19 @@ pub(crate) fn check(
         epoch_in(&plan.metadata, hub::EPOCH).min(hub.epoch),
         i64::max,
     );
-    // Release 0.1.0 knew a hub only by the time at which it had created the plan.
-    let nameless = site.copy.as_ref().filter(|it| it.writer.uid.is_none());
-    let written = nameless.and_then(|_| site.decoded()?.created);
-    let later = written.filter(|at| created(plan).is_some_and(|own| *at > own));
-    let claimed = site.claimed.max(later.map_or(0, |at| at.as_second()));
+    let unsigned = match &site.copy {
+        Some(copy) if copy.writer.uid.is_none() => {
+            UnsignedCopy::judge(site.decoded().and_then(|it| it.created), plan)
+        }
+        _ => UnsignedCopy::default(),
+    };
+    let claimed = site.claimed.max(unsigned.claimed);
     let access = Access {
         uid,
         granted,
         highest: granted,
     };
-    access.check(claimed, site.copy.as_ref(), || {
-        written.is_some() && written == created(plan)
-    })
+    access.check(claimed, site.copy.as_ref(), || unsigned.is_own)
 }
 
 /// The sites that have a kubeconfig, with the plan's ConfigMap there.
@@ -193,7 +197,7 @@ pub(crate) fn with_record(plan: &RecoveryPlan, facts: &Facts) -> RecoveryPlan {
 
 /// Whether a reason of `Copied` says that another hub has the plan. It then neither runs nor is tested here.
 pub(crate) fn is_refusal(reason: &str) -> bool {
-    [reason::SUPERSEDED, hub::NOT_RECOVERED].contains(&reason)
+    REFUSALS.contains(&reason)
 }
 
 fn refusal(plan: &RecoveryPlan) -> Option<&Condition> {
@@ -222,9 +226,10 @@ pub(crate) fn keep(
                 return (Vec::new(), reason::SUPERSEDED, why.problem(site).into());
             }
             Some(Err(why)) => {
-                let problem = why
-                    .problem(site)
-                    .advise("If its plan only has the same name, rename this one");
+                let mut problem = why.problem(site);
+                if matches!(why, Refusal::Foreign { .. }) {
+                    problem = problem.advise("If its plan only has the same name, rename this one");
+                }
                 return (Vec::new(), why.reason(), problem.into());
             }
             _ => {}
@@ -234,11 +239,8 @@ pub(crate) fn keep(
     if let Some(last) =
         refusal(plan).filter(|_| sites.iter().any(|(.., seen)| seen.unknown().is_some()))
     {
-        let reason = if last.reason == reason::SUPERSEDED {
-            reason::SUPERSEDED
-        } else {
-            hub::NOT_RECOVERED
-        };
+        let reason = REFUSALS.into_iter().find(|it| *it == last.reason);
+        let reason = reason.unwrap_or(hub::NOT_RECOVERED);
         return (Vec::new(), reason, last.message.clone());
     }
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
@@ -252,7 +254,7 @@ pub(crate) fn keep(
             site: site.into(),
             namespace: namespace.into(),
             name: name.into(),
-            created: created(plan),
+            created: plan.metadata.creation_timestamp.as_ref().map(|it| it.0),
             generation: plan.metadata.generation,
             spec: plan.spec.clone(),
             values: settings.values.clone(),

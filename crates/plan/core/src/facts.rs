@@ -31,6 +31,7 @@ kinds! {
     VM = "kubevirt.io/v1" "VirtualMachine" "virtualmachines";
     VMI = "kubevirt.io/v1" "VirtualMachineInstance" "virtualmachineinstances";
     ACCESS_REVIEW = "authorization.k8s.io/v1" "SubjectAccessReview" "subjectaccessreviews";
+    RULES_REVIEW = "authorization.k8s.io/v1" "SelfSubjectRulesReview" "selfsubjectrulesreviews";
 }
 
 /// The operator's settings.

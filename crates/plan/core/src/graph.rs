@@ -92,14 +92,6 @@ pub(crate) fn name(action: Action, step: &str) -> String {
     format!("{}/{step}", action.as_str().to_lowercase())
 }
 
-/// The name of the action that does what a step is for. A change of DNS has no [`Action`] of its own, which is a released enum.
-fn main_name(action: Action, step: &Step) -> String {
-    match step.dns.is_some() {
-        true => format!("dns/{}", step.name),
-        false => name(action, &step.name),
-    }
-}
-
 pub(crate) fn task(action: Action, step: &str, stage: Stage, depends_on: Vec<String>) -> Task {
     Task {
         name: name(action, step),
@@ -157,7 +149,8 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
             continue;
         }
         let action = match mode {
-            _ if step.job.is_some() || step.dns.is_some() => Action::Job,
+            _ if step.job.is_some() => Action::Job,
+            _ if step.dns.is_some() => Action::Dns,
             _ if step.probe.is_some() => Action::Probe,
             _ if step.approval.is_some() => Action::Approval,
             Mode::Planned | Mode::Failback | Mode::Restore => Action::Start,
@@ -168,7 +161,7 @@ fn nodes(plan: &RecoveryPlanSpec, mode: Mode) -> Vec<Node<'_>> {
             true => BTreeSet::from([step.name.as_str()]),
             false => workloads.clone(),
         };
-        passed_on.insert(&step.name, ([main_name(action, step)].into(), nearest));
+        passed_on.insert(&step.name, ([name(action, &step.name)].into(), nearest));
         nodes.push(Node {
             step,
             action,
@@ -189,7 +182,6 @@ pub fn tasks(plan: &RecoveryPlanSpec, mode: Mode, has_points: bool) -> Vec<Task>
         let after = after.chain(node.after.iter().cloned()).collect();
         let approval = node.step.approval.as_ref();
         Task {
-            name: main_name(node.action, node.step),
             owners: approval.map(Approval::owners).unwrap_or_default(),
             timeout_seconds: approval.map(|_| node.step.timeout_seconds),
             ..task(node.action, &node.step.name, stage, after)

@@ -243,7 +243,7 @@ fn cautions(scope: &Scope) -> Vec<String> {
         Mode::Unplanned => vec![format!(
             "The source may still be running. If {source} is only disconnected, its workloads keep running, and both sites will write. Make sure that {source} is down."
         )],
-        // A plan from before there were restores may name every other mode.
+        // A list of modes easily misses this one, which is the rarest.
         Mode::Restore => {
             let steps = scope.plan.steps.iter();
             let left_out =

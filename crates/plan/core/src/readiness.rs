@@ -18,7 +18,7 @@ use crate::dns::endpoint;
 use crate::facts::{Command, Facts, Key, PLAN, RUN, Settings};
 use crate::own_run::{author, own_run, run_name};
 use crate::trigger::{self, Writes};
-use crate::{changes, checks, copies, graph, predict};
+use crate::{changes, checks, copies, graph, permissions, predict};
 
 /// The engines' objects are watched; this is for the sites.
 const POLL: Duration = Duration::from_secs(30);
@@ -36,7 +36,7 @@ pub struct Decision {
     pub again: Duration,
 }
 
-/// Names a plan that was stored before the webhook checked its author, or whose author has lost a permission. It still runs.
+/// Names a plan whose author lacks a permission that the webhook asks for. It still runs.
 fn report_author(
     plan: &RecoveryPlan,
     facts: &Facts,
@@ -141,6 +141,7 @@ pub fn decide(
         );
     }
     copies::report_credentials(plan, &mut out.status.conditions, facts, now);
+    permissions::report(plan, &mut out.status.conditions, facts, now);
     report_author(plan, facts, &mut out.status, now);
     let knows_runs = facts.list::<Value>(RUN, namespace).present().is_some();
     if knows_runs && !copies::is_refusal(copied) {
@@ -148,6 +149,7 @@ pub fn decide(
     }
     if !plan.spec.automatic {
         conditions::remove(&mut out.status.conditions, condition::AUTOMATIC);
+        out.status.automatic_run = None;
     } else if knows_runs {
         let resolved = match copies::is_refusal(copied) {
             true => Err("Another hub has taken the plan over.".into()),
@@ -155,6 +157,7 @@ pub fn decide(
         };
         let mut writes = Writes {
             conditions: &mut out.status.conditions,
+            automatic_run: &mut out.status.automatic_run,
             commands: &mut out.commands,
             notes: &mut out.notes,
         };
@@ -172,6 +175,7 @@ pub fn decide(
 /// For a decision whose commands have failed: the test or automatic run that it has started is created again.
 pub fn keep_due(status: &mut RecoveryPlanStatus, stored: Option<&RecoveryPlanStatus>) {
     status.next_schedule_time = stored.and_then(|it| it.next_schedule_time.clone());
+    status.automatic_run = stored.and_then(|it| it.automatic_run.clone());
     let before = stored.and_then(|it| conditions::get(&it.conditions, condition::AUTOMATIC));
     conditions::remove(&mut status.conditions, condition::AUTOMATIC);
     status.conditions.extend(before.cloned());

@@ -59,16 +59,23 @@ fn read(facts: &Facts, place: Place, site: &Site, plan: &mut Rebuild) -> Vec<Fou
         ));
         return Vec::new();
     }
-    let found = Vec::from_iter(maps.iter().filter_map(|map| {
+    let (mut found, mut is_any_damaged) = (Vec::new(), false);
+    for map in &maps {
         let on_site = OnSite::of(map);
-        Some(Found {
-            place,
-            name: name(map).into(),
-            copy: on_site.copy.as_ref()?.decode()?,
-            on_site,
-        })
-    }));
-    if found.len() < maps.len() {
+        if (on_site.copy.as_ref()).is_some_and(|copy| plan.refuse_newer(site, copy)) {
+            return Vec::new();
+        }
+        match on_site.decoded() {
+            Some(copy) => found.push(Found {
+                place,
+                name: name(map).into(),
+                on_site,
+                copy,
+            }),
+            None => is_any_damaged = true,
+        }
+    }
+    if is_any_damaged {
         plan.warn_of_missing_copy(site, "one of its plans");
     }
     found

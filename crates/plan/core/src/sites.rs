@@ -175,7 +175,7 @@ pub(crate) fn misdirected(site: &str, cause: Cause) -> String {
 pub(crate) fn grant(site: Option<&str>) -> String {
     match site {
         Some(site) => format!("Run: kubectl --context {site} apply -f charts/plan-access.yaml"),
-        None => "Upgrade the chart plan-operator.".into(),
+        None => "Restore the roles of the chart plan-operator.".into(),
     }
 }
 
@@ -205,32 +205,14 @@ pub(crate) fn checks(plan: &RecoveryPlanSpec, target: &Site, facts: &Facts) -> V
         };
         all.push(Check::new("", "Site", result, message));
     }
-    if plan
-        .steps
-        .iter()
-        .any(|step| !step.dr_placement_controls.is_empty())
-    {
-        let pods = pods_check(target, facts);
-        all.extend(pods.map(|(result, message)| Check::new("", "Pods", result, message)));
+    // Ramen does not report an application's pods, so a run reads them itself.
+    let has_drpcs = (plan.steps.iter()).any(|step| !step.dr_placement_controls.is_empty());
+    if has_drpcs && target.kubeconfig_secret_ref.is_none() {
+        let message = format!(
+            "A run cannot verify that Ramen's applications start on {}: the site has no kubeconfigSecretRef.",
+            target.name
+        );
+        all.push(Check::new("", "Pods", CheckResult::Passed, message));
     }
     all
-}
-
-/// Ramen does not report an application's pods, so a run reads them itself.
-fn pods_check(target: &Site, facts: &Facts) -> Option<(CheckResult, String)> {
-    let name = &target.name;
-    let unseen = format!("A run cannot verify that Ramen's applications start on {name}");
-    let Some(place) = Key::on(target, NAMESPACE, "", "") else {
-        let message = format!("{unseen}: the site has no kubeconfigSecretRef.");
-        return Some((CheckResult::Passed, message));
-    };
-    match may_use_pods("list", &place, facts) {
-        Seen::Present(true) => None,
-        Seen::Unknown(cause) => Some((CheckResult::Warning, Problem::new(unseen, cause).into())),
-        _ => {
-            let fix = grant(Some(name));
-            let message = format!("{unseen}: its credential may not list pods. {fix}");
-            Some((CheckResult::Passed, message))
-        }
-    }
 }

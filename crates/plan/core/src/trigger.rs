@@ -23,6 +23,7 @@ type Report = (Truth, &'static str, String);
 /// What the plan's decision gets.
 pub(crate) struct Writes<'a> {
     pub conditions: &'a mut Vec<Condition>,
+    pub automatic_run: &'a mut Option<String>,
     pub commands: &'a mut Vec<Command>,
     pub notes: &'a mut Vec<Note>,
 }
@@ -46,6 +47,9 @@ pub(crate) fn decide(
             .or_else(|| refusal(plan, spec, &author, facts))
             .unwrap_or_else(|| readiness(spec, facts)),
     };
+    if reason != reason::RUN_STARTED {
+        *out.automatic_run = None;
+    }
     let (all, generation) = (&mut *out.conditions, plan.metadata.generation);
     conditions::set(
         all,
@@ -85,10 +89,6 @@ fn start(
         ))
     });
     let (since, step, target, name) = due.min()?;
-    let report = |name: &str| {
-        let namespace = meta::namespace(&plan.metadata);
-        format!("A failover of step {step} is due. Run: pgctl -n {namespace} run status {name}")
-    };
     // A run that has met this loss counts whatever its result: a user may have aborted it.
     let has_met_it = |run: &&RecoveryRun| {
         let status = run.status.as_ref();
@@ -98,17 +98,10 @@ fn start(
         meta::name(&run.metadata) == name
             || run.spec.mode == Mode::Unplanned && goes_there && ended.is_none_or(|it| it.0 > since)
     };
-    if let Some(run) = history.iter().find(has_met_it) {
-        return Some((
-            Truth::True,
-            reason::RUN_STARTED,
-            report(meta::name(&run.metadata)),
-        ));
-    }
+    let why = format!("A failover of step {step} is due");
+    let met = history.iter().find(has_met_it);
     // Nor is a run created again that a user has deleted.
-    let before = conditions::get(out.conditions, condition::AUTOMATIC);
-    if before.is_none_or(|it| it.message != report(&name)) {
-        let why = format!("A failover of step {step} is due");
+    if met.is_none() && out.automatic_run.as_ref() != Some(&name) {
         let (key, mut run) = own_run(plan, Mode::Unplanned, &name, author, &why);
         run["spec"]["targetCluster"] = json!(target);
         run["spec"]["automatic"] = json!(true);
@@ -116,7 +109,11 @@ fn start(
         let message = format!("{why}. Starting run {name} to {target}.");
         out.notes.push(Note::warning(reason::RUN_STARTED, message));
     }
-    Some((Truth::True, reason::RUN_STARTED, report(&name)))
+    let name = met.map_or(&*name, |run| meta::name(&run.metadata));
+    *out.automatic_run = Some(name.into());
+    let namespace = meta::namespace(&plan.metadata);
+    let message = format!("{why}. Run: pgctl -n {namespace} run status {name}");
+    Some((Truth::True, reason::RUN_STARTED, message))
 }
 
 /// The run would find a permission missing only when it is too late to grant it.

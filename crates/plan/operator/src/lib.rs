@@ -8,10 +8,11 @@ mod webhooks;
 
 use std::time::Duration;
 
-use farshore_common::kind::ROLE_BINDING;
+use farshore_common::kind::{DEFINITION, ROLE_BINDING};
 pub use farshore_plan_api::IMAGE;
-use farshore_plan_api::{COPY, FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun};
-use farshore_plan_core::{Settings, copies, readiness, run};
+use farshore_plan_api::{COPY, FINALIZER, GROUP, OPERATOR, RecoveryPlan, RecoveryRun, crds};
+use farshore_plan_core::{Settings, copies, migrate, readiness, run};
+use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{self, Controller, Engine, Frame, Watch};
 use farshore_runtime::metrics::Metrics;
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
@@ -56,14 +57,15 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             all_namespaces: true,
             // A hub may have many Jobs and Secrets that concern no plan, and a site's credential need not watch.
             watch: Box::new(|site, read| {
-                let is_custom = read.api_version.contains('.') && &*read.kind != ROLE_BINDING.kind;
+                let is_custom = read.api_version.contains('.')
+                    && ![ROLE_BINDING.kind, DEFINITION.kind].contains(&&*read.kind);
                 (site.is_none() && is_custom).then(|| Watch::cache(read.everywhere()))
             }),
             kubeconfig: None,
             remote_read_timeout: Duration::from_secs(5),
             // Else a misspelled field of a Job would be dropped.
             strict: true,
-            migrations: &[],
+            migrations: migrate::STEPS,
         };
         let cx = Context {
             frame: Frame::new(&process, engine),
@@ -79,6 +81,11 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             serve::webhooks(&process, webhooks::all(&cx.frame)),
         );
         let led = Box::pin(leader::lead(&process, OPERATOR, async {
+            let (definitions, hub) = (Definitions::new(crds()), cx.frame.home());
+            let served = definitions.bootstrap(&hub);
+            if process.shutdown.run_until_cancelled(served).await.is_none() {
+                return Ok(());
+            }
             let plans = Controller::new(&cx, |cx, plan| Box::pin(reconcile_plan(cx, plan)));
             let runs = Controller::new(&cx, |cx, run| Box::pin(reconcile_run(cx, run)));
             frame::run(

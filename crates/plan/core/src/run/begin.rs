@@ -116,9 +116,8 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     status.fingerprints = (spec.mode == Mode::Test).then(|| changes::of_plan(&plan, facts));
     status.points = points;
     status.steps = Some(tasks);
-    let take_dns = |step: &mut Step| Some((step.name.clone(), step.dns.take()?));
-    status.dns = plan.steps.iter_mut().filter_map(take_dns).collect();
-    plan.automatic = false;
+    let dns = |step: &Step| Some((step.name.clone(), step.dns.clone()?));
+    status.dns = plan.steps.iter().filter_map(dns).collect();
     status.plan = Some(plan);
     Ok(())
 }

@@ -86,11 +86,6 @@ pub fn decide(
         begin::begin(run, facts, &mut out, now);
         return out;
     };
-    let mut plan = plan.clone();
-    for step in &mut plan.steps {
-        step.dns = out.status.dns.get(&step.name).cloned();
-    }
-    let plan = &plan;
     let none = Chosen::new();
     let points = stored.and_then(|s| s.points.as_ref()).unwrap_or(&none);
     let is_for_a_time = run.spec.before.is_some() || run.spec.mode == Mode::Restore;
@@ -222,7 +217,7 @@ impl<'a> Round<'a> {
         }
         let (deadline, limit) = self.deadline(&task, step);
         let job = step.filter(|step| step.job.is_some() || step.probe.is_some());
-        let is_dns = step.is_some_and(|step| step.dns.is_some());
+        let is_dns = task.action == Action::Dns;
         let outcome = match step {
             _ if task.cancel_time.is_some() => {
                 Err(Halt::Skip(task.message.clone().unwrap_or_default()))

@@ -28,8 +28,6 @@ use crate::timeout;
 
 /// The least timeout that a FailoverRequest accepts.
 const SHORTEST_FAILOVER: i32 = 60;
-/// The most that its CRD accepted up to release 0.2.0.
-const LONGEST_OLD_FAILOVER: i32 = 3600;
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
     let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
@@ -185,27 +183,12 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
     }
 }
 
-/// The nearest to a step's timeout that a FailoverRequest accepts. Site Recovery may be older than the plan operator.
-pub(super) fn accepted_timeout(scope: &Scope, step: &Step, at: &ObjectRef) -> i32 {
-    let wanted = step.timeout_seconds.max(SHORTEST_FAILOVER);
-    let is_refused = |seconds| {
-        let point = scope.point(step).map(|it| it.name.as_str());
-        dry_run_lines(scope, at, point, Some(seconds))
-            .unknown()
-            .is_some_and(|cause| cause.is_invalid)
-    };
-    if wanted > LONGEST_OLD_FAILOVER && is_refused(wanted) && !is_refused(LONGEST_OLD_FAILOVER) {
-        return LONGEST_OLD_FAILOVER;
-    }
-    wanted
+/// The nearest to a step's timeout that a FailoverRequest accepts.
+pub(super) fn accepted_timeout(step: &Step) -> i32 {
+    step.timeout_seconds.max(SHORTEST_FAILOVER)
 }
 
-fn dry_run_lines(
-    scope: &Scope,
-    at: &ObjectRef,
-    point: Option<&str>,
-    timeout: Option<i32>,
-) -> Seen<Vec<String>> {
+fn dry_run_lines(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Seen<Vec<String>> {
     let mut request = json!({
         "apiVersion": FAILOVER.api_version, "kind": FAILOVER.kind, "metadata": { "generateName": "dry-run-" },
         "spec": spec(scope, at),
@@ -213,22 +196,19 @@ fn dry_run_lines(
     if let Some(point) = point {
         request["metadata"]["annotations"][restore::POINT] = point.into();
     }
-    if let Some(seconds) = timeout {
-        request["spec"]["timeoutSeconds"] = seconds.into();
-    }
     let query = Query::Warnings(Key::new(FAILOVER, &at.namespace, ""), request.to_string());
     scope.facts.ask(query)
 }
 
 pub(super) fn downtime(scope: &Scope, at: &ObjectRef) -> Option<String> {
-    let lines = dry_run_lines(scope, at, None, None);
+    let lines = dry_run_lines(scope, at, None);
     let is_downtime = |line: &&String| matches!((*line).into(), plan::Line::Downtime(_));
     lines.present()?.iter().find(is_downtime).cloned()
 }
 
 /// The engine's own preflight. Without its plan, the failover still makes those checks before it stops this group.
 fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
-    let (result, message) = match dry_run_lines(scope, at, point, None) {
+    let (result, message) = match dry_run_lines(scope, at, point) {
         Seen::Present(lines) => {
             let obstacle =
                 |line: &String| matches!(line.into(), plan::Line::Ends | plan::Line::Waits);
@@ -320,7 +300,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         let mut spec = spec(&cx.scope, at);
         // A restore's clones report no progress, and the engine's default would leave them less time than the step has.
         if timeout::chosen(cx.step).is_some() || cx.scope.mode == Mode::Restore {
-            spec["timeoutSeconds"] = accepted_timeout(&cx.scope, cx.step, at).into();
+            spec["timeoutSeconds"] = accepted_timeout(cx.step).into();
         }
         spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
         Ok(manifest(cx, &key, task, spec))

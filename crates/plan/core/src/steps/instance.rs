@@ -261,9 +261,7 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             if cx.run.spec.skip_undo_point {
                 spec["skipFinalSync"] = true.into();
             }
-            let mut restore = cx.manifest(&key, task, spec);
-            points::name_point(&mut restore, &point.name);
-            return Ok(restore);
+            return Ok(cx.manifest(&key, task, spec));
         }
         let mut spec = spec(cx, at, "failover");
         if task.action != Action::Stop {
@@ -438,7 +436,7 @@ fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         });
         let mut drill = cx.manifest(&key, task, spec);
         if let Some(point) = point {
-            points::name_point(&mut drill, &point.name);
+            drill["spec"]["point"] = point.name.as_str().into();
         } else if cx.step.test_without_isolation {
             drill["spec"]["networkIsolation"] = json!(operation::NetworkIsolation::None);
         }

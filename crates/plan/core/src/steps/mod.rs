@@ -129,15 +129,13 @@ let longer = crate::timeout::chosen(step).map_or("", |_| ", or after the step's 
 pub(crate) fn differing_timeout(scope: &Scope, step: &Step) -> Option<String> {
     let chosen = crate::timeout::chosen(step)?;
     match (&step.protection_group, &step.disaster_instance) {
-        (Some(at), _) => {
-            let sent = group::accepted_timeout(scope, step, at);
-            let why = if sent > chosen {
-                "That is its least timeout"
-            } else {
-                "Upgrade it to allow more"
-            };
-            (sent != chosen)
-                .then(|| format!("Site Recovery gets {sent} s instead of {chosen} s. {why}."))
+        (Some(_), _) => {
+            let sent = group::accepted_timeout(step);
+            (sent != chosen).then(|| {
+                format!(
+                    "Site Recovery gets {sent} s instead of {chosen} s. That is its least timeout."
+                )
+            })
         }
         (_, Some(_)) if chosen % 60 != 0 => Some(format!(
             "Testudo gets {chosen} s rounded up to whole minutes."

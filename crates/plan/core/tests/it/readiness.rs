@@ -2,7 +2,7 @@
 
 use farshore_common::{Cause, CauseKind, conditions};
 use farshore_plan_api::plan::CheckResult;
-use farshore_plan_core::{Settings, needs, readiness};
+use farshore_plan_core::{Settings, copies, needs, readiness};
 use serde_json::{Value, json};
 
 use crate::world::*;
@@ -548,7 +548,7 @@ fn each_workload_is_judged_by_itself() {
             "GlobalGroup=Failed",
         ),
         (
-            "an earlier credential, and a DRPC",
+            "a credential that may not list pods, and a DRPC",
             both(),
             |w| w.forbidden = ["Pod"].into(),
             "",
@@ -585,4 +585,62 @@ fn a_credential_is_reported_before_it_expires_and_when_it_is_denied() {
     assert_eq!(reason(&world).unwrap(), "InsufficientPermissions");
     world.down.insert("west");
     assert_eq!(reason(&world), None);
+}
+
+#[test]
+fn a_role_that_lacks_a_permission_is_named_and_holds_up_nothing() {
+    let report = |world: &World| {
+        let all = decide(world).status.conditions;
+        assert!(conditions::is_true(&all, "Ready"));
+        let found = conditions::get(&all, "PermissionsComplete").unwrap();
+        format!("{}: {}", found.status, found.message)
+    };
+    let mut world = World::new(one(db()));
+    assert!(report(&world).starts_with("True: "));
+    world.down.insert("east");
+    assert!(report(&world).starts_with("Unknown: Cannot check the permissions on east"));
+    world.forbidden.insert("Pod");
+    assert_eq!(
+        report(&world),
+        "False: The role on west lacks these permissions: list pods, create pods. Run: kubectl --context west apply -f charts/plan-access.yaml"
+    );
+}
+
+#[test]
+fn a_plan_is_ready_only_while_each_of_its_own_instances_is_protected() {
+    let is_ready = |step, protected: &[Value]| {
+        let mut world = World::new(one(step));
+        let status = json!({ "status": { "conditions": protected } });
+        world.patch_all("DisasterInstance", "", status);
+        conditions::is_true(&decide(&world).status.conditions, "Ready")
+    };
+    let with_truth = |truth| {
+        let recoverable = condition("Recoverable", "True", "Any");
+        vec![condition("Protected", truth, "Any"), recoverable]
+    };
+    assert!(is_ready(web(), &with_truth("True")));
+    for unprotected in [Vec::new(), with_truth("Unknown"), with_truth("False")] {
+        assert!(!is_ready(web(), &unprotected));
+        assert!(is_ready(db(), &unprotected));
+    }
+}
+
+#[test]
+fn a_copy_of_a_newer_format_is_neither_overwritten_nor_deleted() {
+    let mut world = World::new(one(db()));
+    for command in decide(&world).copies {
+        world.execute(&command).unwrap();
+    }
+    let newer = json!({ "data": { "plan.json": r#"{"format":99}"# } });
+    world.patch_all("ConfigMap", "", newer);
+    let decision = decide(&world);
+    let copied = conditions::get(&decision.status.conditions, "Copied").unwrap();
+    assert_eq!(copied.reason, "NewerFormat");
+    assert!(copied.message.contains("format 99"), "{}", copied.message);
+    assert_eq!(decision.copies, []);
+    let (plan, settings) = (world.plan(), Settings::default());
+    assert_eq!(
+        world.decide(|facts| copies::remove(&plan, facts, &settings)),
+        []
+    );
 }

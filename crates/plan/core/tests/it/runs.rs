@@ -746,7 +746,7 @@ fn an_earlier_testudo_gets_only_an_unplanned_failover() {
             assert_eq!(world.only("DisasterOperation")["spec"]["force"], true);
         } else {
             assert!(states.starts_with("Failed"), "{mode}: {states}");
-            assert!(record.contains("Upgrade both"), "{mode}: {record}");
+            assert!(record.contains("Upgrade it first"), "{mode}: {record}");
         }
     }
 }

@@ -228,22 +228,6 @@ fn a_chosen_timeout_reaches_each_engine_or_the_preview_names_the_difference() {
 }
 
 #[test]
-fn an_older_site_recovery_gets_the_hour_that_it_accepts() {
-    let mut world = World::new([step(
-        "it",
-        &[],
-        with(db(), json!({ "timeoutSeconds": 7200 })),
-    )]);
-    world.longest_failover = 3600;
-    assert!(planned(&world).deadlines.concat().contains("gets 3600 s"));
-    world.start("Unplanned");
-    assert_eq!(
-        world.only("FailoverRequest")["spec"]["timeoutSeconds"],
-        3600
-    );
-}
-
-#[test]
 fn a_test_fails_as_soon_as_its_engine_gives_up_on_the_guests() {
     for (truth, state) in [("Unknown", State::Running), ("False", State::Failed)] {
         let mut world = World::new([step("it", &[], db())]);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_plan_api::run::{State, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
-use farshore_plan_core::{Command, Facts, Key, Query, Question, Settings, run};
+use farshore_plan_core::{Command, Facts, Key, Query, Question, Settings, permissions, run};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -33,8 +33,6 @@ pub struct World {
     /// Such as `create Job on west`, in order.
     pub writes: Vec<String>,
     pub now: Timestamp,
-    /// The most seconds that the CRD allows a FailoverRequest.
-    pub longest_failover: i64,
     last_error: Option<Cause>,
 }
 
@@ -119,7 +117,6 @@ impl World {
             writes: Vec::new(),
             now: "2026-01-01T01:00:00Z".parse().unwrap(),
             last_error: None,
-            longest_failover: 86_400,
         };
         let site =
             |name, secret| json!({ "name": name, "kubeconfigSecretRef": { "name": secret } });
@@ -317,14 +314,19 @@ impl World {
                         .collect(),
                 )
             }
-            Query::Warnings(_, manifest) => {
-                let sent: Value = serde_json::from_str(manifest).unwrap();
-                if sent["spec"]["timeoutSeconds"].as_i64() > Some(self.longest_failover) {
-                    return Err(invalid("too long"));
+            Query::Warnings(..) => Some(json!([
+                farshore_site_recovery_api::failover_request::plan::WHOLE
+            ])),
+            Query::DryRun(key, _) if key.kind.kind == "SelfSubjectRulesReview" => {
+                let mut all = Vec::new();
+                for (group, resources, verbs) in permissions::GRANTED {
+                    let mut resources = resources.to_vec();
+                    resources.retain(|it| *it != "pods" || !self.forbidden.contains("Pod"));
+                    all.push(
+                        json!({ "apiGroups": [group], "resources": resources, "verbs": verbs }),
+                    );
                 }
-                Some(json!([
-                    farshore_site_recovery_api::failover_request::plan::WHOLE
-                ]))
+                Some(json!({ "status": { "resourceRules": all } }))
             }
             Query::DryRun(key, manifest) => {
                 if let Some(cause) = self.refused.get(key.kind.kind) {
