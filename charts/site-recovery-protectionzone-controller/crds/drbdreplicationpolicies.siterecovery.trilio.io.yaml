@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: drbdreplicationpolicies.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -166,7 +170,7 @@ spec:
               resyncRate:
                 default:
                   maxKiBps: 0
-                  minKiBps: 4096
+                  minKiBps: 40960
                 description: Speed of resynchronisation.
                 properties:
                   maxKiBps:
@@ -176,7 +180,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   minKiBps:
-                    default: 4096
+                    default: 40960
                     description: Minimum rate under load.
                     format: int64
                     minimum: 0.0
@@ -304,9 +308,7 @@ spec:
                 nullable: true
                 type: integer
               migrated:
-                description: >-
-                  Whether the spec has the defaults of this release. Earlier releases stored
-                  their own in it.
+                description: Whether the defaults that are stored in the spec were brought up to date.
                 type: boolean
               observedGeneration:
                 description: The generation of the spec that was last observed.

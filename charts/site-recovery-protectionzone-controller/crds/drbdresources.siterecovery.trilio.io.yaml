@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: drbdresources.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -190,16 +194,318 @@ spec:
                       can craft a block that it misses.
                     type: string
                 type: object
+              nodeConstraints:
+                description: What the VM requires of a node. Placement chooses the node by it.
+                properties:
+                  antiAffinity:
+                    description: Required pod anti-affinity.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  capabilities:
+                    additionalProperties:
+                      type: boolean
+                    description: "Labels that KubeVirt derives from the VM: true if the node must have one, false if it must not."
+                    type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of the launcher pod, which the anti-affinity of other VMs selects.
+                    type: object
+                  nodeAffinity:
+                    description: Required and preferred node affinity.
+                    nullable: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: Labels that the node must have.
+                    type: object
+                  requests:
+                    additionalProperties:
+                      type: string
+                    description: The least that the launcher pod requests, as quantities by resource name.
+                    type: object
+                  tolerations:
+                    description: Taints that the node may have.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                type: object
               nodeHint:
                 description: Preferred node for the first binding, or the node that the disks move to.
                 nullable: true
                 type: string
+              nodeMove:
+                description: The move of this replica to another node, or the recreation of its peer on one.
+                nullable: true
+                properties:
+                  cluster:
+                    description: The cluster of the replica that moves.
+                    type: string
+                  from:
+                    description: The node that it leaves.
+                    properties:
+                      address:
+                        description: Its replication address.
+                        type: string
+                      hostname:
+                        description: Its label `kubernetes.io/hostname`.
+                        type: string
+                      node:
+                        description: Its name.
+                        type: string
+                    required:
+                    - address
+                    - hostname
+                    - node
+                    type: object
+                  retained:
+                    description: >-
+                      The PersistentVolumes whose reclaim policy is Retain, in place of Delete, until
+                      the resync has ended.
+                    items:
+                      type: string
+                    type: array
+                  rollsBack:
+                    default: false
+                    description: Whether this is the way back from a move that failed or was cancelled.
+                    type: boolean
+                  since:
+                    description: When that stage began.
+                    format: date-time
+                    type: string
+                  stage:
+                    description: How far it is.
+                    enum:
+                    - Stopping
+                    - Reattaching
+                    - Starting
+                    - Discarding
+                    - Resyncing
+                    type: string
+                  to:
+                    description: Its next node.
+                    properties:
+                      address:
+                        description: Its replication address.
+                        type: string
+                      hostname:
+                        description: Its label `kubernetes.io/hostname`.
+                        type: string
+                      node:
+                        description: Its name.
+                        type: string
+                    required:
+                    - address
+                    - hostname
+                    - node
+                    type: object
+                  upToDateAt:
+                    description: >-
+                      The role epoch at which the agent of the old node took the disks down as
+                      Primary and UpToDate. DRBD's metadata does not show that, and without it the next node
+                      could not promote them before it has reached its peer.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - cluster
+                - from
+                - since
+                - stage
+                - to
+                type: object
               nodeName:
                 description: >-
                   The node that holds the disks. Empty until the resource is bound. Only
                   `replace-node` changes it afterwards.
                 nullable: true
                 type: string
+              options:
+                description: What else the zone manager asks of this side, such as strict mode and TLS.
+                properties:
+                  checkTls:
+                    description: "The policy asks for TLS: the agent reports whether its node can use it."
+                    type: boolean
+                  difference:
+                    description: What becomes of the blocks that a verification has found to differ.
+                    nullable: true
+                    properties:
+                      blocks:
+                        description: What becomes of the standby's blocks.
+                        enum:
+                        - Kept
+                        - Saved
+                        - Released
+                        type: string
+                      run:
+                        description: When that verification was asked for.
+                        format: date-time
+                        type: string
+                    required:
+                    - blocks
+                    - run
+                    type: object
+                  exportState:
+                    description: "The VM has stopped for unprotection: its persistent state is copied to the plain claim."
+                    type: boolean
+                  joiningStaged:
+                    description: "The disk that joins is not attached yet: it has not passed its checks, or the VM may still use its claim."
+                    type: boolean
+                  leaving:
+                    description: >-
+                      The disk that the spec has lost, until its claims are deleted. Only the hub
+                      reads it, after it was rebuilt.
+                    nullable: true
+                    properties:
+                      index:
+                        description: Index, 0 to 14.
+                        format: int32
+                        maximum: 14.0
+                        minimum: 0.0
+                        type: integer
+                      name:
+                        description: Name of the volume in the VM.
+                        type: string
+                      port:
+                        description: TCP port of this volume's DRBD connection.
+                        format: int32
+                        maximum: 8000.0
+                        minimum: 7000.0
+                        type: integer
+                      pvcName:
+                        description: The PVC that backs it, of this name on both sides.
+                        type: string
+                      sizeBytes:
+                        description: Size in bytes, the same on both sides.
+                        format: int64
+                        minimum: 1.0
+                        type: integer
+                      storageClass:
+                        description: Storage class of the PVC on this side.
+                        type: string
+                      volumeMode:
+                        default: Block
+                        description: "Volume mode of the PVC: Block or Filesystem."
+                        enum:
+                        - Block
+                        - Filesystem
+                        type: string
+                    required:
+                    - index
+                    - name
+                    - port
+                    - pvcName
+                    - sizeBytes
+                    - storageClass
+                    type: object
+                  metadataClass:
+                    description: The storage class of new metadata and state claims, in place of the disk's.
+                    nullable: true
+                    type: string
+                  powerOff:
+                    description: "On a strict primary: an unplanned failover is stopping the VM, which cannot shut down while its disks are suspended."
+                    type: boolean
+                  reattach:
+                    description: A planned failover needs the disks, although their node is drained.
+                    type: boolean
+                  sharesStorage:
+                    description: Both sides are on the same storage, so the standby gets no full resync.
+                    type: boolean
+                  staged:
+                    description: >-
+                      The VM may still run on its own disks. Everything is checked and built, but
+                      DRBD attaches nothing.
+                    type: boolean
+                  stateRestored:
+                    description: >-
+                      The backing claim of the persistent state is from a recovery point, so the
+                      plain claim is not copied over it.
+                    type: boolean
+                  strict:
+                    description: Writes wait while the peer is away.
+                    type: boolean
+                  tls:
+                    description: DRBD connects only with TLS.
+                    type: boolean
+                  verify:
+                    description: "On the primary: the verification that is asked for, until it is complete."
+                    nullable: true
+                    properties:
+                      at:
+                        description: When it was asked for, in whole seconds.
+                        format: date-time
+                        type: string
+                      resync:
+                        default: false
+                        description: Whether the blocks that differ are overwritten on the standby.
+                        type: boolean
+                    required:
+                    - at
+                    type: object
+                  vmOff:
+                    description: "On a strict standby: the VM is off, so no write would wait for this side."
+                    type: boolean
+                  volumes:
+                    additionalProperties:
+                      description: The options of one volume.
+                      properties:
+                        accessModes:
+                          description: Access modes of a backing claim that placement creates; ReadWriteOnce if empty.
+                          items:
+                            type: string
+                          type: array
+                        claimBytes:
+                          description: Size of a Filesystem backing claim. `sizeBytes` is that of the `disk.img` in it.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        origin:
+                          description: Where the content comes from, if the backing claim is ours on both sides.
+                          nullable: true
+                          oneOf:
+                          - required:
+                            - readOnly
+                          - required:
+                            - state
+                          properties:
+                            readOnly:
+                              description: >-
+                                A read-only disk, which other VMs may use too. The initial source copies it
+                                while it is staged.
+                              properties:
+                                claim:
+                                  description: The claim, which exists on the initial source alone.
+                                  type: string
+                              required:
+                              - claim
+                              type: object
+                            state:
+                              description: >-
+                                KubeVirt's persistent TPM and EFI state. The device holds a file system, and
+                                its frontend is a Filesystem claim.
+                              properties:
+                                claim:
+                                  description: >-
+                                    The plain Filesystem claim that holds the state without protection. Placement
+                                    creates it where it is missing.
+                                  type: string
+                                storageClass:
+                                  description: Its storage class on this side.
+                                  type: string
+                              required:
+                              - claim
+                              - storageClass
+                              type: object
+                          type: object
+                      type: object
+                    description: By `pvcName` of the volume.
+                    type: object
+                type: object
               paused:
                 default: false
                 description: Pauses replication. When it resumes, only changed blocks are synced.
@@ -228,10 +534,234 @@ spec:
                 - A
                 - C
                 type: string
+              restore:
+                description: The last restore of the disks from a recovery point.
+                nullable: true
+                properties:
+                  agent:
+                    default: {}
+                    description: The node agent's progress.
+                    properties:
+                      error:
+                        description: What holds it up.
+                        nullable: true
+                        type: string
+                      phase:
+                        description: How far a restore is.
+                        enum:
+                        - Cloning
+                        - Readable
+                        - Cloned
+                        - Detached
+                        - Swapped
+                        - Resyncing
+                        - Done
+                        nullable: true
+                        type: string
+                      read:
+                        description: >-
+                          The PersistentVolumes of the clones that it has read. If placement replaces
+                          them, the agent reads the new ones.
+                        items:
+                          type: string
+                        type: array
+                      since:
+                        description: >-
+                          When the agent that read them had found the resource. It changes when the agent
+                          or its node restarts.
+                        format: date-time
+                        nullable: true
+                        type: string
+                    type: object
+                  disks:
+                    description: The disks. A VM that keeps its data has none.
+                    items:
+                      description: One disk to restore.
+                      properties:
+                        claim:
+                          description: The backing claim that gets the clone.
+                          type: string
+                        claimUID:
+                          description: The UID that this claim had before the restore.
+                          nullable: true
+                          type: string
+                        index:
+                          description: Its present index.
+                          format: int32
+                          maximum: 2147483647.0
+                          minimum: -2147483648.0
+                          type: integer
+                        volume:
+                          description: The volume as the point has it.
+                          properties:
+                            index:
+                              description: Index, 0 to 14.
+                              format: int32
+                              maximum: 14.0
+                              minimum: 0.0
+                              type: integer
+                            name:
+                              description: Name of the volume in the VM.
+                              type: string
+                            port:
+                              description: TCP port of this volume's DRBD connection.
+                              format: int32
+                              maximum: 8000.0
+                              minimum: 7000.0
+                              type: integer
+                            pvcName:
+                              description: The PVC that backs it, of this name on both sides.
+                              type: string
+                            sizeBytes:
+                              description: Size in bytes, the same on both sides.
+                              format: int64
+                              minimum: 1.0
+                              type: integer
+                            storageClass:
+                              description: Storage class of the PVC on this side.
+                              type: string
+                            volumeMode:
+                              default: Block
+                              description: "Volume mode of the PVC: Block or Filesystem."
+                              enum:
+                              - Block
+                              - Filesystem
+                              type: string
+                          required:
+                          - index
+                          - name
+                          - port
+                          - pvcName
+                          - sizeBytes
+                          - storageClass
+                          type: object
+                      required:
+                      - claim
+                      - index
+                      - volume
+                      type: object
+                    type: array
+                  group:
+                    description: Name of the point's group.
+                    type: string
+                  order:
+                    description: >-
+                      The order to replace the disks, once it is given. It is void if placement has
+                      withdrawn the restore.
+                    nullable: true
+                    properties:
+                      allDisks:
+                        description: How many disks the request replaces, in all VMs.
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 0.0
+                        type: integer
+                      epoch:
+                        description: The role epoch in which it holds. In a later one, the VM may have run elsewhere.
+                        format: int64
+                        type: integer
+                      isPartial:
+                        description: Whether those are no complete state of the group.
+                        type: boolean
+                      keepsDisks:
+                        description: Whether the replaced disks are kept as the undo point.
+                        type: boolean
+                      wasHalfRestored:
+                        description: Whether the disks were half restored before.
+                        type: boolean
+                    required:
+                    - allDisks
+                    - epoch
+                    - isPartial
+                    - keepsDisks
+                    - wasHalfRestored
+                    type: object
+                  placement:
+                    default: {}
+                    description: Placement's progress.
+                    properties:
+                      clones:
+                        description: The clones, in the order of the disks.
+                        items:
+                          description: The clone of one disk.
+                          properties:
+                            bytes:
+                              description: The size that placement has asked for.
+                              format: int64
+                              type: integer
+                            enlargedTo:
+                              description: >-
+                                A larger size that the owner has asked of the old claim during the swap. The
+                                new claim gets it afterwards.
+                              format: int64
+                              nullable: true
+                              type: integer
+                            volume:
+                              description: Its PersistentVolume, once that is checked.
+                              nullable: true
+                              type: string
+                          required:
+                          - bytes
+                          type: object
+                        type: array
+                      delay:
+                        description: What holds it up.
+                        nullable: true
+                        oneOf:
+                        - required:
+                          - waiting
+                        - required:
+                          - error
+                        - required:
+                          - failed
+                        properties:
+                          error:
+                            description: A request has failed, and is repeated.
+                            type: string
+                          failed:
+                            description: Waiting would not help.
+                            type: string
+                          waiting:
+                            description: The storage or another controller is at work.
+                            type: string
+                        type: object
+                      phase:
+                        description: How far a restore is.
+                        enum:
+                        - Cloning
+                        - Readable
+                        - Cloned
+                        - Detached
+                        - Swapped
+                        - Resyncing
+                        - Done
+                        nullable: true
+                        type: string
+                      withdrawn:
+                        description: Whether it has ended the restore, because it could replace no disk.
+                        type: boolean
+                    type: object
+                  point:
+                    description: Name of the point.
+                    type: string
+                  request:
+                    description: UID of the FailoverRequest.
+                    type: string
+                  until:
+                    description: When the site removes the clones, unless it has the order.
+                    format: date-time
+                    type: string
+                required:
+                - disks
+                - group
+                - point
+                - request
+                - until
+                type: object
               resyncRate:
                 default:
                   maxKiBps: 0
-                  minKiBps: 4096
+                  minKiBps: 40960
                 description: Resynchronisation speed, from the policy.
                 properties:
                   maxKiBps:
@@ -241,7 +771,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   minKiBps:
-                    default: 4096
+                    default: 40960
                     description: Minimum rate under load.
                     format: int64
                     minimum: 0.0

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: failoverrequests.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -181,6 +185,14 @@ spec:
                       type: object
                     type: array
                 type: object
+              point:
+                description: >-
+                  The recovery point to restore, in place of the present data. The annotation
+                  `siterecovery.trilio.io/point` does the same.
+                maxLength: 253
+                minLength: 1
+                nullable: true
+                type: string
               protectionGroupRef:
                 description: The group, in the same namespace.
                 properties:
@@ -200,6 +212,10 @@ spec:
                 maxLength: 1024
                 nullable: true
                 type: string
+              skipUndoPoint:
+                description: "With a point: releases the replaced disks, so that the restore cannot be undone."
+                nullable: true
+                type: boolean
               targetCluster:
                 description: The cluster to fail over to.
                 maxLength: 63
@@ -212,6 +228,27 @@ spec:
                 minimum: 60.0
                 nullable: true
                 type: integer
+              vms:
+                description: "With a point: the VMs to restore. The other members keep their data. By default all are restored."
+                items:
+                  description: A virtual machine by namespace and name.
+                  properties:
+                    name:
+                      description: Name of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                maxItems: 1000
+                minItems: 1
+                nullable: true
+                type: array
             required:
             - failoverType
             - protectionGroupRef
@@ -228,7 +265,11 @@ spec:
                 has(oldSelf.drainTimeoutSeconds) && (!has(self.drainTimeoutSeconds) || self.drainTimeoutSeconds ==
                 oldSelf.drainTimeoutSeconds) && has(self.reason) == has(oldSelf.reason) &&
                 (!has(self.reason) || self.reason == oldSelf.reason) && has(self.hooks) ==
-                has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks)
+                has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks) && has(self.point) ==
+                has(oldSelf.point) && (!has(self.point) || self.point == oldSelf.point) &&
+                has(self.vms) == has(oldSelf.vms) && (!has(self.vms) || self.vms == oldSelf.vms) &&
+                has(self.skipUndoPoint) == has(oldSelf.skipUndoPoint) && (!has(self.skipUndoPoint) ||
+                self.skipUndoPoint == oldSelf.skipUndoPoint)
           status:
             description: Progress of a failover.
             nullable: true
@@ -482,9 +523,7 @@ spec:
                 nullable: true
                 type: integer
               point:
-                description: >-
-                  The recovery point that is restored, from the annotation
-                  `siterecovery.trilio.io/point`.
+                description: The recovery point that is restored.
                 nullable: true
                 type: string
               progress:

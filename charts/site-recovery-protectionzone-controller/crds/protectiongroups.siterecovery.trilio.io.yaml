@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: protectiongroups.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -628,7 +632,7 @@ spec:
                         type: object
                       type: array
                     onDemand:
-                      description: Whether they were taken on demand. Their reason is Scheduled.
+                      description: Whether they were taken on demand. Their reason is Requested.
                       type: boolean
                     points:
                       description: The names of the points.
@@ -646,7 +650,7 @@ spec:
               pointsNotRetainedOn:
                 description: >-
                   The clusters whose recovery points would be deleted with their VMs' namespaces,
-                  because they have an old `charts/zone-points-access.yaml`.
+                  because they lack permissions of `charts/zone-points-access.yaml`.
                 items:
                   type: string
                 type: array
@@ -708,6 +712,7 @@ spec:
                       description: Why it was taken.
                       enum:
                       - Scheduled
+                      - Requested
                       - BeforeResync
                       - BeforeDiscard
                       - BeforeRestore
@@ -901,6 +906,9 @@ spec:
                       description: Node that it runs on or is pinned to.
                       nullable: true
                       type: string
+                    "off":
+                      description: Whether it is stopped in a running group because its owner keeps it powered off.
+                      type: boolean
                     replication:
                       description: Replication state, such as `UpToDate` or `Connecting`.
                       nullable: true

@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: protectionrequests.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -419,9 +423,7 @@ spec:
                 - sizeBytes
                 type: object
               migrated:
-                description: >-
-                  Whether the spec has the defaults of this release. Earlier releases stored
-                  their own in it.
+                description: Whether the defaults that are stored in the spec were brought up to date.
                 type: boolean
               nodes:
                 additionalProperties:

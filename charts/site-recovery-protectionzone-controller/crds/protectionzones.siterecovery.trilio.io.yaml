@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: protectionzones.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -137,9 +141,8 @@ spec:
                       properties:
                         cidr:
                           description: >-
-                            Each node replicates over its address in this network, such as 192.0.2.0/24. A
-                            value that release 0.1.0 stored stays without effect until you turn it on, as the
-                            condition ReplicationNetworkReady describes.
+                            Each node replicates over its address in this network, such as 192.0.2.0/24.
+                            The condition ReplicationNetworkReady reports whether it is in force.
                           type: string
                       required:
                       - cidr
@@ -177,6 +180,14 @@ spec:
                         enum:
                         - External
                         type: string
+                    type: object
+                  metadataStorageClasses:
+                    additionalProperties:
+                      type: string
+                    description: >-
+                      Storage class of the small claims for DRBD's metadata and for TPM and EFI
+                      state, by the cluster's name. By default they have the class of the VM's disk. Claims
+                      that are bound keep their class.
                     type: object
                   net:
                     default:
@@ -240,6 +251,28 @@ spec:
                           can craft a block that it misses.
                         type: string
                     type: object
+                  networkMappings:
+                    description: >-
+                      The Multus networks that have another name on each cluster, or a network for
+                      tests. A network that is not listed has the same name on both clusters, and test
+                      VMs are not attached to it.
+                    items:
+                      description: One network of the VMs, on both clusters.
+                      properties:
+                        networks:
+                          additionalProperties:
+                            type: string
+                          description: "Its NetworkAttachmentDefinition on each of the two clusters, by the cluster's name: `namespace/name`, or `name` for the one in each VM's own namespace."
+                          type: object
+                        testNetworks:
+                          additionalProperties:
+                            type: string
+                          description: "The NetworkAttachmentDefinition that test VMs get in its place, by the cluster's name: `namespace/name`. It must not reach production."
+                          type: object
+                      required:
+                      - networks
+                      type: object
+                    type: array
                   options:
                     default:
                       onNoQuorum: suspend-io
@@ -263,7 +296,7 @@ spec:
                   resyncRate:
                     default:
                       maxKiBps: 0
-                      minKiBps: 4096
+                      minKiBps: 40960
                     description: Speed of resynchronisation.
                     properties:
                       maxKiBps:
@@ -273,7 +306,7 @@ spec:
                         minimum: 0.0
                         type: integer
                       minKiBps:
-                        default: 4096
+                        default: 40960
                         description: Minimum rate under load.
                         format: int64
                         minimum: 0.0
@@ -313,6 +346,30 @@ spec:
                       - target
                       type: object
                     type: array
+                  strict:
+                    description: "Acknowledges no write on one site alone: without its peer, a VM's writes wait until a cut link is back or you set the annotation `siterecovery.trilio.io/allow-single-site` on its ProtectionRequest. Needs DRBD 9."
+                    type: boolean
+                  syncBudgetKiBps:
+                    description: >-
+                      KiB per second that all syncs of the zone share, in both directions together.
+                      Each disk that syncs gets an equal part, and at least 250. The guests' own writes
+                      do not count. By default there is no such limit.
+                    format: int64
+                    maximum: 1073741824.0
+                    minimum: 1024.0
+                    nullable: true
+                    type: integer
+                  tls:
+                    description: >-
+                      Whether replication is encrypted with TLS, as it is by default. With `false`,
+                      anyone on the link can read the disks. Nodes with DRBD 8.4 need that. A change
+                      disconnects each VM's replicas for some seconds, four VMs at a time.
+                    nullable: true
+                    type: boolean
+                  verifySchedule:
+                    description: "When the replicas are compared block by block: a cron expression in UTC, such as `0 2 * * 6`. By default, each VM is verified every 30 days, four at a time. With `never`, only on request."
+                    nullable: true
+                    type: string
                 type: object
               failover:
                 default:
@@ -563,6 +620,33 @@ spec:
                   - cluster
                   type: object
                 type: array
+              linkRoundTripMillis:
+                description: >-
+                  The round trip between the sites in milliseconds. It changes only if the
+                  measurement moves by more than a quarter.
+                format: int64
+                nullable: true
+                type: integer
+              linkThroughput:
+                additionalProperties:
+                  description: The last measured throughput from one cluster to the other.
+                  properties:
+                    bytesPerSecond:
+                      description: Of one TCP connection.
+                      format: int64
+                      type: integer
+                    measuredAt:
+                      description: When it was measured.
+                      format: date-time
+                      type: string
+                  required:
+                  - bytesPerSecond
+                  - measuredAt
+                  type: object
+                description: >-
+                  The throughput that `kubectl dr check --link` has last measured, by the name of
+                  the sending cluster.
+                type: object
               observedGeneration:
                 description: The generation of the spec that was last observed.
                 format: int64
@@ -607,6 +691,7 @@ spec:
                             description: Why it was taken.
                             enum:
                             - Scheduled
+                            - Requested
                             - BeforeResync
                             - BeforeDiscard
                             - BeforeRestore

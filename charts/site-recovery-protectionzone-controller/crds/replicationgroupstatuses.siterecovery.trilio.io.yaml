@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: replicationgroupstatuses.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io

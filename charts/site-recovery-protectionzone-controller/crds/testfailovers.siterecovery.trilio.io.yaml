@@ -2,6 +2,10 @@
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
+  annotations:
+    farshore.io/format: "5"
+  labels:
+    app.kubernetes.io/part-of: site-recovery
   name: testfailovers.siterecovery.trilio.io
 spec:
   group: siterecovery.trilio.io
@@ -103,6 +107,14 @@ spec:
                 - Isolated
                 - None
                 type: string
+              point:
+                description: >-
+                  The recovery point to test, in place of the present data. The annotation
+                  `siterecovery.trilio.io/point` does the same.
+                maxLength: 253
+                minLength: 1
+                nullable: true
+                type: string
               protectionGroupRef:
                 description: The group, in the same namespace.
                 properties:
@@ -138,6 +150,11 @@ spec:
             required:
             - protectionGroupRef
             type: object
+            x-kubernetes-validations:
+            - message: spec.point is immutable
+              rule: >-
+                has(self.point) == has(oldSelf.point) && (!has(self.point) || self.point ==
+                oldSelf.point)
           status:
             description: Progress of a test.
             nullable: true
@@ -232,9 +249,7 @@ spec:
                 nullable: true
                 type: string
               point:
-                description: >-
-                  The recovery point that is tested, from the annotation
-                  `siterecovery.trilio.io/point`.
+                description: The recovery point that is tested.
                 nullable: true
                 type: string
               progress:

@@ -5,7 +5,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_core::drbd::model::VerifyStep;
 use farshore_site_recovery_core::drbd::node::{Applied, Failure, StateCopy, Step};
-use farshore_site_recovery_core::drbd::node_move::ANNOTATION;
+use farshore_site_recovery_core::migrate::resource::for_site;
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -157,8 +157,11 @@ pub(crate) async fn act(
                     })?;
                 }
             }
-            Step::RecordMove(record) => {
-                let patch = json!({"metadata": {"annotations": {ANNOTATION: record}}});
+            Step::RecordMove(epoch) => {
+                let patch = for_site(
+                    resource,
+                    json!({"spec": {"nodeMove": {"upToDateAt": epoch}}}),
+                );
                 resources.patch(&mut metadata, patch).await?
             }
             Step::Down(resource) => {

@@ -1,5 +1,5 @@
 //! Reads a resource's PVCs. An agent watches those with the label of its node, and adds it to those of ours that lack it, as
-//! the PVCs of release 0.1.0 do.
+//! after their move to this node.
 
 use farshore_common::kind::{PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM};
 use farshore_common::meta;

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::model::Disk;
 use farshore_site_recovery_core::drbd::node::{Anchor, Observed, VolumeSeen, kernel_name};
-use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use farshore_site_recovery_core::drbd::options::Origin;
 use farshore_site_recovery_core::drbd::restore::{self, Restore};
 use farshore_site_recovery_core::placement::handover_pod;
 use farshore_site_recovery_core::points::record;
@@ -69,7 +69,7 @@ pub(crate) async fn first_anchor(
 ) -> Result<Option<Pod>, ReconcileError> {
     let (namespace, name) = key(resource);
     let first = anchor(agent, &namespace, &names::anchor_pod(&name)).await?;
-    if first.as_ref().is_some_and(|pod| pod.anchor.running) || Options::of(resource).staged {
+    if first.as_ref().is_some_and(|pod| pod.anchor.running) || resource.spec.options.staged {
         return Ok(first);
     }
     let handover = anchor(agent, &namespace, &handover_pod(&name)).await?;
@@ -110,6 +110,7 @@ pub(crate) async fn clone_in_pod(
     resource: &DRBDResource,
     restore: &Restore,
     disk: &restore::Disk,
+    clone: &restore::ClonedDisk,
 ) -> Result<Option<Disk>, ReconcileError> {
     let pod = anchor(agent, record::NAMESPACE, &restore.pod(resource)).await?;
     let Some(pod) = pod.filter(|pod| pod.anchor.running) else {
@@ -118,7 +119,7 @@ pub(crate) async fn clone_in_pod(
     let claims = agent.live().own::<PersistentVolumeClaim>(record::NAMESPACE);
     let claim = claims.get(&restore.claim(resource, disk)).await?;
     let attached = claim.and_then(|it| attachment(it, &pod.uid));
-    let Some(attached) = attached.filter(|it| Some(&it.pv) == disk.clone_volume.as_ref()) else {
+    let Some(attached) = attached.filter(|it| Some(&it.pv) == clone.volume.as_ref()) else {
         return Ok(None);
     };
     let owner = owner(
@@ -166,7 +167,7 @@ pub(crate) async fn find(
     }
     // An origin is not below DRBD.
     let image_replaced = search.known.image_replaced;
-    let options = Options::of(resource);
+    let options = &resource.spec.options;
     let origin = match options.origin(&volume.pvc_name) {
         Some(Origin::State { claim, .. }) => {
             let found = search.claim(claim, None).await?;
@@ -271,7 +272,7 @@ impl Search<'_> {
         let mut attachment = self
             .unattached
             .take()
-            .filter(|_| Options::of(self.resource).staged)?;
+            .filter(|_| self.resource.spec.options.staged)?;
         attachment.pod_uid = self.agent.kernel.pod_with(&attachment.pv)?;
         self.disk(&attachment).await
     }

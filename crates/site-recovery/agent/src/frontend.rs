@@ -7,7 +7,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::drbd_resource::{DRBDVolumeSpec, VolumeMode};
 use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::{DRBDResource, names};
-use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use farshore_site_recovery_core::drbd::options::Origin;
 use farshore_site_recovery_core::placement::{
     FRONTEND_CLASS, HOSTNAME, frontend_requests, hostname, inherited_labels,
 };
@@ -37,7 +37,7 @@ fn names_of(resource: &DRBDResource, pvc: &str, index: i32) -> Names {
 pub(crate) enum Frontend {
     /// The PVC and PV, as they shall be.
     Ready,
-    /// It works, but an earlier release made its PV, which is not yet left out of backups.
+    /// It works, but its PV lacks the label that keeps it out of backups.
     Unlabelled,
     /// One of them is missing, being deleted, or has lost the label of its zone.
     Incomplete,
@@ -163,7 +163,7 @@ pub(crate) async fn ensure(
         false => volumes.ensure(&manifest).await?,
     }
     let claim = |request: &str| claim(resource, volume, &names, &labels, request);
-    // A request cannot shrink, and earlier releases asked for the whole disk.
+    // A request cannot shrink, so a claim keeps the one that it has.
     if let Some(request) = existing.as_ref().and_then(request_of) {
         return claims.ensure(&claim(request)).await;
     }
@@ -246,7 +246,7 @@ fn pv(
 
 /// A disk is a block device, whatever backs it. Persistent state is a file system.
 fn mode(resource: &DRBDResource, volume: &DRBDVolumeSpec) -> VolumeMode {
-    match Options::of(resource).origin(&volume.pvc_name) {
+    match resource.spec.options.origin(&volume.pvc_name) {
         Some(Origin::State { .. }) => VolumeMode::Filesystem,
         _ => VolumeMode::Block,
     }

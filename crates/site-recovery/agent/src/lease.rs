@@ -60,6 +60,7 @@ impl Inbox {
 /// Never returns.
 pub(crate) async fn renew(agent: &Agent) {
     let (mut held, mut report, mut told) = (None, NodeReport::default(), None);
+    report.format = farshore_common::migrate::FORMAT;
     let mut inbox = Inbox::default();
     loop {
         let began = Instant::now();

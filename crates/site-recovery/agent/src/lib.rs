@@ -127,7 +127,7 @@ async fn body(process: Process, kernel: SharedKernel) -> Result<(), ProcessError
         kubeconfig: None,
         remote_read_timeout: READ_TIMEOUT,
         strict: false,
-        migrations: &[],
+        migrations: farshore_site_recovery_core::migrate::STEPS,
     };
     let agent = context::Agent {
         frame: Frame::new(&process, engine),
@@ -168,7 +168,7 @@ fn watch(node: &str, read: &Collection) -> Option<Watch> {
         "Pod" => Watch::cache(read.everywhere())
             .without(UNUSED_OF_POD)
             .labels(format!("{}={}", labels::COMPONENT, components::DRBD_ANCHOR)),
-        // Frontends, and the claims that we create. A credential of release 0.1.0 cannot grant a watch of PVs.
+        // Frontends, and the claims that we create. Their PVs cannot be selected by node, and are not watched.
         "PersistentVolumeClaim" => {
             let claims = Watch::cache(read.everywhere())
                 .labels(format!("{NODE_LABEL}={}", node_label(node)));

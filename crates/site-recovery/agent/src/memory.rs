@@ -11,7 +11,6 @@ use farshore_site_recovery_core::drbd::model::ResourceState;
 use farshore_site_recovery_core::drbd::node::{
     Applied, Claimed, Found, StateCopy, Watch, kernel_name, stalled,
 };
-use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::drbd::skew::Interruption;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -275,7 +274,7 @@ impl Memory {
     pub(crate) fn state_copied(&self, resource: &DRBDResource) -> Option<StateCopy> {
         let mut inner = self.lock();
         let (uid, copied) = inner.state_copied.get_mut(&key(resource))?;
-        if !Options::of(resource).export_state {
+        if !resource.spec.options.export_state {
             *copied = StateCopy::Imported;
         }
         (*uid == resource.metadata.uid).then_some(*copied)

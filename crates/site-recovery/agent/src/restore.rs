@@ -8,6 +8,7 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_core::drbd::node::Observed;
 use farshore_site_recovery_core::drbd::node::restore::{clone_fault, is_resynced, to_invalidate};
 use farshore_site_recovery_core::drbd::restore::{Phase, Restore};
+use farshore_site_recovery_core::migrate::resource::for_site;
 use jiff::Timestamp;
 
 use crate::context::Agent;
@@ -32,23 +33,30 @@ pub(crate) async fn advance(
         return Ok(Some(WAITING));
     }
     let mut next = stored.clone();
-    let reached = match stored.phase {
+    let reached = match stored.phase() {
         Phase::Cloning => {
             // Only an order that comes later confirms the role to this process.
-            next.agent_since = stored.order.is_none().then_some(seen.found.at);
+            next.agent.since = stored.order().is_none().then_some(seen.found.at);
             read_clones(agent, seen, &stored).await
         }
         Phase::Cloned => invalidate_peer(agent, seen, &stored).await,
         _ => Ok(Phase::Done),
     };
     match reached {
-        Ok(phase) => (next.phase, next.agent_error) = (phase, None),
-        Err(error) => next.agent_error = Some(error.to_string()),
+        Ok(Phase::Cloning) => next.agent.error = None,
+        Ok(phase) => {
+            next.reach(phase);
+            next.agent.error = None;
+        }
+        Err(error) => next.agent.error = Some(error.to_string()),
     }
     if next != stored
         && let Some(live) = unchanged(agent, seen, &stored).await?
     {
-        let (name, patch) = (meta::name(&live.metadata), next.patch(&live));
+        let (name, patch) = (
+            meta::name(&live.metadata),
+            for_site(&live, next.patch(&live)),
+        );
         agent.beside(&live).merge(name, &patch).await?;
     }
     Ok(Some(WAITING))
@@ -58,9 +66,9 @@ pub(crate) async fn advance(
 fn due(seen: &Observed, resource: &DRBDResource, now: Timestamp) -> Option<Restore> {
     let Some(restore) = Restore::active(resource, now) else {
         return Restore::of(resource)
-            .filter(|it| it.phase == Phase::Resyncing && is_resynced(seen));
+            .filter(|it| it.phase() == Phase::Resyncing && is_resynced(seen));
     };
-    (restore.phase == Phase::Cloning && restore.has_clones() || restore.is_due(resource))
+    (restore.phase() == Phase::Cloning && restore.has_clones() || restore.is_due(resource))
         .then_some(restore)
 }
 
@@ -82,10 +90,10 @@ async fn read_clones(
     restore: &Restore,
 ) -> Result<Phase, ReconcileError> {
     let resource = &seen.resource;
-    for disk in &restore.disks {
+    for (disk, cloned) in restore.clones() {
         let claim = restore.claim(resource, disk);
         let fault = |what: &str| ReconcileError::new(format!("PVC {claim} {what}"));
-        let clone = disks::clone_in_pod(agent, resource, restore, disk).await?;
+        let clone = disks::clone_in_pod(agent, resource, restore, disk, cloned).await?;
         let Some((clone, volume)) = clone.zip(disk.present(resource)) else {
             // Some storage attaches a clone only when it has copied all of it.
             return Ok(Phase::Cloning);

@@ -33,25 +33,6 @@ pub(crate) fn job_template(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Leaves out the fields of a policy that a zone's `spec.defaultPolicy` does not take.
-pub(crate) fn initial_policy(schema: &mut Schema) {
-    let fields = schema
-        .get_mut("properties")
-        .and_then(|it| it.as_object_mut());
-    if let Some(fields) = fields {
-        for name in [
-            "strict",
-            "metadataStorageClasses",
-            "verifySchedule",
-            "syncBudgetKiBps",
-            "networkMappings",
-            "tls",
-        ] {
-            fields.remove(name);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde::de::DeserializeOwned;
@@ -139,7 +120,9 @@ mod tests {
         }
         match schema["type"].as_str() {
             Some("object") => {
-                let required = schema["required"].as_array();
+                let required = schema["required"]
+                    .as_array()
+                    .or(schema["oneOf"][0]["required"].as_array());
                 let names = required.into_iter().flatten().filter_map(Value::as_str);
                 let fields = names.map(|n| (n.to_owned(), least(&schema["properties"][n])));
                 Value::Object(fields.collect())
@@ -194,6 +177,9 @@ mod tests {
                 for (name, field) in schema["properties"].as_object().into_iter().flatten() {
                     for edge in edges(field) {
                         let mut object = least(schema);
+                        if schema["oneOf"].is_array() {
+                            object = json!({});
+                        }
                         object[name] = edge;
                         all.push(object);
                     }

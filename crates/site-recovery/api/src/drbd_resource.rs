@@ -7,6 +7,10 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::drbd::{ConnectionState, DiskState, Protocol, ReplicationState, Role, protocol_c};
+use crate::drbd_options::Options;
+use crate::drbd_restore::Restore;
+use crate::node_constraints::Constraints;
+use crate::node_move::NodeMove;
 use crate::replication_policy::{NetOptions, ResyncRate};
 use crate::restore_request::Retirement;
 use crate::witness::{WitnessOrder, WitnessReport};
@@ -103,6 +107,20 @@ pub struct DRBDResourceSpec {
     pub retirement: Option<Retirement>,
     /// The last order of its group's witness.
     pub witness: Option<WitnessOrder>,
+    /// What else the zone manager asks of this side, such as strict mode and TLS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: Options,
+    /// What the VM requires of a node. Placement chooses the node by it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub node_constraints: Constraints,
+    /// The move of this replica to another node, or the recreation of its peer on one.
+    pub node_move: Option<Box<NodeMove>>,
+    /// The last restore of the disks from a recovery point.
+    pub restore: Option<Box<Restore>>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// One side of the replication.
@@ -303,6 +321,11 @@ string_enum! {
 }
 
 impl DRBDResource {
+    /// The UID that placement has recorded for the backing claim of this name.
+    pub fn backing_uid(&self, claim: &str) -> Option<&String> {
+        self.status.as_ref()?.backing_uids.get(claim)
+    }
+
     /// The VM whose disks it replicates.
     pub fn vm(&self) -> VmRef {
         let namespace = farshore_common::meta::namespace(&self.metadata);

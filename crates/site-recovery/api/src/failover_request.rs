@@ -5,9 +5,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time}
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-use crate::LocalRef;
 use crate::protection_group::Hooks;
 use crate::zone::SafetyCheckScope;
+use crate::{LocalRef, VmRef};
 
 /// Fails over a ProtectionGroup to the target cluster. Every failover starts with one, also an automatic one.
 /// The spec is immutable, except that `abort` can be set once.
@@ -47,7 +47,7 @@ use crate::zone::SafetyCheckScope;
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = (
-    "self.protectionGroupRef == oldSelf.protectionGroupRef && self.targetCluster == oldSelf.targetCluster && self.failoverType == oldSelf.failoverType && self.force == oldSelf.force && self.queue == oldSelf.queue && has(self.timeoutSeconds) == has(oldSelf.timeoutSeconds) && (!has(self.timeoutSeconds) || self.timeoutSeconds == oldSelf.timeoutSeconds) && has(self.drainTimeoutSeconds) == has(oldSelf.drainTimeoutSeconds) && (!has(self.drainTimeoutSeconds) || self.drainTimeoutSeconds == oldSelf.drainTimeoutSeconds) && has(self.reason) == has(oldSelf.reason) && (!has(self.reason) || self.reason == oldSelf.reason) && has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks)",
+    "self.protectionGroupRef == oldSelf.protectionGroupRef && self.targetCluster == oldSelf.targetCluster && self.failoverType == oldSelf.failoverType && self.force == oldSelf.force && self.queue == oldSelf.queue && has(self.timeoutSeconds) == has(oldSelf.timeoutSeconds) && (!has(self.timeoutSeconds) || self.timeoutSeconds == oldSelf.timeoutSeconds) && has(self.drainTimeoutSeconds) == has(oldSelf.drainTimeoutSeconds) && (!has(self.drainTimeoutSeconds) || self.drainTimeoutSeconds == oldSelf.drainTimeoutSeconds) && has(self.reason) == has(oldSelf.reason) && (!has(self.reason) || self.reason == oldSelf.reason) && has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks) && has(self.point) == has(oldSelf.point) && (!has(self.point) || self.point == oldSelf.point) && has(self.vms) == has(oldSelf.vms) && (!has(self.vms) || self.vms == oldSelf.vms) && has(self.skipUndoPoint) == has(oldSelf.skipUndoPoint) && (!has(self.skipUndoPoint) || self.skipUndoPoint == oldSelf.skipUndoPoint)",
     "FailoverRequest spec is immutable"
 ))]
 pub struct FailoverRequestSpec {
@@ -77,6 +77,14 @@ pub struct FailoverRequestSpec {
     /// The reason for this failover, for the audit trail.
     #[schemars(length(max = 1024))]
     pub reason: Option<String>,
+    /// The recovery point to restore, in place of the present data. The annotation `siterecovery.trilio.io/point` does the same.
+    #[schemars(length(min = 1, max = 253))]
+    pub point: Option<String>,
+    /// With a point: the VMs to restore. The other members keep their data. By default all are restored.
+    #[schemars(length(min = 1, max = 1000))]
+    pub vms: Option<Vec<VmRef>>,
+    /// With a point: releases the replaced disks, so that the restore cannot be undone.
+    pub skip_undo_point: Option<bool>,
     /// Aborts the failover and rolls it back. After the role change it is ignored, unless the target's disks cannot be
     /// promoted.
     #[serde(default)]
@@ -160,7 +168,7 @@ pub struct FailoverRequestStatus {
     pub rolled_back: Option<bool>,
     /// After Failed: whether a new request to the same target continues this one.
     pub resumable: Option<bool>,
-    /// The recovery point that is restored, from the annotation `siterecovery.trilio.io/point`.
+    /// The recovery point that is restored.
     pub point: Option<String>,
     /// The recovery point that holds the state from before this restore. Restore it to undo this one.
     pub undo_point: Option<String>,
@@ -283,9 +291,9 @@ pub struct SafetyCheckStatus {
     pub message: Option<String>,
 }
 
-/// Labels of the warnings with which a server-side dry run returns its plan. Clients of every release rely on them.
+/// Labels of the warnings with which a server-side dry run returns its plan.
 pub mod plan {
-    // pgctl and the console of every release classify a plan's lines by these labels, so they must not change.
+    // The CLIs and the console classify a plan's lines by these labels, so they must not change.
     /// The last line of a complete plan: an API server may truncate the warnings that carry it.
     pub const WHOLE: &str = "That is the whole plan. Nothing was changed.";
     /// How the line begins that says that the failover would end badly.

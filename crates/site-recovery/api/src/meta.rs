@@ -79,8 +79,6 @@ pub mod annotations {
     pub const ABANDON_STANDBY: &str = "siterecovery.trilio.io/abandon-standby";
     /// On a ProtectionGroup: the VMs whose readiness probes a test does not wait for, as `NAMESPACE/NAME` with commas.
     pub const TEST_IGNORE_READINESS: &str = "siterecovery.trilio.io/test-ignore-readiness";
-    /// On a DRBDResource: JSON of its VM's scheduling constraints, by which placement chooses the node.
-    pub const NODE_CONSTRAINTS: &str = "siterecovery.trilio.io/node-constraints";
     /// On a DRBDResource: the label `kubernetes.io/hostname` of its node, where that is not the node's name.
     pub const NODE_HOSTNAME: &str = "siterecovery.trilio.io/node-hostname";
     /// On a PVC that placement created: name of the DRBDResource.
@@ -108,8 +106,6 @@ pub mod annotations {
     pub const FAILBACK: &str = "siterecovery.trilio.io/failback";
     /// On a ProtectionRequest: the node that the standby leaves for another, or `primary/<node>` for the primary.
     pub const REPLACE_NODE: &str = "siterecovery.trilio.io/replace-node";
-    /// On a DRBDResource: JSON of what its spec has no field for, such as strict mode.
-    pub const OPTIONS: &str = "siterecovery.trilio.io/options";
     /// "true" on a ProtectionRequest in strict mode: writes are acknowledged without the peer, until it is in sync again.
     pub const ALLOW_SINGLE_SITE: &str = "siterecovery.trilio.io/allow-single-site";
     /// On a ProtectionRequest, `true`: compares the replicas once.
@@ -127,8 +123,6 @@ pub mod annotations {
     pub const LINK_TEST: &str = "siterecovery.trilio.io/link-test";
     /// On a node agent's Lease: JSON of the agent's response to that.
     pub const LINK_TEST_RESULT: &str = "siterecovery.trilio.io/link-test-result";
-    /// On a ProtectionZone: JSON of the last measured throughput from each cluster to the other.
-    pub const LINK_THROUGHPUT: &str = "siterecovery.trilio.io/link-throughput";
     /// On a zone's namespace, after a hand-over: the UID of the earlier namespace, which is part of the replicas' names.
     pub const ZONE_IDENTITY: &str = "siterecovery.trilio.io/zone-identity";
     /// On a DRBDResource in split brain: name of the cluster whose data is kept. The other side's

@@ -209,8 +209,8 @@ pub struct ProtectionGroupStatus {
     /// What sets some of the recoveryPoints apart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub point_details: Vec<PointDetails>,
-    /// The clusters whose recovery points would be deleted with their VMs' namespaces, because they have an old
-    /// `charts/zone-points-access.yaml`.
+    /// The clusters whose recovery points would be deleted with their VMs' namespaces, because they lack permissions
+    /// of `charts/zone-points-access.yaml`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points_not_retained_on: Vec<String>,
     /// How far spec.rule has come (hub only).
@@ -267,6 +267,9 @@ pub struct GroupVmStatus {
     pub replication: Option<String>,
     /// Node that it runs on or is pinned to.
     pub node: Option<String>,
+    /// Whether it is stopped in a running group because its owner keeps it powered off.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub off: bool,
     /// What the VM is waiting for, or that its owner keeps it off.
     pub message: Option<String>,
 }

@@ -177,7 +177,7 @@ pub struct ProtectionRequestStatus {
     pub bypassed: bool,
     /// A counter that increases with each role change.
     pub role_epoch: Option<i64>,
-    /// Whether the spec has the defaults of this release. Earlier releases stored their own in it.
+    /// Whether the defaults that are stored in the spec were brought up to date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub migrated: bool,
     /// The copies of Services, policies and routes that were seen where the VM runs. If you delete one, its original is deleted too.

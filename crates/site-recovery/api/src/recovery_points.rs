@@ -104,7 +104,7 @@ pub struct PointCosts {
 pub struct PointDetails {
     /// The names of the points.
     pub points: Vec<String>,
-    /// Whether they were taken on demand. Their reason is Scheduled.
+    /// Whether they were taken on demand. Their reason is Requested.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_demand: bool,
     /// The members of the group that they lack. A long list is cut short.

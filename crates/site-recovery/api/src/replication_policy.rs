@@ -144,8 +144,9 @@ pub struct ResyncRate {
     pub max_kibps: i64,
 }
 
+/// A third of 1 Gbit/s. A busy guest's first sync of 1 TiB then takes 7 hours, instead of 3 days.
 fn min_rate() -> i64 {
-    4096
+    40 << 10
 }
 
 impl Default for ResyncRate {
@@ -299,7 +300,7 @@ pub struct DRBDReplicationPolicyStatus {
     pub in_use_by: Option<i32>,
     /// The generation of the spec that was last observed.
     pub observed_generation: Option<i64>,
-    /// Whether the spec has the defaults of this release. Earlier releases stored their own in it.
+    /// Whether the defaults that are stored in the spec were brought up to date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub migrated: bool,
     /// Conditions: `Accepted`, and `FieldsIgnored` while it applies.

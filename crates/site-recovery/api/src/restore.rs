@@ -1,10 +1,11 @@
 //! Tests and restores of recovery points.
 //!
-//! A request names its point in an annotation. An older CRD would prune a field, and leave an ordinary failover or test.
+//! A request names its point in its spec, or in the annotations of this module. Admission refuses one in which they differ.
 
 use farshore_common::points::Point;
 use farshore_common::text::shell;
-use farshore_common::{Problem, conditions, meta};
+use farshore_common::{Problem, meta};
+use kube::core::ObjectMeta;
 
 use crate::{FailoverRequest, ProtectionGroup, TestFailover, VmRef};
 
@@ -22,8 +23,6 @@ pub const POINT_RESTORED: &str = "PointRestored";
 pub const CLONING: &str = "Cloning";
 /// Its reason while the VMs stop and the disks are promoted.
 pub const CLONED: &str = "Cloned";
-/// Its reason while release 0.2.0 took snapshots of the present state.
-pub const TAKING_UNDO_POINT: &str = "TakingUndoPoint";
 /// Its reason once the disks may have been changed.
 pub const WRITING: &str = "Writing";
 
@@ -36,25 +35,26 @@ pub const UNDO_POINT_FAILED: &str = "UndoPointFailed";
 /// A restore has begun to replace a VM's disks, and has not finished.
 pub const HALF_RESTORED: &str = "HalfRestored";
 
+fn named_point<'a>(field: Option<&'a str>, metadata: &'a ObjectMeta) -> Option<&'a str> {
+    field.or(meta::entry(&metadata.annotations, POINT))
+}
+
 impl FailoverRequest {
     /// The point that it restores, as it was when the request was first seen.
     pub fn point(&self) -> Option<&str> {
-        let named = meta::entry(&self.metadata.annotations, POINT);
-        let Some(status) = self.status.as_ref().filter(|s| s.state.is_some()) else {
-            return named;
-        };
-        // An older CRD prunes `status.point`, but no condition.
-        conditions::get(&status.conditions, POINT_RESTORED)?;
-        status.point.as_deref().or(named)
+        match &self.status {
+            Some(status) if status.state.is_some() => status.point.as_deref(),
+            _ => named_point(self.spec.point.as_deref(), &self.metadata),
+        }
     }
 
-    /// The VMs in [`RESTORE_VMS`]. Without that annotation the list is empty, and all members are restored.
+    /// The VMs that it restores. If the list is empty, all members are restored.
     ///
     /// # Errors
-    /// An entry is not `namespace/name`. An empty value is an error too, because it must not select every VM.
+    /// An entry of [`RESTORE_VMS`] is not `namespace/name`. An empty value is an error too, because it must not select every VM.
     pub fn restored_vms(&self) -> Result<Vec<VmRef>, String> {
         let Some(list) = meta::entry(&self.metadata.annotations, RESTORE_VMS) else {
-            return Ok(Vec::new());
+            return Ok(self.spec.vms.clone().unwrap_or_default());
         };
         let parse = |entry: &str| match entry.trim().split_once('/') {
             Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() => {
@@ -67,16 +67,17 @@ impl FailoverRequest {
         list.split(',').map(parse).collect()
     }
 
-    /// Whether it has [`SKIP_UNDO_POINT`].
+    /// Whether the replaced disks are released.
     pub fn skips_undo_point(&self) -> bool {
-        meta::annotation(&self.metadata, SKIP_UNDO_POINT) == "true"
+        let is_annotated = meta::annotation(&self.metadata, SKIP_UNDO_POINT) == "true";
+        self.spec.skip_undo_point.unwrap_or(is_annotated)
     }
 }
 
 impl TestFailover {
     /// The point that it starts. A test that has taken snapshots of its own has none.
     pub fn point(&self) -> Option<&str> {
-        let named = meta::entry(&self.metadata.annotations, POINT);
+        let named = named_point(self.spec.point.as_deref(), &self.metadata);
         match &self.status {
             Some(status) if !status.snapshots.is_empty() => None,
             Some(status) => status.point.as_deref().or(named),

@@ -42,11 +42,15 @@ use crate::protection_group::{OnFailure, sixty};
     )
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = ("has(self.point) == has(oldSelf.point) && (!has(self.point) || self.point == oldSelf.point)", "spec.point is immutable"))]
 pub struct TestFailoverSpec {
     /// The group, in the same namespace.
     pub protection_group_ref: LocalRef,
     /// The cluster to test on; the standby when absent.
     pub target_cluster: Option<String>,
+    /// The recovery point to test, in place of the present data. The annotation `siterecovery.trilio.io/point` does the same.
+    #[schemars(length(min = 1, max = 253))]
+    pub point: Option<String>,
     /// Names of the VMs to test; all when empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_names: Vec<String>,
@@ -138,7 +142,7 @@ pub struct TestFailoverStatus {
     pub target_cluster: Option<String>,
     /// The generated namespace of the test VMs. You cannot set it.
     pub test_namespace: Option<String>,
-    /// The recovery point that is tested, from the annotation `siterecovery.trilio.io/point`.
+    /// The recovery point that is tested.
     pub point: Option<String>,
     /// Progress of each VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
@@ -60,7 +61,6 @@ pub struct ProtectionZoneSpec {
     #[serde(default)]
     pub ports: PortRange,
     /// Initial spec of the default DRBDReplicationPolicy. Ignored once that policy exists.
-    #[schemars(transform = crate::crds::initial_policy)]
     pub default_policy: Option<DRBDReplicationPolicySpec>,
     /// Timeouts and safety check of the failovers in this zone.
     #[serde(default)]
@@ -137,8 +137,8 @@ impl Distribution {
 /// The network that node agents replicate over.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplicationNetwork {
-    /// Each node replicates over its address in this network, such as 192.0.2.0/24. A value that release 0.1.0 stored stays
-    /// without effect until you turn it on, as the condition ReplicationNetworkReady describes.
+    /// Each node replicates over its address in this network, such as 192.0.2.0/24. The condition ReplicationNetworkReady
+    /// reports whether it is in force.
     pub cidr: String,
 }
 
@@ -242,6 +242,11 @@ pub struct ProtectionZoneStatus {
     pub protected_vms: Option<i32>,
     /// Number of DRBD ports in use.
     pub ports_in_use: Option<i32>,
+    /// The round trip between the sites in milliseconds. It changes only if the measurement moves by more than a quarter.
+    pub link_round_trip_millis: Option<i64>,
+    /// The throughput that `kubectl dr check --link` has last measured, by the name of the sending cluster.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub link_throughput: BTreeMap<String, Throughput>,
     /// Credentials in use.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub credentials: Vec<CredentialStatus>,
@@ -255,6 +260,17 @@ pub struct ProtectionZoneStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The last measured throughput from one cluster to the other.
+#[derive(KubeSchema, Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Throughput {
+    /// Of one TCP connection.
+    pub bytes_per_second: i64,
+    /// When it was measured.
+    #[schemars(with = "Time")]
+    pub measured_at: Timestamp,
 }
 
 /// Result of the probes of one cluster.

@@ -71,9 +71,9 @@ pub mod annotations {
     /// On a ProtectionZone: `<namespace UID>/<epoch>` of the claim that this hub may take over. With `/<cluster>` appended,
     /// the hand-over does not wait for that cluster.
     pub const TAKE_OVER: &str = "siterecovery.trilio.io/take-over";
-    /// On the product's namespace of a workload cluster: rises with each new holder. A claim of release 0.1.0 has none.
+    /// On the product's namespace of a workload cluster: rises with each new holder.
     pub const CLAIM_EPOCH: &str = "siterecovery.trilio.io/claim-epoch";
-    /// On that namespace: a `replicationNetwork.cidr` that release 0.1.0 stored without effect. It goes with that value.
+    /// On that namespace: a `replicationNetwork.cidr` that stays without effect until you set it again. It goes with that value.
     pub const INACTIVE_NETWORK: &str = "siterecovery.trilio.io/inactive-replication-network";
     /// On that namespace: `true` once the cluster has hosted the zone's hub. Its mirrors are then in that namespace.
     pub const HOSTED_HUB: &str = "siterecovery.trilio.io/hosted-hub";
@@ -85,7 +85,7 @@ pub mod annotations {
     pub const ADOPTION: &str = "siterecovery.trilio.io/adoption";
 }
 
-/// Feature gates that have come since release 0.1.0.
+/// Feature gates of a zone.
 pub mod gates {
     /// One of the zone's clusters may be the hub.
     pub const HUB_ON_SITE: &str = "HubOnSite";

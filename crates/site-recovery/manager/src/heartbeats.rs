@@ -96,7 +96,7 @@ impl Heartbeats {
             }
             let leases = cluster.live().objects::<Lease>(WORKLOAD_NAMESPACE);
             let lease = leases.look(&name).await;
-            // An agent of release 0.1.0 has no Lease, and a missing permission blocks no failover.
+            // Neither a missing Lease nor a missing permission shows that the process is down, so they block no failover.
             let error = lease.unknown().cloned();
             if lease.is_absent() || (error.as_ref()).is_some_and(|e| e.kind == CauseKind::Forbidden)
             {

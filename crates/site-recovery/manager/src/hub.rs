@@ -31,12 +31,13 @@ use tokio::time::Instant;
 
 use crate::findings::Findings;
 use crate::heartbeats::Heartbeats;
+use crate::migrate::resources::UpgradedSites;
 use crate::site_locks::SiteLocks;
 
 /// Pause between reads of the zone at start.
 const ZONE_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long the state of a node serves its VMs, with a credential that may not watch nodes.
+/// How long the state of a node serves its VMs, while nodes cannot be watched.
 const NODE_VALID: Duration = Duration::from_secs(2);
 
 /// How long the zone counts as failing over after a round of a failover. The next round comes sooner.
@@ -66,6 +67,7 @@ pub struct Hub {
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) site_access: Arc<SiteLocks>,
+    pub(crate) upgraded_sites: Arc<UpgradedSites>,
 }
 
 impl Deref for Hub {
@@ -131,7 +133,7 @@ impl Hub {
             remote_read_timeout: READ_TIMEOUT,
             // The two clusters may run different versions of KubeVirt.
             strict: false,
-            migrations: &[],
+            migrations: farshore_site_recovery_core::migrate::STEPS,
         };
         Ok(Self {
             frame: Frame::new(process, engine),
@@ -145,6 +147,7 @@ impl Hub {
             heartbeats: Arc::default(),
             findings: Arc::default(),
             site_access: Arc::default(),
+            upgraded_sites: Arc::default(),
         })
     }
 

@@ -13,6 +13,7 @@ pub mod hub;
 mod indexes;
 mod liveness;
 mod metrics;
+mod migrate;
 pub mod monitor;
 mod needs;
 mod point_reads;
@@ -57,10 +58,9 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             test_failover::controller,
             monitor::controller,
             zone::controller,
+            restore_request::controller,
         ];
-        let mut all = Vec::from(all.map(|controller| controller(&hub)));
-        let restores = restore_request::is_enabled(&hub);
-        all.extend(restores.then(|| restore_request::controller(&hub)));
+        let all = Vec::from(all.map(|controller| controller(&hub)));
         tokio::select! {
             biased;
             () = frame::run(&hub, all) => {}
@@ -68,7 +68,8 @@ async fn body(process: Process) -> Result<(), ProcessError> {
             () = liveness::follow(&hub) => {}
             () = Box::pin(site_access::follow(&hub)) => {}
             () = Box::pin(surroundings::follow(&hub)) => {}
-            () = Box::pin(restore_request::orphans::follow(&hub)), if restores => {}
+            () = Box::pin(restore_request::orphans::follow(&hub)) => {}
+            () = Box::pin(migrate::resources::follow(&hub)) => {}
         }
         Ok(())
     }));

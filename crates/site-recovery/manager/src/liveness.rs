@@ -10,7 +10,7 @@ use crate::hub::Hub;
 const REST: Duration = Duration::from_secs(1);
 const LONGEST_REST: Duration = Duration::from_secs(10);
 
-/// Never ends. With a credential that may not watch Leases it finds nothing, and a failover waits for the next renewals.
+/// Never ends. While Leases cannot be watched it finds nothing, and a failover waits for the next renewals.
 pub async fn follow(hub: &Hub) {
     loop {
         let (frame, changed) = hub.following("signs of life");

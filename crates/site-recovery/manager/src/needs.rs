@@ -102,7 +102,8 @@ pub async fn follow(
         new["metadata"]["name"] = json!(need.name);
         return copies.create(&new).await.map(drop);
     };
-    let mut patch = vm::difference(&content(&live), &new).unwrap_or_else(|| json!({}));
+    let mut patch = farshore_common::merge_patch::difference(&content(&live), &new)
+        .unwrap_or_else(|| json!({}));
     if origin.is_some() && !copies_metadata {
         patch["metadata"]["annotations"][annotations::COPIED_METADATA] = Value::Null;
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use farshore_common::{Seen, meta, object};
 use farshore_runtime::frame::{ClusterClient, Objects};
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::meta::{annotations, labels};
+use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{DRBDResource, ProtectionRequest, VmRef};
 use farshore_site_recovery_core::kinds::DRBD_RESOURCE;
@@ -48,9 +48,9 @@ impl From<DRBDResource> for Listed {
         (metadata.labels, metadata.finalizers) = (None, None);
         if let Some(all) = &mut metadata.annotations {
             all.remove(HUB_COPY);
-            all.remove(annotations::NODE_CONSTRAINTS);
         }
         metadata.annotations.take_if(|all| all.is_empty());
+        resource.spec.node_constraints = Default::default();
         let conditions = resource.status.iter_mut().flat_map(|it| &mut it.conditions);
         for step in conditions.filter(|it| it.status == "True" && STEPS.contains(&&*it.type_)) {
             step.message.clear();

@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use farshore_site_recovery_api::drbd::Protocol;
-use farshore_site_recovery_api::replication_policy::NetOptions;
+use farshore_site_recovery_api::replication_policy::{DRBDReplicationPolicySpec, NetOptions};
 use farshore_site_recovery_core::drbd::model::{Host, ResourceConfig, Series};
 use farshore_site_recovery_core::drbd::res_file;
-use farshore_site_recovery_core::protection::policy;
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::Instant;
@@ -163,7 +162,7 @@ fn file(series: Series, disk: &str, tls: bool, (_, edits): &Tuning) -> anyhow::R
         address: ADDRESSES[usize::from(side)].into(),
         port: 7000,
     };
-    let policy = policy::recommended();
+    let policy = DRBDReplicationPolicySpec::default();
     let config = ResourceConfig {
         name: "r".into(),
         owner: String::new(),

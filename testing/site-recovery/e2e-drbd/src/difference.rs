@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 use farshore_site_recovery_api::drbd_resource::DRBDResourceStatus;
-use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use serde_json::json;
 
 use crate::pair::{cut_link, read, set_link, settled, write};
@@ -17,7 +16,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
     let damaged = west.disk(1)?;
     east.run("dmesg -c >/dev/null").await?;
     let verify = json!({"verify": {"at": RUNS[0]}});
-    east.annotate(OPTIONS, Some(&verify.to_string())).await?;
+    east.set_options(Some(&verify.to_string())).await?;
     east.until("has found the difference", |it| differs(it) == Some(true))
         .await?;
     ensure!(
@@ -54,11 +53,11 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
         "verify": {"at": RUNS[1], "resync": true},
         "difference": {"run": RUNS[1], "blocks": "Released"},
     });
-    east.annotate(OPTIONS, Some(&consent.to_string())).await?;
+    east.set_options(Some(&consent.to_string())).await?;
     east.restart_agent().await?;
     east.until("has found no difference", |it| differs(it) == Some(false))
         .await?;
-    east.annotate(OPTIONS, None).await?;
+    east.set_options(None).await?;
     settled(east, west).await?;
     kept("difference: with the consent, the pair reconnects and is equal");
     Ok(())

@@ -2,8 +2,7 @@
 
 use anyhow::{Result, ensure};
 use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::meta::annotations::OPTIONS;
-use farshore_site_recovery_core::drbd::restore::{ANNOTATION, Disk, Order, Phase, Restore};
+use farshore_site_recovery_core::drbd::restore::{Disk, Order, Phase, Restore};
 
 use crate::pair::{both_hold, checksum, cut_link, read, set_link, write};
 use crate::site::{DISK_BYTES, RESOURCE, Site};
@@ -44,39 +43,49 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
         let point = replace_disk(east, 4).await?;
         finish(east, west, restore, &point).await?;
         for site in [east, west] {
-            site.annotate(OPTIONS, None).await?;
+            site.set_options(None).await?;
         }
         both_hold(east, west, 0, &write(east, 0, 4).await?).await?;
         kept("restore: the same in strict mode");
     }
-    east.annotate(ANNOTATION, None).await
+    forget(east).await
 }
 
 /// The agent writes the status at any time, so the patch has no resourceVersion.
 async fn store(site: &Site<'_>, restore: &Restore) -> Result<()> {
     let mut patch = restore.patch(&site.resource().await?);
-    let annotations = patch["metadata"]["annotations"].take();
-    site.patch(serde_json::json!({"metadata": {"annotations": annotations}}))
+    if let Some(metadata) = patch["metadata"].as_object_mut() {
+        metadata.remove("resourceVersion");
+    }
+    site.patch(patch).await
+}
+
+async fn forget(site: &Site<'_>) -> Result<()> {
+    site.patch(serde_json::json!({"spec": {"restore": null}}))
         .await
 }
 
 /// Orders the restore of the first disk, as the hub does, and waits until DRBD has released it.
 async fn detach(site: &Site<'_>) -> Result<Restore> {
-    site.annotate(ANNOTATION, None).await?;
+    forget(site).await?;
     let resource = site.resource().await?;
     let volume = &resource.spec.volumes[0];
-    let mut disk = Disk::new(&resource, volume, volume);
-    disk.bytes = volume.size_bytes;
-    let restore = Restore {
-        phase: Phase::Cloned,
+    let disk = Disk::new(&resource, volume, volume);
+    let mut restore = Restore {
         order: Some(Order {
             epoch: resource.spec.role_epoch,
             ..Order::default()
         }),
         ..Restore::new("request", "shop", "noon", vec![disk], Default::default())
     };
+    restore
+        .clones_mut()
+        .for_each(|(_, it)| it.bytes = volume.size_bytes);
+    restore.reach(Phase::Readable);
+    restore.reach(Phase::Cloned);
     store(site, &restore).await?;
     site.until_restore_is(Phase::Detached).await?;
+    restore.reach(Phase::Detached);
     Ok(restore)
 }
 
@@ -93,7 +102,7 @@ async fn replace_disk(site: &Site<'_>, at: u64) -> Result<String> {
 /// Reports the swap, as placement does, and checks both replicas.
 async fn finish(east: &Site<'_>, west: &Site<'_>, mut restore: Restore, point: &str) -> Result<()> {
     for phase in [Phase::Swapped, Phase::Resyncing] {
-        restore.phase = phase;
+        restore.reach(phase);
         store(east, &restore).await?;
     }
     set_link(east, true).await?;

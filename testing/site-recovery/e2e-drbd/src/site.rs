@@ -213,6 +213,15 @@ impl<'a> Site<'a> {
             .await
     }
 
+    /// Replaces `spec.options` with this JSON.
+    pub async fn set_options(&self, text: Option<&str>) -> anyhow::Result<()> {
+        let old = json!(self.resource().await?.spec.options);
+        let new = serde_json::from_str(text.unwrap_or("{}"))?;
+        let change = farshore_common::merge_patch::difference(&old, &new);
+        self.patch(json!({"spec": {"options": change.unwrap_or(json!({}))}}))
+            .await
+    }
+
     pub async fn resource(&self) -> anyhow::Result<DRBDResource> {
         let stored = self.cluster.ask("GET", &path(), json!({})).await?;
         Ok(serde_json::from_value(stored)?)
@@ -298,7 +307,7 @@ impl<'a> Site<'a> {
             resource
                 .as_ref()
                 .and_then(Restore::of)
-                .is_some_and(|it| it.phase == phase)
+                .is_some_and(|it| it.phase() == phase)
         };
         let reached = self.cluster.until(&path(), has_reached).await;
         reached

@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use farshore_common::conditions;
 use farshore_site_recovery_api::conditions::resource::{STRICT_MODE, SUSPENDED};
-use farshore_site_recovery_api::meta::annotations::OPTIONS;
 
 use crate::pair::{acknowledged, count, is_alone, numbers, settled, stop_counting};
 use crate::site::Site;
@@ -26,8 +25,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
 
 pub async fn set_strict(east: &Site<'_>, west: &Site<'_>, on: bool) -> Result<()> {
     for site in [east, west] {
-        site.annotate(OPTIONS, on.then_some(r#"{"strict":true}"#))
-            .await?;
+        site.set_options(on.then_some(r#"{"strict":true}"#)).await?;
     }
     for site in [east, west].into_iter().filter(|_| on) {
         reports(site, "Enforced", "").await?;

@@ -5,7 +5,7 @@
 use anyhow::{Result, ensure};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
-use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, OPTIONS, RESOLVE_SPLIT_BRAIN};
+use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
 
 use crate::pair::{give, is_alone, set_link, write};
 use crate::site::{RESOURCE, Site, device};
@@ -80,14 +80,14 @@ async fn strict(pair: &Pair<'_>, check: &mut impl FnMut(&str, &str, &str)) -> Re
         pair.freeze().await?;
         // As the kubelet does at the end of the grace period.
         old.run("killall -9 dd").await?;
-        old.annotate(OPTIONS, Some(r#"{"strict":true,"powerOff":true}"#))
+        old.set_options(Some(r#"{"strict":true,"powerOff":true}"#))
             .await?;
         check(
             &pair.exit_code().await?,
             KILLED,
             "strict: a frozen guest can be stopped before the roles change",
         );
-        old.annotate(OPTIONS, options).await?;
+        old.set_options(options).await?;
         old.forget_status().await?;
         old.until("has applied its options", is_alone).await?;
         let what = format!("strict: the replicas are equal if that failover rolls back {how}");
@@ -152,7 +152,7 @@ impl Pair<'_> {
 
     async fn promote(&self) -> Result<()> {
         let epoch = self.epoch().await? + 1;
-        self.new.annotate(OPTIONS, None).await?;
+        self.new.set_options(None).await?;
         self.new
             .annotate(FORCE_PRIMARY, Some(&epoch.to_string()))
             .await?;
@@ -188,7 +188,7 @@ impl Pair<'_> {
     async fn fail_back(&self) -> Result<()> {
         write(self.new, 0, 0).await?;
         // As the manager does in a split brain.
-        self.old.annotate(OPTIONS, None).await?;
+        self.old.set_options(None).await?;
         for keep in [Some(self.new.name), None] {
             for site in [self.old, self.new] {
                 site.annotate(RESOLVE_SPLIT_BRAIN, keep).await?;

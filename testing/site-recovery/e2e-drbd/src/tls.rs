@@ -9,7 +9,7 @@ use farshore_common::conditions;
 use farshore_runtime::Clock;
 use farshore_site_recovery_api::conditions::resource::{ENCRYPTED, TLS_READY};
 use farshore_site_recovery_api::drbd::Role;
-use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, OPTIONS};
+use farshore_site_recovery_api::meta::annotations::FORCE_PRIMARY;
 use farshore_site_recovery_core::drbd::tls::CERTIFICATE_FOLDER;
 use farshore_site_recovery_core::zone::certificate::{LIFE, RENEWAL};
 use farshore_site_recovery_core::zone::replication_tls::SETTLE;
@@ -30,7 +30,7 @@ pub async fn run(east: &Site<'_>, west: &Site<'_>, kept: impl Fn(&str)) -> Resul
     let mut secrets = certificates()?;
     for (site, secret) in [east, west].into_iter().zip(&secrets) {
         site.run("dmesg -c >/dev/null").await?;
-        site.annotate(OPTIONS, Some(r#"{"checkTls":true}"#)).await?;
+        site.set_options(Some(r#"{"checkTls":true}"#)).await?;
         reports(site, TLS_READY, "drbd-utils 9.22").await?;
         install_tools(site).await?;
         reports(site, TLS_READY, "tlshd is not running").await?;
@@ -158,8 +158,7 @@ async fn switch(east: &Site<'_>, west: &Site<'_>, on: bool) -> Result<()> {
     east.run("dmesg -c >/dev/null").await?;
     count(east).await?;
     for site in [west, east] {
-        site.annotate(OPTIONS, on.then_some(r#"{"tls":true}"#))
-            .await?;
+        site.set_options(on.then_some(r#"{"tls":true}"#)).await?;
         site.until("has switched", |it| {
             conditions::is_true(&it.conditions, ENCRYPTED) == on
         })

@@ -48,7 +48,7 @@ impl Drbd {
         if let Some(before) = before.as_ref().filter(|before| **before != text)
             && (self.find(&config.name).await?).is_some_and(|state| state.role == Role::Primary)
         {
-            text = res_file::with_activity_log_of(before, &text);
+            text = farshore_site_recovery_core::migrate::node::with_activity_log_of(before, &text);
         }
         if before.as_ref() != Some(&text) {
             let draft = Draft::write(file, &text)?;

@@ -5,7 +5,7 @@ pub const MEMBERS_PROTECTED: &str = "MembersProtected";
 pub const READY: &str = "Ready";
 /// Whether a failover now would bring up every member with all that it needs.
 pub const RECOVERABLE: &str = "Recoverable";
-/// Whether every VM has the run strategy of its owner. A mirror without it was last reconciled by release 0.1.0.
+/// Whether every VM has the run strategy of its owner.
 pub const RUN_STATE_KEPT: &str = "RunStateKept";
 /// False while a recreated group leaves the mirrors of its predecessor as they are; absent otherwise.
 pub const ADOPTED: &str = "Adopted";

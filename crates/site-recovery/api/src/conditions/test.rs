@@ -6,7 +6,7 @@ pub const BOOTING: &str = super::failover::BOOTING;
 pub const READY: &str = super::failover::READY;
 pub const GUEST_NOT_READY: &str = super::failover::GUEST_NOT_READY;
 
-/// Whether every guest has passed a readiness probe or connected its agent. Earlier releases did not record that.
+/// Whether every guest has passed a readiness probe or connected its agent.
 pub const GUESTS_SEEN: &str = "GuestsSeen";
 /// Reason of `GuestsSeen=False`: the test VMs run, and a guest has given no such sign.
 pub const POWERED_ON: &str = "PoweredOn";

@@ -47,7 +47,7 @@ pub const REPLICATION_NETWORK_READY: &str = "ReplicationNetworkReady";
 pub const NOT_ACTIVATED: &str = "NotActivated";
 pub const INVALID_CIDR: &str = "InvalidCIDR";
 pub const NODES_OUTSIDE_NETWORK: &str = "NodesOutsideNetwork";
-/// Only while it is False: a credential lacks permissions that the zone can do without.
+/// Only while it is False: a site's credential lacks permissions of `charts/zone-access.yaml`.
 pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
 /// Only while it is False: the clusters have replicas of this zone without a ProtectionRequest.
 pub const REPLICAS_ADOPTED: &str = "ReplicasAdopted";

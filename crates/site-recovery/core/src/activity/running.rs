@@ -4,7 +4,6 @@ use farshore_common::{Cause, Seen, meta};
 use farshore_site_recovery_api::conditions::request::RESIZE_PENDING;
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
-use farshore_site_recovery_api::meta::annotations::OPTIONS;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest,
@@ -15,9 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Activity::{self, *};
 use super::table::{Verdict, verdict, witness_need};
-use crate::drbd::node_move::{self, NodeMove, Stage};
-use crate::drbd::options::Options;
+use crate::drbd::node_move::Stage;
 use crate::drbd::{self, hold, restore, verification};
+use crate::migrate::resource::Record;
 
 /// On a mirror: name of the FailoverRequest that holds the group's lock, while one does.
 pub const FAILOVER: &str = "siterecovery.trilio.io/failover";
@@ -296,16 +295,13 @@ impl Activities {
         let mut all = Self(Vec::from_iter(lock.map(Lock::running)));
         all.add_if(HalfRestored, restore::is_half_restored(resource));
         all.add_replica(resource, now);
-        match Options::parse(resource) {
-            Ok(options) => {
-                all.add_if(
-                    Protect,
-                    options.staged || !drbd::node::was_up_to_date(resource),
-                );
-                all.add_if(Unprotect, options.export_state);
-            }
-            Err(_) => all.add_unparsed(Protect, resource, OPTIONS),
-        }
+        let options = &resource.spec.options;
+        all.add_if_malformed(Protect, resource, Record::Options);
+        all.add_if(
+            Protect,
+            options.staged || !drbd::node::was_up_to_date(resource),
+        );
+        all.add_if(Unprotect, options.export_state);
         let changes_role = if resource.spec.role == Role::Primary {
             !drbd::is_promoted(resource)
         } else {
@@ -398,31 +394,25 @@ impl Activities {
             Role::Primary => (MovePrimary, DrainPrimary),
             _ => (MoveStandby, DrainStandby),
         };
-        match restore::Restore::of(resource) {
-            Some(_) => self.add_if(Restore, restore::Restore::active(resource, now).is_some()),
-            None => self.add_unparsed(Restore, resource, restore::ANNOTATION),
-        }
-        match NodeMove::of(resource) {
-            Some(record) => {
-                let lasted = now.duration_since(record.since);
-                match record.stage {
-                    // The peer of a standby that is recreated has its record.
-                    Stage::Discarding | Stage::Resyncing => self.push(MoveStandby, Standing::Begun),
-                    Stage::Stopping if lasted < LONGEST_SHUTDOWN => {
-                        self.push(own_move, Standing::Begun)
-                    }
-                    Stage::Reattaching if lasted < LONGEST_STAGE => {
-                        self.push(own_move, Standing::Begun)
-                    }
-                    Stage::Starting if lasted < LONGEST_STAGE => {
-                        self.push(own_move, Standing::Arrived)
-                    }
-                    Stage::Stopping | Stage::Reattaching | Stage::Starting => {
-                        self.push(own_move, Standing::Stuck)
-                    }
+        self.add_if_malformed(Restore, resource, Record::Restore);
+        self.add_if_malformed(own_move, resource, Record::NodeMove);
+        self.add_if(Restore, restore::Restore::active(resource, now).is_some());
+        if let Some(record) = &spec.node_move {
+            let lasted = now.duration_since(record.since);
+            match record.stage {
+                // The peer of a standby that is recreated has its record.
+                Stage::Discarding | Stage::Resyncing => self.push(MoveStandby, Standing::Begun),
+                Stage::Stopping if lasted < LONGEST_SHUTDOWN => {
+                    self.push(own_move, Standing::Begun)
+                }
+                Stage::Reattaching if lasted < LONGEST_STAGE => {
+                    self.push(own_move, Standing::Begun)
+                }
+                Stage::Starting if lasted < LONGEST_STAGE => self.push(own_move, Standing::Arrived),
+                Stage::Stopping | Stage::Reattaching | Stage::Starting => {
+                    self.push(own_move, Standing::Stuck)
                 }
             }
-            None => self.add_unparsed(own_move, resource, node_move::ANNOTATION),
         }
         let owner = if hold::held_by_test(resource).is_some() {
             Test
@@ -438,15 +428,9 @@ impl Activities {
         self.add_if(Verify, verification::pending(resource).is_some());
     }
 
-    /// For an annotation that has yielded no record: if it exists, it is malformed.
-    fn add_unparsed(
-        &mut self,
-        activity: Activity,
-        resource: &DRBDResource,
-        annotation: &'static str,
-    ) {
-        if meta::entry(&resource.metadata.annotations, annotation).is_some() {
-            let cluster = resource.spec.cluster.clone();
+    fn add_if_malformed(&mut self, activity: Activity, resource: &DRBDResource, record: Record) {
+        if record.damage(resource).is_some() {
+            let (cluster, annotation) = (resource.spec.cluster.clone(), record.annotation());
             self.push(
                 activity,
                 Standing::Malformed {

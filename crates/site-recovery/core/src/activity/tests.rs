@@ -6,7 +6,8 @@ use serde_json::{Value, from_value, json};
 
 use super::Activity::{self, *};
 use super::{Activities, Lock, Verdict, verdict};
-use crate::drbd::{node_move, restore};
+use crate::drbd::restore;
+use crate::migrate::resource::Record;
 
 const HOLDERS: [Activity; 3] = [PlannedFailover, UnplannedFailover, Restore];
 const CHANGES: [Activity; 6] = [
@@ -38,7 +39,7 @@ fn what_is_unread_or_malformed_blocks_changes_but_no_unplanned_failover() {
         on_hub(&Seen::Unknown("timed out".into()), Seen::Present(&idle)),
         on_hub(&Seen::Absent, Seen::Unknown("timed out".into())),
     ];
-    for key in [restore::ANNOTATION, node_move::ANNOTATION] {
+    for key in [Record::Restore, Record::NodeMove].map(Record::annotation) {
         let malformed = primary(&json!({key: "{"}));
         assert_eq!(Activities::start_blocker(&malformed), None);
         doubts.push(on_hub(&Seen::Absent, Seen::Present(&malformed)));
@@ -60,9 +61,7 @@ fn what_is_unread_or_malformed_blocks_changes_but_no_unplanned_failover() {
 
 #[test]
 fn a_restore_counts_without_its_lock_while_the_site_writes() {
-    let record = json!({"request": "r", "point": "noon", "phase": "Writing", "until": Timestamp::UNIX_EPOCH, "disks": []});
-    let resource =
-        primary(&json!({restore::ANNOTATION: record.to_string(), restore::MARK: "noon"}));
+    let resource = primary(&json!({restore::MARK: "noon"}));
     for wanted in CHANGES.into_iter().chain([Test, DrainPrimary, StartVm]) {
         assert!(
             on_hub(&Seen::Absent, Seen::Present(&resource))

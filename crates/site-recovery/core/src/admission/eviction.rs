@@ -26,7 +26,6 @@ use serde_json::Value;
 use super::{Asked, Change, Denial, Reason, Reviewed, Verdict};
 use crate::activity::{Activities, Activity, Lock, Running};
 use crate::drbd::is_drained;
-use crate::drbd::options::Options;
 use crate::placement::{Node, reasons, vm_of_launcher};
 use crate::run_state::Guest;
 
@@ -106,7 +105,7 @@ fn is_guarded(resource: &DRBDResource) -> bool {
 fn is_unprepared(resource: &DRBDResource) -> bool {
     let status = resource.status.as_ref();
     let prepared = status.and_then(|s| conditions::get(&s.conditions, PREPARED));
-    Options::of(resource).staged && prepared.is_none_or(|c| c.status != "True")
+    resource.spec.options.staged && prepared.is_none_or(|c| c.status != "True")
 }
 
 /// Whether a resource's node had DRBD, and has lost it or may have. After a reboot, the agent starts only when the module
@@ -116,7 +115,7 @@ pub fn lacks_drbd(resource: &DRBDResource) -> bool {
     conditions
         .any(|c| c.reason == KERNEL_UNREADABLE || (c.type_ == AGENT_READY && c.status == "False"))
         && !resource.is_leaving()
-        && !Options::of(resource).staged
+        && !resource.spec.options.staged
 }
 
 /// Whether this pod answers for the evictions of the others.
@@ -223,7 +222,7 @@ fn needs_pod(resource: &DRBDResource, pod: &Pod) -> bool {
 }
 
 fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
-    let (spec, options, vm) = (&resource.spec, Options::of(resource), vm(resource));
+    let (spec, options, vm) = (&resource.spec, &resource.spec.options, vm(resource));
     let status = resource.status.clone().unwrap_or_default();
     let (wait, decide) = (Reason::TooManyRequests, Reason::Forbidden);
     let deleted = status
@@ -350,7 +349,7 @@ mod tests {
             "metadata": {"name": "drbd-shop-db01-0011aabb", "namespace": "shop", "annotations": {}, "deletionTimestamp": null},
             "spec": {
                 "vmRef": {"name": "db01.prod"}, "zone": "metro", "cluster": "west", "peerCluster": "east", "nodeName": "n1",
-                "role": "Secondary", "roleEpoch": 1, "heldUntil": null,
+                "role": "Secondary", "roleEpoch": 1, "heldUntil": null, "options": {},
                 "volumes": [{"index": 0, "name": "root", "pvcName": "root", "storageClass": "c", "sizeBytes": 1, "port": 7000}],
             },
             "status": {
@@ -423,8 +422,8 @@ mod tests {
 
     #[test]
     fn neither_a_protection_that_is_stuck_in_staging_nor_a_dead_standby_node_refuses() {
-        let staged = json!({annotations::OPTIONS: r#"{"staged": true}"#});
-        let staged = ("/metadata/annotations", staged);
+        let staged = json!({"staged": true});
+        let staged = ("/spec/options", staged);
         let launcher = json!({"metadata": {"annotations": {"kubevirt.io/domain": "db01.prod"}}});
         for changes in [
             vec![staged.clone()],
@@ -468,11 +467,8 @@ mod tests {
     #[test]
     fn what_passes_by_itself_is_retried_and_the_rest_ends_the_drain() {
         let option = |name: &str| {
-            let options = json!({name: true}).to_string();
-            (
-                "/metadata/annotations",
-                json!({annotations::OPTIONS: options}),
-            )
+            let options = json!({name: true});
+            ("/spec/options", options)
         };
         for (changes, code, why) in [
             (
@@ -523,11 +519,8 @@ mod tests {
     #[test]
     fn a_strict_standby_leaves_only_while_its_vm_is_off() {
         for (is_off, code) in [(false, Some(403)), (true, None)] {
-            let options = json!({"strict": true, "vmOff": is_off}).to_string();
-            let facts = anchor(&[(
-                "/metadata/annotations",
-                json!({annotations::OPTIONS: options}),
-            )]);
+            let options = json!({"strict": true, "vmOff": is_off});
+            let facts = anchor(&[("/spec/options", options)]);
             assert_eq!(verdict(&facts).refusal.map(|r| r.reason.code()), code);
         }
     }
@@ -598,10 +591,7 @@ mod tests {
         ] {
             assert_eq!(codes(&running, &[change]), [code; 3]);
         }
-        let strict = [(
-            "/metadata/annotations",
-            json!({annotations::OPTIONS: r#"{"strict": true}"#}),
-        )];
+        let strict = [("/spec/options", json!({"strict": true}))];
         assert_eq!(codes(&running, &strict), [200, 429, 429]);
         running.resources = anchor(&strict).resources.known().unwrap().unwrap();
         assert_eq!(codes(&running, &[]), [403; 3]);
@@ -610,12 +600,12 @@ mod tests {
     #[test]
     fn only_a_node_that_had_drbd_can_lack_it() {
         let lost = || condition("Up", "Unknown", KERNEL_UNREADABLE);
-        let staged = json!({annotations::OPTIONS: r#"{"staged": true}"#});
+        let staged = json!({"staged": true});
         for (changes, lacks) in [
             (vec![], false),
             (vec![lost()], true),
             (vec![condition(AGENT_READY, "False", "NodeNotReady")], true),
-            (vec![lost(), ("/metadata/annotations", staged)], false),
+            (vec![lost(), ("/spec/options", staged)], false),
         ] {
             let resources = anchor(&changes).resources;
             assert_eq!(lacks_drbd(&resources.present().unwrap()[0]), lacks);

@@ -75,7 +75,7 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     super::in_zone("spec.targetCluster", target, zone)?;
     restore_options(new)?;
     if let Some(point) = new.point() {
-        return existing_point(group, point, Some(target));
+        return existing_point(group, point, new.spec.point.as_deref(), Some(target));
     }
     if at_rest_on(target, group, facts)? {
         return Err(already_active(target, group));
@@ -91,10 +91,26 @@ fn annotation_field(key: &str) -> String {
 pub(super) fn existing_point(
     group: &ProtectionGroup,
     point: &str,
+    in_spec: Option<&str>,
     target: Option<&str>,
 ) -> Result<(), Denial> {
+    let field = in_spec.map_or_else(|| annotation_field(restore::POINT), |_| "spec.point".into());
     let found = restore::find(group, point, target).map(drop);
-    found.map_err(|problem| Denial::invalid(&annotation_field(restore::POINT), problem.to_string()))
+    found.map_err(|problem| Denial::invalid(&field, problem.to_string()))
+}
+
+fn differs(field: &str, key: &str) -> Denial {
+    let message = format!("{field} differs from the annotation {key}");
+    Denial::invalid(field, message).help("Remove one of them.")
+}
+
+/// FR-6.
+pub(super) fn one_point(in_spec: Option<&str>, metadata: &ObjectMeta) -> Result<(), Denial> {
+    let both = in_spec.zip(meta::entry(&metadata.annotations, restore::POINT));
+    if both.is_some_and(|(field, annotation)| field != annotation) {
+        return Err(differs("spec.point", restore::POINT));
+    }
+    Ok(())
 }
 
 /// FR-6.
@@ -128,6 +144,21 @@ fn restore_options(new: &FailoverRequest) -> Result<(), Denial> {
         if let Some(message) = fault {
             return Err(Denial::invalid(&annotation_field(key), message));
         }
+    }
+    let spec = &new.spec;
+    one_point(spec.point.as_deref(), &new.metadata)?;
+    if new.point().is_none() && (spec.vms.is_some() || spec.skip_undo_point == Some(true)) {
+        return Err(Denial::invalid(
+            "spec.point",
+            "spec.vms and spec.skipUndoPoint need spec.point",
+        ));
+    }
+    if spec.vms.is_some() && spec.vms != new.restored_vms().ok() {
+        return Err(differs("spec.vms", restore::RESTORE_VMS));
+    }
+    let skips = meta::entry(&new.metadata.annotations, restore::SKIP_UNDO_POINT);
+    if skips.is_some_and(|text| (text == "true") != new.skips_undo_point()) {
+        return Err(differs("spec.skipUndoPoint", restore::SKIP_UNDO_POINT));
     }
     Ok(())
 }

@@ -12,7 +12,6 @@ use serde_json::Value;
 
 use super::virtual_machine::Protection;
 use super::{Asked, Change, Denial, Verdict, known};
-use crate::drbd::options::Options;
 
 /// What a creation depends on; nothing else is asked about.
 #[derive(Clone, Debug)]
@@ -48,7 +47,7 @@ fn create(new: &Value, facts: &Facts) -> Result<(), Denial> {
             let staged = facts
                 .resource
                 .present()
-                .is_none_or(|r| Options::of(r).staged);
+                .is_none_or(|r| r.spec.options.staged);
             let why = match node(facts) {
                 Some(node) if !staged || facts.resource.present().is_none() => {
                     format!("it is protected by Site Recovery and pinned to node {node}")

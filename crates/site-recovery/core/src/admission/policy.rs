@@ -150,7 +150,7 @@ fn warnings(old: Option<&DRBDReplicationPolicy>, new: &DRBDReplicationPolicy) ->
     warnings
 }
 
-/// A warning about `spec.verifySchedule`. Releases have stored any text there, so an invalid one is not refused.
+/// A warning about `spec.verifySchedule`. An invalid one is not refused: the requests report it.
 pub fn schedule_warning(asked: &Asked<DRBDReplicationPolicy>) -> Option<String> {
     let (Change::Create { new } | Change::Update { new, .. }) = &asked.change else {
         return None;

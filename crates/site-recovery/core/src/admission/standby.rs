@@ -8,12 +8,11 @@ use farshore_site_recovery_api::meta::annotations::SITE_VALUES;
 use serde_json::Value;
 
 use super::Denial;
-use crate::drbd::options::Options;
 use crate::protection::manifest::blueprint::Edit;
 
 /// Whether the VM of this resource is the standby. While it is staged, the VM runs on its own disks whatever the role.
 pub(super) fn is_standby(resource: &DRBDResource) -> bool {
-    let has_own_disks = resource.spec.initial_source && Options::of(resource).staged;
+    let has_own_disks = resource.spec.initial_source && resource.spec.options.staged;
     resource.spec.role == Role::Secondary && !has_own_disks
 }
 

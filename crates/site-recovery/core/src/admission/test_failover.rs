@@ -14,7 +14,9 @@ use farshore_common::Seen;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{ProtectionGroup, TestFailover};
 
-use super::failover_request::{already_active, existing_group, existing_point, point_kept};
+use super::failover_request::{
+    already_active, existing_group, existing_point, one_point, point_kept,
+};
 use super::protection_group::locked;
 use super::{
     Asked, Change, Denial, OwnIdentities, Reviewed, Verdict, beside, blocking_failover, known_all,
@@ -59,8 +61,14 @@ fn create(new: &TestFailover, facts: &Facts) -> Result<(), Denial> {
         .status
         .as_ref()
         .and_then(|s| s.active_cluster.as_deref());
+    one_point(new.spec.point.as_deref(), &new.metadata)?;
     if let Some(point) = new.point() {
-        existing_point(group, point, new.spec.target_cluster.as_deref())?;
+        existing_point(
+            group,
+            point,
+            new.spec.point.as_deref(),
+            new.spec.target_cluster.as_deref(),
+        )?;
     } else if let Some(target) = &new.spec.target_cluster
         && active == Some(target.as_str())
     {

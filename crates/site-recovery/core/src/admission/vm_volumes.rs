@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Denial, known};
 use crate::activity::Activities;
-use crate::drbd::options::{Options, Origin, staged_disk};
+use crate::drbd::options::{Origin, staged_disk};
 use crate::placement::origin_claim;
 use crate::protection::manifest::{disks, volumes};
 use crate::vm::{self, Source, Volume};
@@ -46,7 +46,7 @@ pub(super) fn check_writable(
     let Some(resource) = resource.present() else {
         return Ok(());
     };
-    let options = Options::of(resource);
+    let options = &resource.spec.options;
     for disk in resource.spec.all_volumes() {
         let Some(Origin::ReadOnly { claim }) = options.origin(&disk.pvc_name) else {
             continue;
@@ -89,14 +89,14 @@ fn refusal(old: &Value, new: &Value, resource: Option<&DRBDResource>) -> Option<
         return gone.iter().any(is_replicated).then(|| NOT_NOW.into());
     }
     let resource = resource?;
-    let (spec, options) = (&resource.spec, Options::of(resource));
+    let (spec, options) = (&resource.spec, &resource.spec.options);
     for disk in spec
         .all_volumes()
         .filter(|disk| staged_disk(resource) != Some(*disk))
     {
         let frontend = names::frontend_pvc(&disk.pvc_name);
         let is_replaced = gone.iter().any(|v| is_on(v, &frontend));
-        let original = origin_claim(&options, disk).filter(|_| is_replaced);
+        let original = origin_claim(options, disk).filter(|_| is_replaced);
         let is_wrong = |v: &Volume| match v.name == disk.name {
             _ if is_on(v, &disk.pvc_name) => true,
             true => original.is_some_and(|claim| is_on(v, claim)),

@@ -1,5 +1,5 @@
 //! A measurement of the link between two nodes, on request. `kubectl dr check --link` writes a [`Request`] on an agent's
-//! Lease, and the agent writes a [`Response`] beside it. An agent of an earlier version ignores the request.
+//! Lease, and the agent writes a [`Response`] beside it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,8 +7,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use farshore_site_recovery_api::ProtectionZone;
-use farshore_site_recovery_api::meta::annotations;
-use jiff::Timestamp;
+pub use farshore_site_recovery_api::zone::Throughput;
 use serde::{Deserialize, Serialize};
 
 /// A transfer ends after this time, or after [`TRANSFER_BYTES`].
@@ -170,23 +169,10 @@ pub fn spare_port(free: &BTreeSet<u16>, last: u16, blocked: &BTreeSet<u16>) -> O
     later.find(|port| *port != last && !blocked.contains(port))
 }
 
-/// The last measured throughput from one cluster to the other.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Throughput {
-    /// Of one TCP connection.
-    pub bytes_per_second: i64,
-    /// When.
-    pub measured_at: Timestamp,
-}
-
-/// The zone's annotation `link-throughput`, by the name of the sending cluster. What cannot be read was not measured.
+/// The zone's `status.linkThroughput`, without what makes no sense.
 pub fn throughputs(zone: &ProtectionZone) -> BTreeMap<String, Throughput> {
-    let annotations = zone.metadata.annotations.as_ref();
-    let text = annotations.and_then(|all| all.get(annotations::LINK_THROUGHPUT));
-    let mut all: BTreeMap<String, Throughput> = text
-        .and_then(|text| serde_json::from_str(text).ok())
-        .unwrap_or_default();
+    let stored = zone.status.as_ref().map(|it| it.link_throughput.clone());
+    let mut all = stored.unwrap_or_default();
     all.retain(|_, it| it.bytes_per_second > 0);
     all
 }
@@ -265,15 +251,11 @@ mod tests {
 
     #[test]
     fn a_stored_throughput_that_makes_no_sense_is_ignored() {
-        let read = |text: &str| {
-            let metadata = json!({"annotations": {annotations::LINK_THROUGHPUT: text}});
-            let zone = json!({"metadata": metadata, "spec": {"clusters": []}});
+        let read = |rate: i64| {
+            let east = json!({"bytesPerSecond": rate, "measuredAt": "2026-01-01T00:00:00Z"});
+            let zone = json!({"metadata": {}, "spec": {"clusters": []}, "status": {"linkThroughput": {"east": east}}});
             throughputs(&serde_json::from_value(zone).unwrap()).len()
         };
-        let of = |rate: i64| {
-            json!({"east": {"bytesPerSecond": rate, "measuredAt": "2026-01-01T00:00:00Z"}})
-                .to_string()
-        };
-        assert_eq!([&of(5), &of(0), "fast"].map(read), [1, 0, 0]);
+        assert_eq!([5, 0].map(read), [1, 0]);
     }
 }

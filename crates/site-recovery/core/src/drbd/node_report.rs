@@ -19,6 +19,8 @@ pub const ROUND_TRIP_LIMIT_MILLIS: u64 = 50;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeReport {
+    /// The format of the objects that the agent reads.
+    pub format: i64,
     /// The DRBD module that is loaded, if one is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub module: Option<Series>,

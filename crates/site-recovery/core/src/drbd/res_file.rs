@@ -96,16 +96,6 @@ resource {name} {{
     )
 }
 
-/// `new` with the activity log of the file `before`, if release 0.1.0 wrote that. DRBD refuses to resize the log of a device
-/// that is being written to.
-pub fn with_activity_log_of(before: &str, new: &str) -> String {
-    let option = format!("al-extents {ACTIVITY_LOG_EXTENTS}; ");
-    match before.contains("on-io-error detach;") && !before.contains(&option) {
-        true => new.replacen(&option, "", 1),
-        false => new.into(),
-    }
-}
-
 /// The parser wants devices in the peer's section too; each node uses those of its own alone. The metadata is flexible,
 /// a device for each volume: an index would take 128 MiB, and inside the quotes be a part of the device's name.
 fn side(r: &ResourceConfig, host: &Host, series: Series) -> String {
@@ -197,6 +187,7 @@ mod tests {
 
     #[test]
     fn an_activity_log_is_kept_as_an_earlier_file_has_it() {
+        use crate::migrate::node::with_activity_log_of;
         let new = render(&config(), Series::V9);
         let kept = with_activity_log_of("disk { on-io-error detach; }", &new);
         assert!(!kept.contains("al-extents") && kept.contains("max-buffers"));

@@ -85,7 +85,7 @@ pub(crate) fn progress<'a>(
     Progress::observe(before, done, total, now)
 }
 
-/// A record that has advanced at least once. An older CRD drops the field, so that each record is a first one.
+/// A record that has advanced at least once. The first one is no progress.
 pub(crate) fn measured(progress: Option<&Progress>) -> Option<&Progress> {
     progress.filter(|it| it.bytes_per_second.is_some())
 }

@@ -77,7 +77,7 @@ impl fmt::Display for Obstacle {
             ),
             Self::Tools(version) => write!(
                 f,
-                "the agent's image has drbd-utils {version}. Use this release's image, which has 9.28 or later"
+                "the agent's image has drbd-utils {version}. Use Farshore's own image, which has 9.28 or later"
             ),
             Self::Kernel(why) => write!(f, "its kernel has no TLS: {why}"),
             Self::NoDaemon => f.write_str(

@@ -6,12 +6,12 @@ use farshore_site_recovery_api::conditions::resource::VERIFYING;
 use farshore_site_recovery_api::drbd_resource::Verification;
 use jiff::Timestamp;
 
-use super::options::{Blocks, Options, VerifyRun};
+use super::options::{Blocks, VerifyRun};
 
 /// The run that this side is asked for and has not completed.
 pub(crate) fn pending(resource: &DRBDResource) -> Option<VerifyRun> {
     let completed = latest([resource]).filter(|v| v.completed_at.is_some());
-    let run = Options::of(resource).verify?;
+    let run = resource.spec.options.verify?;
     completed
         .is_none_or(|v| v.requested_at.0 != run.at)
         .then_some(run)
@@ -55,7 +55,7 @@ pub(crate) fn differing_run<'a>(
 /// That falls to the side which found them, whatever its role is now: it knows of them without the hub, also after a reboot.
 pub(crate) fn refuses_peer(resource: &DRBDResource) -> bool {
     differing_run([resource]).is_some_and(|run| {
-        let decided = Options::of(resource).difference;
+        let decided = resource.spec.options.difference;
         decided.is_none_or(|it| it.run < run || it.blocks == Blocks::Kept)
     })
 }

@@ -83,7 +83,7 @@ pub fn group(o: &ProtectionGroup) -> Option<Symptom> {
         return untouched(&o.metadata, "the zone manager");
     };
     let idle = || {
-        let mut wanted = status.vms.iter().filter(|vm| !crate::run_state::is_off(vm));
+        let mut wanted = status.vms.iter().filter(|vm| !vm.off);
         let message = wanted.find_map(|vm| {
             Some(format!(
                 "VM {}/{}: {}",

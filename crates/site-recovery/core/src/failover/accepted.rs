@@ -31,8 +31,7 @@ pub fn hold(mut request: FailoverRequest) -> (FailoverRequest, Vec<&'static str>
         queue,
         timeout_seconds,
         reason,
-        drain_timeout_seconds: request.spec.drain_timeout_seconds,
-        abort: request.spec.abort,
+        ..request.spec
     };
     (request, changed)
 }

@@ -15,7 +15,6 @@ use crate::drbd::restore::is_half_restored;
 use crate::drbd::skew::{self, Interruption, Skew};
 use crate::drbd::{is_suspended, volume_lost};
 use crate::replication::is_stale;
-use crate::run_state::is_off;
 use crate::zone::access;
 use crate::{message, refs};
 
@@ -203,7 +202,7 @@ pub fn kept_off(side: &Side) -> BTreeSet<VmRef> {
         .into_iter()
         .flat_map(|m| &m.status)
         .flat_map(|s| &s.vms);
-    vms.filter(|vm| is_off(vm))
+    vms.filter(|vm| vm.off)
         .map(|vm| VmRef::new(&vm.namespace, &vm.name))
         .collect()
 }
@@ -380,7 +379,7 @@ pub fn group_reports(
     let Some(lagging) = status
         .vms
         .iter()
-        .filter(|vm| vm.state != state && !(desired == DesiredState::Running && is_off(vm)))
+        .filter(|vm| vm.state != state && !(desired == DesiredState::Running && vm.off))
         .min_by_key(wave)
     else {
         return Err(unconfirmed(&format!("does not report {state}")));

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
-use crate::placement::Constraints;
+use crate::placement::{Constraints, constraints};
 
 /// Less than KubeVirt adds to the memory of any launcher pod.
 const MEMORY_OVERHEAD: i64 = 200 << 20;
@@ -45,7 +45,7 @@ impl Guest {
             mut requests,
             mut labels,
             ..
-        } = Constraints::of_vm(&json!({"spec": {"template": template}}));
+        } = constraints::of_vm(&json!({"spec": {"template": template}}));
         let memory = requests.get("memory").and_then(|m| quantity::bytes(m));
         let memory = memory.unwrap_or(0).saturating_add(MEMORY_OVERHEAD);
         requests.insert("memory".into(), memory.to_string());

@@ -16,7 +16,6 @@ use super::journal::Journal;
 use super::observed::{Observed, Side, Unrenewed};
 use super::unplanned;
 use crate::drbd::node_report::EXPIRY;
-use crate::drbd::options::Options;
 use crate::drbd::{device_held, is_on_drained_node, released};
 use crate::outside_group::{self, VMS_OUTSIDE_GROUP};
 use crate::placement::{NODE_ELIGIBLE, reasons};
@@ -175,7 +174,7 @@ pub(super) fn detached(seen: &FailoverContext) -> Option<Problem> {
     Some(if is_stale(resource) {
         problem
             .advise("Its agent is not reporting. Bring the node back, or use an unplanned failover")
-    } else if Options::of(resource).strict {
+    } else if resource.spec.options.strict {
         problem
             .advise("In strict mode, the VM would freeze without that node. Uncordon the node, or allow writes on one site")
             .run(seen.hub_command(&format!(

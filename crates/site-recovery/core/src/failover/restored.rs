@@ -44,7 +44,7 @@ impl Request<'_> {
             Some(accepted) if accepted != meta::uid(self.metadata) => {
                 format!("its annotation {ACCEPTED_AS} has another UID")
             }
-            // Release 0.1.0 annotated nothing.
+            // The backup may be from before the request was annotated.
             None if is_new && !meta::label(self.metadata, VELERO_RESTORE).is_empty() => {
                 format!("it has the label {VELERO_RESTORE}")
             }

@@ -47,7 +47,7 @@ pub enum Step {
     },
     /// Kills a guest that is shutting down, by deleting its launcher pod. One that was not told to stop is left alone.
     PowerOff { cluster: String, vm: VmRef },
-    /// Changes annotations on a site, for a restore.
+    /// Patches a DRBDResource's record of a restore, or the pin of its point.
     Annotate {
         cluster: String,
         object: Annotated,

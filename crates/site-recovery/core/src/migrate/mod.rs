@@ -1,10 +1,51 @@
 //! What earlier releases stored, and how it becomes what this release would have stored.
 
+pub mod group;
+pub mod node;
+pub mod points;
 pub mod policy;
 pub mod request;
+pub mod resource;
+pub mod restore;
+pub mod test_failover;
+pub mod zone;
 
+use farshore_common::migrate::{Notice, Step};
 use farshore_common::object::{annotation, items};
 use serde_json::Value;
+
+/// The steps that open an object, oldest first.
+pub const STEPS: &[Step] = &[
+    Step {
+        kind: "DRBDResource",
+        marks: resource::MARKS,
+        apply: resource::open,
+    },
+    Step {
+        kind: "FailoverRequest",
+        marks: &["\"PointRestored\""],
+        apply: restore::open_request,
+    },
+    zone::LINK_THROUGHPUT,
+    group::OWNER_KEEPS_OFF,
+    points::REQUESTED,
+    test_failover::POWER_ON_TIMES,
+];
+
+/// What `kubectl dr install` reports before an upgrade. Those of one resource stand together.
+pub const NOTICES: &[Notice] = &[
+    request::COPIES_DEPENDENCIES,
+    request::COPIES_NETWORKING,
+    request::PROTECTS_MORE,
+    request::VERIFY_SCHEDULE,
+    request::REPLICAS_DIFFER,
+    policy::TLS,
+    policy::MONTHLY_VERIFICATION,
+    policy::CHECKSUMS,
+    policy::RESYNC_RATE,
+    zone::IGNORED_NETWORK,
+    group::REFUSED_SCHEDULE,
+];
 
 /// The event of an object whose stored default was replaced.
 pub const DEFAULT_CHANGED: &str = "DefaultChanged";

@@ -71,8 +71,7 @@ impl From<DRBDResource> for Binding {
 impl Placed {
     /// The VM of a resource, if that is bound.
     pub fn of(resource: &DRBDResource) -> Option<Self> {
-        // An invalid annotation on one resource must not block other VMs.
-        let all = Constraints::of_resource(resource).unwrap_or_default();
+        let all = resource.spec.node_constraints.clone();
         Some(Self {
             namespace: resource.metadata.namespace.clone()?,
             name: resource.spec.vm_ref.name.clone(),

@@ -9,7 +9,6 @@ use super::{
     BYPASS_ACKNOWLEDGED, BYPASS_CLEARED, Decision, Observed, PlacementStatus, Step, User, UserKind,
     local, marks, reasons, vm,
 };
-use crate::drbd::options::Options;
 
 /// Sets the condition when a writer is seen, and removes it when the manager reports a full resync.
 ///
@@ -50,7 +49,9 @@ pub(super) fn record(
 
 /// What can write below DRBD now. KubeVirt's pods count through their instance, which they outlive.
 fn writer(seen: &Observed) -> Option<&User> {
-    Options::parse(&seen.resource).ok().filter(|o| !o.staged)?;
+    if seen.resource.spec.options.staged {
+        return None;
+    }
     let replicas = seen
         .covered()
         .filter(|(v, claims)| marks::refusal(seen, v, claims).is_none());

@@ -111,20 +111,16 @@ pub(super) fn provide(
     )
 }
 
-/// A read-only copy of release 0.1.0 can be enlarged once its present request is recorded.
 fn record_request(seen: &Observed, volume: &DRBDVolumeSpec, claims: &VolumeClaims) -> Option<Step> {
     let claim = claims
         .backing
         .as_ref()
         .filter(|c| c.unrecorded && c.bound)?;
-    let options = seen.options();
-    let is_read_only = matches!(
-        options.origin(&volume.pvc_name),
-        Some(Origin::ReadOnly { .. })
-    );
-    is_read_only.then(|| Step::RecordRequest {
-        name: volume.pvc_name.clone(),
-        bytes: claim.asked,
+    crate::migrate::node::lacks_request(&seen.resource, &volume.pvc_name).then(|| {
+        Step::RecordRequest {
+            name: volume.pvc_name.clone(),
+            bytes: claim.asked,
+        }
     })
 }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use farshore_common::quantity::millis;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::annotations;
+pub use farshore_site_recovery_api::node_constraints::Constraints;
 use k8s_openapi::api::core::v1::{
-    NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume,
-    PersistentVolumeClaim, PodAffinityTerm, Toleration,
+    NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim,
 };
 use k8s_openapi::api::storage::v1::StorageClass;
 use serde::de::DeserializeOwned;
@@ -18,91 +18,45 @@ use super::capabilities;
 
 pub use crate::binding::{HOSTNAME, SELECTED_NODE};
 
-/// The scheduling constraints of a VM. A DRBDResource carries them as JSON, because its node is chosen before the standby
-/// VM exists.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Constraints {
-    /// Labels that the node must have.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub node_selector: BTreeMap<String, String>,
-    /// Labels that KubeVirt derives from the VM: true if the node must have one, false if it must not.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub capabilities: BTreeMap<String, bool>,
-    /// Required and preferred node affinity.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub node_affinity: Option<NodeAffinity>,
-    /// Required pod anti-affinity.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub anti_affinity: Vec<PodAffinityTerm>,
-    /// Labels of the launcher pod, which the anti-affinity of other VMs selects.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub labels: BTreeMap<String, String>,
-    /// Taints that the node may have.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub tolerations: Vec<Toleration>,
-    /// The least that the launcher pod requests, as quantities by resource name.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub requests: BTreeMap<String, String>,
+/// The constraints of a VirtualMachine.
+pub fn of_vm(vm: &Value) -> Constraints {
+    let spec = &vm["spec"]["template"]["spec"];
+    let mut node_selector: BTreeMap<String, String> = parse(&spec["nodeSelector"]);
+    if let Some(architecture) = spec["architecture"].as_str().filter(|a| !a.is_empty()) {
+        node_selector.insert("kubernetes.io/arch".into(), architecture.to_lowercase());
+    }
+    Constraints {
+        node_selector,
+        capabilities: capabilities::of(spec),
+        node_affinity: parse(&spec["affinity"]["nodeAffinity"]),
+        anti_affinity: parse(
+            &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"],
+        ),
+        labels: parse(&vm["spec"]["template"]["metadata"]["labels"]),
+        tolerations: parse(&spec["tolerations"]),
+        requests: requests(&spec["domain"]),
+    }
 }
 
-impl Constraints {
-    /// Those of a VirtualMachine.
-    pub fn of_vm(vm: &Value) -> Self {
-        let spec = &vm["spec"]["template"]["spec"];
-        let mut node_selector: BTreeMap<String, String> = parse(&spec["nodeSelector"]);
-        if let Some(architecture) = spec["architecture"].as_str().filter(|a| !a.is_empty()) {
-            node_selector.insert("kubernetes.io/arch".into(), architecture.to_lowercase());
-        }
-        Self {
-            node_selector,
-            capabilities: capabilities::of(spec),
-            node_affinity: parse(&spec["affinity"]["nodeAffinity"]),
-            anti_affinity: parse(
-                &spec["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"],
-            ),
-            labels: parse(&vm["spec"]["template"]["metadata"]["labels"]),
-            tolerations: parse(&spec["tolerations"]),
-            requests: requests(&spec["domain"]),
-        }
-    }
+/// The constraints of the standby of a VirtualMachine. A selector for a host name names a node of the VM's own cluster.
+pub fn of_standby(vm: &Value) -> Constraints {
+    let mut constraints = of_vm(vm);
+    constraints.node_selector.remove(HOSTNAME);
+    constraints
+}
 
-    /// Those of the standby of a VirtualMachine. A selector for a host name names a node of the VM's own cluster.
-    pub fn of_standby(vm: &Value) -> Self {
-        let mut constraints = Self::of_vm(vm);
-        constraints.node_selector.remove(HOSTNAME);
-        constraints
+/// The requests alone of a VirtualMachineInstance.
+pub fn of_instance(instance: &Value) -> Constraints {
+    Constraints {
+        requests: requests(&instance["spec"]["domain"]),
+        ..Constraints::default()
     }
+}
 
-    /// The requests alone of a VirtualMachineInstance.
-    pub fn of_instance(instance: &Value) -> Self {
-        Self {
-            requests: requests(&instance["spec"]["domain"]),
-            ..Self::default()
-        }
-    }
-
-    /// What these VMs together request of a resource, in thousandths.
-    pub(super) fn total<'a>(vms: impl Iterator<Item = &'a Self>, resource: &str) -> i128 {
-        let requests = vms.filter_map(|vm| millis(vm.requests.get(resource)?));
-        requests.fold(0, i128::saturating_add)
-    }
-
-    /// Those that the manager has put on a DRBDResource.
-    ///
-    /// # Errors
-    /// If the annotation is not what [`Self::annotation`] writes.
-    pub fn of_resource(resource: &DRBDResource) -> Result<Self, serde_json::Error> {
-        let all = resource.metadata.annotations.as_ref();
-        all.and_then(|a| a.get(annotations::NODE_CONSTRAINTS))
-            .map_or_else(|| Ok(Self::default()), |text| serde_json::from_str(text))
-    }
-
-    /// The value of the annotation `node-constraints`; none if nothing is required.
-    pub fn annotation(&self) -> Option<String> {
-        let text = serde_json::to_string(self).ok();
-        text.filter(|_| *self != Self::default())
-    }
+/// What these VMs together request of a resource, in thousandths.
+pub(super) fn total<'a>(vms: impl Iterator<Item = &'a Constraints>, resource: &str) -> i128 {
+    let requests = vms.filter_map(|vm| millis(vm.requests.get(resource)?));
+    requests.fold(0, i128::saturating_add)
 }
 
 /// A field that KubeVirt's schema has validated, or that is absent.

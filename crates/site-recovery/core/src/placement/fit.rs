@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::{self as core, NodeSelectorTerm, Pod, Taint};
 use serde::{Deserialize, Serialize};
 
 use super::capabilities;
-use super::constraints::{Constraints, HOSTNAME, Topology};
+use super::constraints::{self, Constraints, HOSTNAME, Topology};
 use crate::drbd::node_report::NodeReport;
 use crate::zone::network::Cidr;
 
@@ -107,7 +107,7 @@ impl Node {
         all
     }
 
-    /// Adds what its agent reports, and the cluster's replication network. An agent of release 0.1.0 reports nothing.
+    /// Adds what its agent reports, and the cluster's replication network.
     pub fn inform(&mut self, report: Option<&NodeReport>, network: Option<&Cidr>) {
         if let Some(report) = report {
             let why = || report.module_error.clone().unwrap_or_default();
@@ -192,7 +192,7 @@ impl Node {
     /// A resource of which these VMs together request more than is allocatable, as `memory=8Gi` of the node.
     pub fn exceeded_by(&self, vms: &[&Constraints]) -> Option<String> {
         self.allocatable.iter().find_map(|(resource, has)| {
-            (Constraints::total(vms.iter().copied(), resource) > millis(has)?)
+            (constraints::total(vms.iter().copied(), resource) > millis(has)?)
                 .then(|| format!("{resource}={has}"))
         })
     }
@@ -367,7 +367,7 @@ mod tests {
     }
 
     fn vm(spec: &Value) -> Constraints {
-        Constraints::of_vm(&json!({"spec": {"template": {"spec": spec}}}))
+        constraints::of_vm(&json!({"spec": {"template": {"spec": spec}}}))
     }
 
     #[test]

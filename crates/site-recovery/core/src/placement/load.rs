@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::anti_affinity::Placed;
-use super::constraints::Constraints;
+use super::constraints::{self, Constraints};
 use super::fit::Node;
 
 /// A VirtualMachineInstance, read for its requests alone.
@@ -36,7 +36,7 @@ impl From<Value> for Running {
         Self {
             vm: VmRef::new(namespace(&instance), name(&instance)),
             node: node.map(Into::into),
-            needs: Constraints::of_instance(&instance),
+            needs: constraints::of_instance(&instance),
         }
     }
 }
@@ -83,7 +83,7 @@ impl<'a> Load<'a> {
             let Some(has) = has.filter(|has| *has > 0) else {
                 continue;
             };
-            let asked = Constraints::total(others.iter().copied().chain([vm]), resource);
+            let asked = constraints::total(others.iter().copied().chain([vm]), resource);
             fill.is_over |= asked > has;
             fill.tenths = fill.tenths.max(asked.saturating_mul(10) / has);
         }

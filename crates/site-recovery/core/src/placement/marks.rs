@@ -35,7 +35,7 @@ pub(super) fn refusal(
         Refusal::WasPrimary if resource.spec.role == Role::Primary => true,
         // DRBD finds a split brain only with its metadata.
         Refusal::WasPrimary => is_recorded && claims.metadata.is_some(),
-        // Earlier releases have set no marks.
+        // A claim that holds our data stays ours if its mark is missing.
         Refusal::Unmarked => is_recorded || claim.created,
         _ => is_recorded,
     };

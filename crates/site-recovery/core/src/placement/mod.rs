@@ -6,7 +6,7 @@ mod anti_affinity;
 mod bypassed;
 mod capabilities;
 mod claims;
-mod constraints;
+pub mod constraints;
 mod fit;
 mod handover;
 mod liveness;
@@ -48,6 +48,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::drbd::restore::{Phase, RESTORING, Restore, is_detached};
+use crate::migrate::resource::Record;
 use crate::new_condition::NewCondition;
 
 pub use sizing::{
@@ -181,6 +182,14 @@ fn place(seen: &Observed, now: Timestamp) -> Decision {
     if !crate::has_finalizer(&seen.resource.metadata, finalizers::PLACEMENT) {
         decision.steps.push(Step::AddFinalizer);
     }
+    // Without its options, a disk that the VM still uses would count as a replica.
+    if let Some(damage) = Record::Options.damage(&seen.resource) {
+        let message = format!("Nothing is placed, because the {damage}.");
+        decision
+            .notes
+            .push(Note::warning("PlacementFailed", message));
+        return decision;
+    }
     if let Some(to) = crate::drbd::node_move::released_for(&seen.resource) {
         // No volume is attached to two nodes, even if its access mode allows that.
         anchor::delete_all(seen, &mut decision);
@@ -298,7 +307,7 @@ fn clean_up(seen: &Observed, now: Timestamp) -> Decision {
     // Not left to the garbage collector: a VM may be waiting for a ReadWriteOncePod claim.
     anchor::delete_all(seen, &mut decision);
     // The clones of a restore are in another namespace, so they do not go with an owner.
-    let has_clones = Restore::of(resource).is_some_and(|it| it.phase < Phase::Resyncing);
+    let has_clones = Restore::of(resource).is_some_and(|it| it.phase() < Phase::Resyncing);
     if !has_clones || resource.spec.cluster != seen.cluster {
         decision.steps.push(Step::RemoveFinalizer);
     }

@@ -5,14 +5,15 @@ use std::cmp::Reverse;
 use farshore_common::conditions;
 use farshore_common::{Cause, Note, Problem};
 use farshore_site_recovery_api::conditions::resource as condition;
-use farshore_site_recovery_api::meta::{annotations, taints};
+use farshore_site_recovery_api::meta::taints;
 
 use super::{
-    Constraints, Decision, HOSTNAME, Load, Misfit, NewCondition, Node, Observed, Step, conflicts,
-    explain, hostname, namespace, reasons, vm,
+    Decision, HOSTNAME, Load, Misfit, NewCondition, Node, Observed, Step, conflicts, explain,
+    hostname, namespace, reasons, vm,
 };
 use farshore_common::text::shell;
 
+use crate::migrate::resource::Record;
 use crate::refs;
 
 /// The node, bound before or now, and the verdict on it.
@@ -89,10 +90,10 @@ fn keep(seen: &Observed, bound: &str, decision: &mut Decision) -> NewCondition {
 /// Why the bound node would not be chosen now. That it is down or gone is reported by `AgentReady`.
 pub(super) fn ineligible(seen: &Observed, bound: &str) -> Option<NewCondition> {
     let node = seen.nodes.iter().find(|n| n.name == bound)?;
-    let needs = Constraints::of_resource(&seen.resource).unwrap_or_default();
+    let needs = &seen.resource.spec.node_constraints;
     // A failover or the agent removes these taints.
     let removed = [&taints::QUORUM[..], &[taints::NOT_READY]].concat();
-    let mut misfits = node.launcher_misfits(&needs, &removed);
+    let mut misfits = node.launcher_misfits(needs, &removed);
     let pinned = hostname(&seen.resource).filter(|_| is_pinned(seen));
     let lost = pinned.filter(|label| node.hostname() != Some(label));
     misfits.extend(lost.map(|label| Misfit::Selector(format!("{HOSTNAME}={label}"))));
@@ -127,14 +128,10 @@ fn said(node: &str, address: &str) -> String {
 /// anti-affinity nor a lack of room rules a node out,
 /// because the VM may already be stopped; validation and a planned failover refuse a conflict.
 fn choose(seen: &Observed) -> Result<&Node, String> {
-    let needs = Constraints::of_resource(&seen.resource).map_err(|error| {
-        let annotation = annotations::NODE_CONSTRAINTS;
-        wait(
-            seen,
-            format!("annotation {annotation} is invalid: {error}"),
-            None,
-        )
-    })?;
+    if let Some(damage) = Record::Constraints.damage(&seen.resource) {
+        return Err(wait(seen, damage, None));
+    }
+    let needs = &seen.resource.spec.node_constraints;
     let is_own = |port: &&i32| seen.resource.spec.all_volumes().any(|v| v.port == **port);
     let shared = (seen.placed.iter()).filter_map(|p| Some((&p.node, p.ports.iter().find(is_own)?)));
     let shared = Vec::from_iter(shared);
@@ -142,12 +139,9 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
         let there = shared.iter().find(|(name, _)| **name == node.name);
         there.map(|(_, port)| Misfit::PortTaken(**port))
     };
-    let unusable = |node: &Node| {
-        node.misfit(&needs, &seen.topologies)
-            .or_else(|| taken(node))
-    };
+    let unusable = |node: &Node| node.misfit(needs, &seen.topologies).or_else(|| taken(node));
     let find = |name: &str| seen.nodes.iter().find(|n| n.name == name);
-    let conflict = conflicts(namespace(seen), &needs, &seen.placed, &seen.nodes);
+    let conflict = conflicts(namespace(seen), needs, &seen.placed, &seen.nodes);
     if let Some(hinted) = seen
         .resource
         .spec
@@ -189,11 +183,11 @@ fn choose(seen: &Observed) -> Result<&Node, String> {
     let usable = seen.nodes.iter().filter(|n| unusable(n).is_none());
     let load = Load::new(&seen.placed, &seen.running);
     let best = usable.min_by_key(|n| {
-        let fill = load.with(n, &needs);
+        let fill = load.with(n, needs);
         (
             conflict(n).is_some(),
             fill.is_over,
-            Reverse(n.preference(&needs)),
+            Reverse(n.preference(needs)),
             fill.tenths,
             n.bound,
             &n.name,

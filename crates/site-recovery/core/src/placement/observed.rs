@@ -103,7 +103,7 @@ impl Observed {
     }
 
     pub(super) fn options(&self) -> Options {
-        Options::of(&self.resource)
+        self.resource.spec.options.clone()
     }
 
     /// Whether the VM may still run on the disks of this side.
@@ -239,7 +239,7 @@ pub struct Anchor {
     /// Node that it was scheduled to.
     #[serde(default)]
     pub node: Option<String>,
-    /// The label `kubernetes.io/hostname` in its `nodeSelector`, as earlier releases wrote it.
+    /// The label `kubernetes.io/hostname` in its `nodeSelector`, if it has one.
     #[serde(default)]
     pub selects: Option<String>,
     /// `status.phase`.
@@ -281,7 +281,7 @@ pub enum AgentState {
     /// Neither a renewal nor its lack has been seen yet. What was reported before stands.
     #[default]
     Undecided,
-    /// It has no Lease, as an agent of release 0.1.0.
+    /// It has no Lease, as before its first start on the node.
     NoLease,
     /// It renews its Lease.
     Alive,

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::{Claim, Mount, NewAnchor, Observed};
 use crate::drbd::restore::{CLONE_FOR, Disk, Phase, Restore, undo_point};
+use crate::migrate;
 use crate::points::clone::{self, DiskClone};
 use crate::points::record::{self, NAMESPACE};
 use crate::points::undo::{self, Undo};
@@ -69,7 +70,9 @@ fn needed_bytes(seen: &Observed, disk: &Disk) -> i64 {
 
 /// Whether a disk needs a larger clone than it has asked for.
 pub fn needs_larger_clone(seen: &Observed, restore: &Restore) -> bool {
-    (restore.disks.iter()).any(|it| it.bytes < needed_bytes(seen, it))
+    restore
+        .clones()
+        .any(|(disk, clone)| clone.bytes < needed_bytes(seen, disk))
 }
 
 impl Swap<'_> {
@@ -83,24 +86,19 @@ impl Swap<'_> {
 
     /// The record in another phase.
     pub fn in_phase(&self, phase: Phase) -> Restore {
-        Restore {
-            phase,
-            delay: None,
-            ..self.restore.clone()
-        }
+        let mut next = self.restore.clone();
+        next.reach(phase);
+        next.placement.delay = None;
+        next
     }
 
     /// Ends with the record that has the next of these: its group, the clones' sizes, their volumes.
     pub fn clone_disks(&self, reads: &Reads) -> Decided<Restore> {
         let mut next = self.in_phase(Phase::Cloning);
-        if next.group.is_empty() {
-            let mirror = self
-                .mirror
-                .ok_or_else(|| Pending::Failed("it is in no group".into()))?;
-            next.group = meta::name(&mirror.metadata).into();
+        if migrate::restore::name_group(&mut next, self.mirror)? {
             return Ok(next);
         }
-        if next.order.is_some() {
+        if next.order().is_some() {
             self.pin(reads)?;
         }
         let is_resized = needs_larger_clone(self.seen, &next);
@@ -113,12 +111,12 @@ impl Swap<'_> {
         let point = vm_record::find(reads, &next.group, &next.point, self.resource)?;
         if is_resized {
             self.discard_clones(reads)?;
-            for disk in &mut next.disks {
-                disk.bytes = needed_bytes(self.seen, disk);
+            for (disk, clone) in next.clones_mut() {
+                clone.bytes = needed_bytes(self.seen, disk);
             }
             return Ok(next);
         }
-        let volumes = together(next.disks.iter().map(|disk| {
+        let volumes = together(next.clones().map(|(disk, clone)| {
             let then = point.disks.iter().find(|it| it.volume == disk.volume);
             let lacks = || Pending::Failed(format!("it lacks the disk {}", disk.volume.name));
             let modes = backing(self.seen, disk).map(|it| it.access_modes.clone());
@@ -127,14 +125,14 @@ impl Swap<'_> {
                 labels: [(CLONE_FOR.into(), meta::uid(&self.resource.metadata).into())].into(),
                 disk: then.ok_or_else(lacks)?,
                 node: self.resource.spec.node_name.clone().unwrap_or_default(),
-                least_bytes: disk.bytes,
+                least_bytes: clone.bytes,
                 access_modes: modes.unwrap_or_default(),
                 as_filesystem: false,
             };
             wanted.provide(reads)
         }))?;
-        for (disk, volume) in next.disks.iter_mut().zip(volumes) {
-            disk.clone_volume = Some(volume);
+        for ((_, clone), volume) in next.clones_mut().zip(volumes) {
+            clone.volume = Some(volume);
         }
         Ok(next)
     }
@@ -165,7 +163,7 @@ impl Swap<'_> {
 
     /// A pod like the anchor that is recreated after the swap.
     pub fn trial_anchor(&self) -> NewAnchor {
-        self.pod_with(|disk| disk.backing_claim().into())
+        self.pod_with(|disk| disk.claim.clone())
     }
 
     fn pod_with(&self, claim: impl Fn(&Disk) -> String) -> NewAnchor {
@@ -196,7 +194,7 @@ impl Swap<'_> {
         self.delete_reader(reads)?;
         together(self.restore.disks.iter().map(|disk| {
             existing(reads, CLAIM, NAMESPACE, &self.clone_name(disk))?;
-            let claim = existing(reads, CLAIM, self.home(), disk.backing_claim())?;
+            let claim = existing(reads, CLAIM, self.home(), &disk.claim)?;
             let held = finalizers(&claim);
             if let Some(finalizer) = held.iter().find(|it| SOURCE_PROTECTION.contains(it)) {
                 return Err(Pending::Waiting(format!(
@@ -210,7 +208,7 @@ impl Swap<'_> {
     }
 
     fn undo(&self) -> Undo {
-        let order = self.restore.order.clone().unwrap_or_default();
+        let order = self.restore.order().cloned().unwrap_or_default();
         Undo {
             group: self.restore.group.clone(),
             point: undo_point(&self.restore.request),
@@ -227,40 +225,34 @@ impl Swap<'_> {
     /// Gives the clones to the backing claims, and the replaced volumes to the undo point.
     pub fn exchange(&self, reads: &Reads) -> Decided<Restore> {
         let (undo, disks) = (self.undo(), &self.restore.disks);
-        let claims = Vec::from_iter(disks.iter().map(|it| it.backing_claim().to_owned()));
+        let claims = Vec::from_iter(disks.iter().map(|it| it.claim.clone()));
         // A lost clone must show before the first disk is replaced.
-        for volume in disks.iter().flat_map(|it| &it.clone_volume) {
+        for volume in &self.restore.clone_volumes() {
             existing(reads, PERSISTENT_VOLUME, "", volume)?;
         }
         let record = undo.begin(reads, self.resource, &claims)?;
         let mut noted = self.restore.clone();
-        for disk in &mut noted.disks {
+        for (disk, clone) in noted.clones_mut() {
             let asked = backing(self.seen, disk).map(|it| it.asked);
-            if asked > disk.enlarged_to.or(Some(disk.bytes)) {
-                disk.enlarged_to = asked;
+            if asked > clone.enlarged_to.or(Some(clone.bytes)) {
+                clone.enlarged_to = asked;
             }
         }
         if noted != *self.restore {
             return Ok(noted);
         }
-        together(disks.iter().map(|disk| {
-            let volume = disk.clone_volume.as_deref().unwrap_or_default();
-            undo.exchange(
-                reads,
-                &record,
-                disk.backing_claim(),
-                &self.clone_name(disk),
-                volume,
-            )
+        together(self.restore.clones().map(|(disk, clone)| {
+            let volume = clone.volume.as_deref().unwrap_or_default();
+            undo.exchange(reads, &record, &disk.claim, &self.clone_name(disk), volume)
         }))?;
         // From the next phase on, a claim with another UID than the status has counts as a lost disk.
         for name in &claims {
             let claim = reads
                 .get::<Value>(CLAIM, self.home(), name)?
                 .unwrap_or_default();
-            let status = self.resource.status.as_ref();
-            if status
-                .and_then(|it| it.backing_uids.get(name))
+            if self
+                .resource
+                .backing_uid(name)
                 .is_none_or(|it| it != uid(&claim))
             {
                 return Err(Pending::Waiting(format!(
@@ -274,8 +266,9 @@ impl Swap<'_> {
     /// Whether the VM still has all the claims that it had before the restore.
     pub fn has_replaced_nothing(&self, reads: &Reads) -> Decided<bool> {
         for disk in &self.restore.disks {
-            let claim = reads.get::<Value>(CLAIM, self.home(), disk.backing_claim())?;
-            if claim.is_none_or(|it| is_deleted(&it) || disk.original_uid() != Some(uid(&it))) {
+            let claim = reads.get::<Value>(CLAIM, self.home(), &disk.claim)?;
+            if claim.is_none_or(|it| is_deleted(&it) || disk.claim_uid.as_deref() != Some(uid(&it)))
+            {
                 return Ok(false);
             }
         }
@@ -284,33 +277,24 @@ impl Swap<'_> {
 
     /// Removes all that the restore has created and that no claim of the VM uses.
     pub fn clean_up(&self, reads: &Reads) -> Decided<()> {
-        // Release 0.2.0 had its clones in the VM's namespace.
-        let selector = format!("{CLONE_FOR}={}", meta::uid(&self.resource.metadata));
-        for kind in [POD, CLAIM] {
-            let all = reads.list::<Value>(kind, self.home(), &selector)?;
-            after(
-                all.iter()
-                    .filter(|it| !is_deleted(*it))
-                    .map(|it| Write::delete(kind, it)),
-            )?;
-        }
+        migrate::restore::delete_clones(reads, self.resource)?;
         self.discard_clones(reads)?;
-        if self.restore.phase == Phase::Detached {
-            for volume in self.restore.disks.iter().flat_map(|it| &it.clone_volume) {
+        if self.restore.phase() == Phase::Detached {
+            for volume in &self.restore.clone_volumes() {
                 rebind::abandon(reads, volume)?;
             }
         }
-        if self.restore.phase >= Phase::Detached {
+        if self.restore.phase() >= Phase::Detached {
             self.undo().finish(reads, self.resource)?;
         }
         self.enlarge(reads)
     }
 
     fn enlarge(&self, reads: &Reads) -> Decided<()> {
-        for disk in &self.restore.disks {
-            if let Some(bytes) = disk.enlarged_to
+        for (disk, clone) in self.restore.clones() {
+            if let Some(bytes) = clone.enlarged_to
                 && self.resource.metadata.deletion_timestamp.is_none()
-                && let Some(claim) = reads.get::<Value>(CLAIM, self.home(), disk.backing_claim())?
+                && let Some(claim) = reads.get::<Value>(CLAIM, self.home(), &disk.claim)?
                 && quantity::bytes(text(&claim["spec"]["resources"]["requests"]["storage"]))
                     < Some(bytes)
             {

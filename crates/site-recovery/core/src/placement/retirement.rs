@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::restore::prevent_import;
-use crate::drbd::options::{Options, Origin};
+use crate::drbd::options::Origin;
 use crate::kinds::{DRBD_RESOURCE, VM};
 use crate::points::undo::{self, Undo};
 
@@ -65,7 +65,7 @@ fn holds(reads: &Reads, resource: &DRBDResource, order: &Retirement) -> Decided<
 
 /// The claim that has the VM's TPM and EFI state while it is not protected.
 pub(crate) fn state_claim(resource: &DRBDResource) -> Option<String> {
-    let mut all = Options::of(resource).volumes.into_values();
+    let mut all = resource.spec.options.volumes.clone().into_values();
     all.find_map(|it| match it.origin? {
         Origin::State { claim, .. } => Some(claim),
         Origin::ReadOnly { .. } => None,

@@ -232,9 +232,8 @@ fn what_cannot_write_below_drbd_is_no_bypass() {
     ];
     assert_eq!(bypassed(&mut all_well(), &harmless), None);
     let mut worlds = [all_well(), all_well(), all_well(), all_well()];
-    let options = farshore_site_recovery_api::meta::annotations::OPTIONS;
-    annotate(&mut worlds[0], options, r#"{"staged": true}"#);
-    annotate(&mut worlds[1], options, "{");
+    worlds[0].resource.spec.options.staged = true;
+    annotate(&mut worlds[1], Record::Options.annotation(), "{");
     worlds[2].resource.spec.joining = worlds[2].resource.spec.volumes.pop();
     worlds[3].resource.metadata.deletion_timestamp =
         Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now()));
@@ -275,8 +274,7 @@ fn a_metadata_claim_without_a_volume_names_the_setting_and_is_recreated_in_that_
     assert_eq!(pending.reason, reasons::CLAIM_PENDING);
     assert!(!pending.message.contains("metadataStorageClasses"));
 
-    let options = farshore_site_recovery_api::meta::annotations::OPTIONS;
-    annotate(&mut world, options, r#"{"metadataClass": "plain"}"#);
+    world.resource.spec.options.metadata_class = Some("plain".into());
     let steps = decide(&world, now()).steps;
     assert!(matches!(&steps[..], [Step::ReplaceClaim { with, .. }] if with.bytes == 1 << 20));
     world.volumes[0].metadata = None;
@@ -505,8 +503,7 @@ fn a_standby_goes_where_it_has_room_beside_other_standbys_and_running_vms() {
         None,
         None,
     );
-    let key = farshore_site_recovery_api::meta::annotations::NODE_CONSTRAINTS;
-    seen.resource.metadata.annotations = Some([(key.into(), memory("20Gi").to_string())].into());
+    seen.resource.spec.node_constraints = serde_json::from_value(memory("20Gi")).unwrap();
     seen.placed = vec![
         placed("n1", "erp", "20Gi"),
         placed("n2", "dns", "1Gi"),

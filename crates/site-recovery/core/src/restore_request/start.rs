@@ -11,7 +11,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::{Observed, target};
-use crate::drbd::options::Options;
 use crate::group::hub::contains;
 use crate::group::local::complaint;
 use crate::kinds::{INSTANCE, VM};
@@ -50,7 +49,10 @@ pub fn run(
         return Err(Pending::Waiting(cause));
     }
     let is_given_back = run_state::give_back(&mut new, guest);
-    after(vm::difference(&machine, &new).map(|patch| Write::patch(VM, &machine, patch)))?;
+    after(
+        farshore_common::merge_patch::difference(&machine, &new)
+            .map(|patch| Write::patch(VM, &machine, patch)),
+    )?;
     let runs = instance.as_ref().is_some_and(|it| phase(it) == "Running");
     if is_given_back && (runs || !run_state::wants_running(&machine, guest)) {
         return Ok(entry.clone());
@@ -149,7 +151,7 @@ pub(super) fn obstacle(
         restored::has_begun(it) && (needs_consent || phase == Some(ProtectionPhase::Failed))
     });
     let limit = match &here.replica {
-        Some(replica) if !Options::of(replica).staged => WHILE_STAGED + WHILE_ATTACHED,
+        Some(replica) if !replica.spec.options.staged => WHILE_STAGED + WHILE_ATTACHED,
         _ if has_failed || found.there.is_err() => SignedDuration::ZERO,
         _ => WHILE_STAGED,
     };

@@ -28,7 +28,6 @@ use sha2::{Digest, Sha256};
 
 use crate::PREVENTS_START;
 use crate::activity::{Activity, Lock};
-use crate::drbd::options::Options;
 use crate::drbd::term;
 use crate::group::hub::lock_holder;
 
@@ -203,7 +202,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
 fn is_strict(pair: &Pair) -> bool {
     pair.primary
         .resource
-        .is_some_and(|it| Options::of(it).strict)
+        .is_some_and(|it| it.spec.options.strict)
 }
 
 fn allows_single_site(pair: &Pair) -> bool {

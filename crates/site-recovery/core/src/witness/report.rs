@@ -171,7 +171,7 @@ impl View<'_> {
         } else if let Some(behind) = out_of_sync(self.pairs) {
             NewCondition::unmet(reasons::NOT_IN_SYNC, behind)
         } else if state == Some(State::Arming) {
-            let message = "Waiting for the node agents to enforce quorum. Agents of an earlier release never do.";
+            let message = "Waiting for the node agents to enforce quorum.";
             NewCondition::unmet(reasons::ARMING, message)
         } else {
             let seconds = CALM.as_secs();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use farshore_common::admission::{Asked, Change, Reason, Refusal, Verdict};
+use farshore_common::admission::{Asked, Change, Verdict};
 use farshore_runtime::webhook::DEADLINE;
 use farshore_site_recovery_api::RestoreRequest;
 use tokio::time::timeout;
@@ -13,14 +13,7 @@ use crate::restore_request;
 /// A dry run is answered with what the restore would do.
 pub(super) async fn answer(look: &Look, asked: Asked<RestoreRequest>) -> Verdict {
     let mut verdict = Verdict::default();
-    if !restore_request::is_enabled(&look.hub) {
-        let message = "the zone controller's ClusterRole is from a release without RestoreRequests: upgrade its chart";
-        verdict.refusal = Some(Refusal {
-            reason: Reason::Forbidden,
-            message: message.into(),
-            field: None,
-        });
-    } else if let (Change::Create { new }, true) = (asked.change, asked.dry_run) {
+    if let (Change::Create { new }, true) = (asked.change, asked.dry_run) {
         let lines = timeout(
             DEADLINE - Duration::from_secs(1),
             Box::pin(restore_request::preview(&look.hub, new)),

@@ -6,9 +6,7 @@ use farshore_runtime::frame::ClusterClient;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::{
-    DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, witness,
-};
+use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, witness};
 use farshore_site_recovery_core::failover::step::Annotated;
 use farshore_site_recovery_core::failover::{Observed, Step};
 use farshore_site_recovery_core::kinds::INSTANCE;
@@ -113,8 +111,7 @@ async fn run(
             let cluster = workload(hub, seen, cluster).await?;
             match object {
                 Annotated::Resource(vm, name) => {
-                    let resources = cluster.objects::<DRBDResource>(&vm.namespace);
-                    resources.merge(name, patch).await
+                    crate::migrate::resources::merge(&cluster, &vm.namespace, name, patch).await
                 }
                 Annotated::Point(name) => point_reads::records(&cluster).merge(name, patch).await,
             }

@@ -496,7 +496,8 @@ async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRe
     let places = places.map(|vm| (vm.namespace, vm.name));
     // Not a typed view: the cache would keep that through the failover, when memory is shortest.
     let all = cluster.json(VM, "").by_each(Index::NAME, places);
-    let needs = |machine: Value| Some((VmRef::of(&machine), Constraints::of_vm(&machine)));
+    let needs =
+        |machine: Value| Some((VmRef::of(&machine), placement::constraints::of_vm(&machine)));
     all.look_some("", needs).await.map_into(BTreeMap::from_iter)
 }
 

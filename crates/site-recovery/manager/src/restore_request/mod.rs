@@ -20,15 +20,9 @@ use futures::future::join_all;
 
 use crate::hub::{Clusters, Hub, named};
 
-/// Set by the chart when the manager's role lacks the kind.
-const DISABLED: &str = "WITHOUT_RESTORE_REQUESTS";
 const POLL: Duration = Duration::from_secs(2);
 /// VMs that are read or written at a time.
 const AT_ONCE: usize = 16;
-
-pub fn is_enabled(hub: &Hub) -> bool {
-    hub.process().optional(DISABLED).is_none()
-}
 
 pub fn controller(hub: &Hub) -> Controller {
     // One at a time, so that two requests for one VM cannot both pass their checks.

@@ -345,15 +345,12 @@ async fn add_needs(
         if !is_name(&need.name) || !(need.namespace.is_empty() || is_name(&need.namespace)) {
             continue;
         }
-        let exists = match cluster
+        let exists = cluster
             .json(need.kind, &need.namespace)
             .look_metadata(&need.name)
             .await
-        {
-            // A credential of release 0.1.0 may not read every kind. The VM's start then shows what is missing.
-            Seen::Unknown(why) if why.kind == CauseKind::Forbidden => true,
-            read => read.known()?.is_some(),
-        };
+            .known()?
+            .is_some();
         found.existing.extend(exists.then(|| need.title()));
     }
     // A leftover replica still counts against the quota, and the site has admitted its claims.

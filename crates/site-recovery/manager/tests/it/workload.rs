@@ -13,7 +13,6 @@ use farshore_site_recovery_api::conditions::resource::{
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::meta::finalizers;
-use farshore_site_recovery_core::drbd::options::Options;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -163,7 +162,7 @@ impl Workload {
         if live.spec.node_name.is_none() {
             return bind(cluster, client, live).await;
         }
-        if Options::of(live).staged {
+        if live.spec.options.staged {
             let status = staged(live);
             if live.status.as_ref() != Some(&status) {
                 api.patch_status(&name, &fake(), &Patch::Merge(json!({"status": status})))
@@ -177,7 +176,7 @@ impl Workload {
         let peer = self.peer(cluster, &name).await;
         let peer_up = peer.is_some_and(|p| {
             p.spec.peer.is_some()
-                && !Options::of(&p).staged
+                && !p.spec.options.staged
                 && p.metadata.deletion_timestamp.is_none()
         });
         let (connected, copied) = {
@@ -278,7 +277,7 @@ fn status_of(live: &DRBDResource, connected: bool, copied: i32, open: bool) -> D
         })
         .collect();
     status.conditions = [FRONTEND_READY, UP, TLS_READY].map(holds).into();
-    if Options::of(live).tls {
+    if live.spec.options.tls {
         status.conditions.push(holds(ENCRYPTED));
     }
     status

@@ -16,7 +16,6 @@ use farshore_common::{CauseKind, Note};
 use farshore_runtime::frame::{Controller, Evidence};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::drbd::restore::is_detached;
 use farshore_site_recovery_core::placement::{Step, decide};
 use serde_json::json;
@@ -36,7 +35,7 @@ pub fn controller(cx: &Context) -> Controller {
 async fn reconcile(cx: &Context, resource: DRBDResource) -> Result<Requeue, ReconcileError> {
     let mut _turn = None;
     if resource.spec.node_name.is_none() {
-        // The nodes have no cache, and would be read twice.
+        // The storage classes have no cache, and would be read twice.
         cx.read_live(observe::VM_NODE).await;
         _turn = Some(cx.choosing.lock().await);
     }
@@ -91,7 +90,7 @@ fn is_staging(resource: &DRBDResource, steps: &[Step]) -> bool {
             Step::AddFinalizer | Step::Bind { .. } | Step::CreateClaim(_) | Step::CreateAnchor(_)
         )
     };
-    Options::of(resource).staged
+    resource.spec.options.staged
         && resource.metadata.deletion_timestamp.is_none()
         && steps.iter().all(adds)
 }

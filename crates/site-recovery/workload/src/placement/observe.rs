@@ -11,7 +11,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::{components, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
 use farshore_site_recovery_core::drbd::node_move;
-use farshore_site_recovery_core::drbd::options::{Options, Origin};
+use farshore_site_recovery_core::drbd::options::Origin;
 use farshore_site_recovery_core::group::local::Instance;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE};
 use farshore_site_recovery_core::placement::{
@@ -33,8 +33,6 @@ use crate::context::Context;
 pub const VM_NODE: Evidence = Evidence::numbered(0);
 /// How long the storage classes serve the resources of a batch.
 const CLASSES_VALID: Duration = Duration::from_secs(10);
-/// The same for the nodes, while they are placed or staged.
-const NODE_VALID: Duration = Duration::from_secs(2);
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads the world around a DRBDResource.
@@ -111,7 +109,7 @@ async fn claims(
 ) -> Result<Vec<PersistentVolumeClaim>, ReconcileError> {
     let (claims, options) = (
         cx.own::<PersistentVolumeClaim>(namespace),
-        Options::of(&seen.resource),
+        seen.resource.spec.options.clone(),
     );
     let (resource, staged_source) = (&seen.resource, seen.is_staged_source());
     let mut existing = Vec::new();
@@ -178,7 +176,7 @@ async fn handover(
 ) -> Result<Option<Anchor>, ReconcileError> {
     let name = handover_pod(&resource.name_any());
     let pods = cx.cached().own::<Pod>(namespace);
-    if Options::of(resource).staged || pods.get(&name).await?.is_none() {
+    if resource.spec.options.staged || pods.get(&name).await?.is_none() {
         return Ok(None);
     }
     Box::pin(anchor(cx, namespace, &name)).await
@@ -220,7 +218,7 @@ async fn added_anchors(
     namespace: &str,
     seen: &mut Observed,
 ) -> Result<(), ReconcileError> {
-    let (name, options) = (seen.resource.name_any(), Options::of(&seen.resource));
+    let (name, options) = (seen.resource.name_any(), seen.resource.spec.options.clone());
     let all_leave = node_move::destination(&seen.resource).is_some()
         || seen.resource.metadata.deletion_timestamp.is_some()
         || seen.is_out_of_service();
@@ -238,8 +236,8 @@ async fn added_anchors(
     Ok(())
 }
 
-/// Reads the bound node. The last poll serves while the anchor pod runs and nothing is written: a drain cordons the node
-/// only a moment before it evicts that pod.
+/// Reads the bound node. The cache does not serve once the anchor pod is going: a drain cordons the node only a moment
+/// before it evicts that pod. [`nodes::follow`] wakes the resource.
 async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileError> {
     let Some(name) = &seen.resource.spec.node_name else {
         return Ok(());
@@ -253,18 +251,20 @@ async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileEr
         .anchor
         .as_ref()
         .is_some_and(|a| a.runs() && !a.deleting);
-    let polled = lock(&cx.findings).nodes.get(name).cloned();
-    let node = match polled.filter(|_| is_quiet && cx.may_remember()) {
-        Some(polled) => polled,
-        None => {
-            let is_new = Options::of(&seen.resource).staged
-                && !seen.anchor.as_ref().is_some_and(|anchor| anchor.deleting);
-            let nodes = cx
-                .own("")
-                .max_age(if is_new { NODE_VALID } else { Duration::ZERO });
-            nodes.get(name).await?.as_ref().map(Node::of)
-        }
+    let is_new = seen.resource.spec.options.staged
+        && !seen.anchor.as_ref().is_some_and(|anchor| anchor.deleting);
+    let nodes = if is_quiet || is_new {
+        cx.own::<core::Node>("")
+    } else {
+        cx.live().own("")
     };
+    let node = nodes
+        .unwatched()
+        .shared()
+        .get(name)
+        .await?
+        .as_deref()
+        .map(Node::of);
     let Some(mut node) = node else {
         return Ok(());
     };
@@ -284,7 +284,7 @@ async fn bound_node(cx: &Context, seen: &mut Observed) -> Result<(), ReconcileEr
 /// Reads the storage classes, while a PVC is missing, stays Pending or may have to be recreated. They are listed because
 /// a zone's credential can grant that verb alone.
 async fn classes(cx: &Context, seen: &mut Observed) -> Result<Vec<StorageClass>, ReconcileError> {
-    let (spec, options) = (&seen.resource.spec, Options::of(&seen.resource));
+    let (spec, options) = (&seen.resource.spec, seen.resource.spec.options.clone());
     let mut wanted: Vec<&String> = spec.all_volumes().map(|v| &v.storage_class).collect();
     wanted.extend(&options.metadata_class);
     let mut needed = spec.node_name.is_none() || (seen.is_blank() && is_outgrown(seen));
@@ -386,7 +386,7 @@ async fn all_nodes(cx: &Context, zone: &str) -> Result<Vec<Node>, ReconcileError
     // The cache looks one label up. For a second one it would parse each pod again.
     let of_agents = format!("{}={}", labels::COMPONENT, components::DRBD_NODE_AGENT);
     let of_zone = |pod: Arc<Pod>| (pod.labels().get(labels::ZONE)? == zone).then_some(pod);
-    let nodes = cx.own::<core::Node>("").max_age(NODE_VALID).shared();
+    let nodes = cx.own::<core::Node>("").unwatched().shared();
     let agents = cx.own::<Pod>("").unwatched().shared();
     let nodes = nodes.list("").await?;
     let mut all = Node::all(&nodes, &agents.filter_map(&of_agents, of_zone).await?);

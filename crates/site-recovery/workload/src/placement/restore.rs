@@ -8,6 +8,7 @@ use farshore_common::{CauseKind, Note, meta};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::drbd::restore::{CLONE_FOR, Delay, Phase, Restore};
+use farshore_site_recovery_core::migrate::resource::for_site;
 use farshore_site_recovery_core::placement::restore::{Swap, needs_larger_clone};
 use farshore_site_recovery_core::placement::{Observed, retirement};
 use farshore_site_recovery_core::points::record::NAMESPACE;
@@ -32,7 +33,7 @@ pub(super) async fn follow(
     cx: &Context,
     seen: &Observed,
 ) -> Result<Option<Duration>, ReconcileError> {
-    let is_open = |it: &Restore| it.phase < Phase::Resyncing;
+    let is_open = |it: &Restore| it.phase() < Phase::Resyncing;
     if seen.resource.spec.cluster != seen.cluster
         || Restore::of(&seen.resource).filter(is_open).is_none()
     {
@@ -67,9 +68,9 @@ pub(super) async fn follow(
         Err(delay) => Box::pin(delayed(cx, &swap, delay)).await?,
     };
     if let Some(patch) = patch {
-        resources.merge(name, &patch).await?;
+        resources.merge(name, &for_site(resource, patch)).await?;
     }
-    Ok(Some(match restore.phase {
+    Ok(Some(match restore.phase() {
         Phase::Cloned => RECHECK,
         Phase::Detached => WHILE_DOWN,
         _ => AGAIN,
@@ -105,27 +106,28 @@ async fn delayed(
     delay: Delay,
 ) -> Result<Option<Value>, ReconcileError> {
     let mut next = swap.restore.clone();
-    match (next.phase, &delay) {
-        (Phase::Cloned, Delay::Waiting(_) | Delay::Failed(_)) => next.phase = Phase::Readable,
+    match (next.phase(), &delay) {
+        (Phase::Cloned, Delay::Waiting(_) | Delay::Failed(_)) => next.reach(Phase::Cloning),
         (Phase::Detached, Delay::Failed(cause))
-            if next.order.is_some()
+            if next.order().is_some()
                 && converge(cx, |reads| swap.has_replaced_nothing(reads)).await?
                     == Outcome::Done(true) =>
         {
             let message = format!("The disks were not replaced: {cause}.");
             cx.publish(swap.resource, &[Note::warning("RestoreWithdrawn", message)])
                 .await;
-            return Ok(Some(next.withdrawal(swap.resource)));
+            next.placement.withdrawn = true;
+            return Ok(Some(next.patch(swap.resource)));
         }
         _ => {}
     }
-    next.delay = Some(delay);
+    next.placement.delay = Some(delay);
     Ok((next != *swap.restore).then(|| next.patch(swap.resource)))
 }
 
 /// Returns the next record, which is none if the restore was abandoned.
 async fn advance(cx: &Context, swap: &Swap<'_>) -> Result<Option<Restore>, Delay> {
-    let phase = swap.restore.phase;
+    let phase = swap.restore.phase();
     if Restore::active(swap.resource, swap.now).is_none() {
         if let Some(withdrawn) = swap.restore.without_clones() {
             return Ok(Some(withdrawn));
@@ -172,9 +174,9 @@ fn done<T>(outcome: Result<Outcome<T>, ReconcileError>) -> Result<T, Delay> {
 
 fn delay(ReconcileError(cause): ReconcileError) -> Delay {
     Delay::Error(match cause.kind {
-        CauseKind::Forbidden => format!(
-            "{cause}. If a permission is missing, apply this version's charts/zone-points-access.yaml"
-        ),
+        CauseKind::Forbidden => {
+            format!("{cause}. If a permission is missing, apply charts/zone-points-access.yaml")
+        }
         _ => cause.to_string(),
     })
 }
@@ -201,7 +203,9 @@ async fn provide_reader(cx: &Context, swap: &Swap<'_>) -> Result<(), ReconcileEr
             }
             let state = match found.message.as_deref() {
                 _ if created.is_none_or(|at| swap.now < at.0 + READER_LIMIT) => return Ok(()),
-                _ if found.runs() => "is running, but the node agent has not read its clones. That agent must have this version".into(),
+                _ if found.runs() => {
+                    "is running, but the node agent has not read its clones".into()
+                }
                 None | Some("ContainerCreating") => return Ok(()),
                 Some(why) => format!("is not running ({why})"),
             };

@@ -38,7 +38,7 @@ pub(super) async fn refusal(cx: &Context, swap: &Swap<'_>, claims: &[Value]) -> 
     );
     let volumes = cx.local::<Value>(PERSISTENT_VOLUME, "");
     let retain = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
-    for (claim, disk) in claims.iter().zip(&swap.restore.disks) {
+    for (claim, (_, clone)) in claims.iter().zip(swap.restore.clones()) {
         let volume = text(&claim["spec"]["volumeName"]);
         let retained = volumes.dry_run_merge(volume, &retain).await;
         all.push(judge(
@@ -47,7 +47,7 @@ pub(super) async fn refusal(cx: &Context, swap: &Swap<'_>, claims: &[Value]) -> 
         )?);
         all.push(delete(cx, home, name(claim)).await?);
         let mut new = rebind::manifest(claim);
-        new["spec"]["volumeName"] = json!(disk.clone_volume);
+        new["spec"]["volumeName"] = json!(clone.volume);
         all.push(create(cx, PERSISTENT_VOLUME_CLAIM, home, &new).await?);
     }
     Ok(all.into_iter().flatten().next())
@@ -113,12 +113,7 @@ pub(super) async fn other_user(cx: &Context, swap: &Swap<'_>) -> Refusal {
         if found.owner == of.uid || found.node.is_none() {
             return None;
         }
-        let is_replaced = |claim: &String| {
-            swap.restore
-                .disks
-                .iter()
-                .any(|it| it.backing_claim() == claim)
-        };
+        let is_replaced = |claim: &String| swap.restore.disks.iter().any(|it| it.claim == *claim);
         let claim = found.claims?.into_iter().find(is_replaced)?;
         Some(format!(
             "Pod {} uses PVC {claim}, which has to be recreated. Delete that pod, and wait until it is gone",

@@ -10,7 +10,6 @@ use farshore_common::projection::Pod;
 use farshore_runtime::frame::{Frame, Objects, lock};
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::{DRBDResource, names};
-use farshore_site_recovery_core::drbd::options::Options;
 use farshore_site_recovery_core::kinds::INSTANCE;
 use farshore_site_recovery_core::placement::{
     Mount, NewAnchor, Observed, User, UserKind, origin_claim,
@@ -78,13 +77,13 @@ async fn survey(frame: &Frame) -> Result<BTreeMap<Key, Candidates>, ReconcileErr
 
 /// The PVCs of a resource that something else could use.
 fn claims(resource: &DRBDResource) -> Vec<String> {
-    let options = Options::of(resource);
+    let options = &resource.spec.options;
     let volumes = resource.spec.all_volumes();
     // Any number of VMs may use a read-only origin; it matters only until it is copied.
     let all = volumes.flat_map(|v| {
         [
             Some(v.pvc_name.as_str()),
-            origin_claim(&options, v).filter(|_| options.staged),
+            origin_claim(options, v).filter(|_| options.staged),
         ]
     });
     all.flatten().map(Into::into).collect()
@@ -211,7 +210,7 @@ pub async fn observe(cx: &Context, seen: &Observed) -> Result<Option<Vec<User>>,
     );
     let (namespace, mut found) = (&key.0, lock(&cx.findings).users.get(&key).cloned());
     let mut claims = claims(&seen.resource);
-    let (options, anchors) = (Options::of(&seen.resource), || {
+    let (options, anchors) = (seen.resource.spec.options.clone(), || {
         seen.anchor.iter().chain(seen.added.values())
     });
     let mut contested = Vec::new();

@@ -11,7 +11,7 @@ use farshore_site_recovery_api::meta::annotations::SNAPSHOT_WITHOUT_STATE;
 use farshore_site_recovery_api::{DRBDResource, names};
 use serde_json::Value;
 
-use crate::drbd::options::{Options, Origin};
+use crate::drbd::options::Origin;
 use crate::drbd::{is_promoted, volume_lost};
 use crate::protection::manifest::disks::unprotected_volumes;
 use crate::vm::{self, Source};
@@ -152,7 +152,7 @@ impl Storage {
 }
 
 fn has_state(resource: &DRBDResource) -> bool {
-    let options = Options::of(resource);
+    let options = &resource.spec.options;
     let mut all = options.volumes.values();
     all.any(|volume| matches!(volume.origin, Some(Origin::State { .. })))
 }

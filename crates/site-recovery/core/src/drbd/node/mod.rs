@@ -38,7 +38,7 @@ use farshore_common::conditions::Truth;
 use farshore_common::{Note, meta};
 use farshore_site_recovery_api::drbd::{ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeSpec, Verification};
-use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
+use farshore_site_recovery_api::meta::{finalizers, labels};
 use farshore_site_recovery_api::{DRBDResource, names};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -50,7 +50,7 @@ use snapshot_hold::SnapshotHold;
 
 use super::model::{Disk, ResourceConfig, VerifyStep};
 use super::node_move;
-use super::options::Options;
+use crate::migrate::resource::Record;
 pub use report::SLOW_SYNC_WRITES;
 use volume::{join, set_up};
 pub use watch::Watch;
@@ -184,8 +184,8 @@ pub enum Step {
     Verify(String, VerifyStep),
     /// Create the PV and PVC that the VM uses.
     EnsureFrontend(i32),
-    /// Set the annotation `node-move` to this value.
-    RecordMove(String),
+    /// Sets or clears `spec.nodeMove.upToDateAt`.
+    RecordMove(Option<i64>),
     /// Detach and forget.
     Down(String),
     /// Let go of what a resource that is not up has on the node: loop devices and files.
@@ -329,16 +329,18 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         return plan.steps.extend(power_off);
     }
     roles::demote(seen, plan);
-    // The default would attach a disk that the VM still uses, or end strict mode.
-    if let Err(error) = Options::parse(resource) {
-        return plan.fail(
-            "ConfigInvalid",
-            format!(
-                "The annotation {} of DRBDResource {} is invalid: {error}. Nothing is changed until it is corrected.",
-                annotations::OPTIONS,
-                label(resource)
-            ),
+    // A guess could attach a disk that the VM still uses or that is being replaced, or end strict mode.
+    let of_restore = Record::Restore.damage(resource);
+    let is_mixed = super::restore::is_half_restored(resource);
+    if let Some(damage) = Record::Options
+        .damage(resource)
+        .or(is_mixed.then_some(of_restore).flatten())
+    {
+        let message = format!(
+            "DRBDResource {} is not changed, because its {damage}.",
+            label(resource)
         );
+        return plan.fail("ConfigInvalid", message);
     }
     strict::suspend_or_resume(seen, plan);
     tls::check_again(seen, plan);

@@ -96,13 +96,13 @@ impl Observed {
 
     /// Whether TLS is ordered, or is about to be.
     pub fn needs_tls(&self) -> bool {
-        let options = Options::of(&self.resource);
+        let options = &self.resource.spec.options;
         options.tls || options.check_tls
     }
 
     /// What the manager asks for beyond the spec.
     pub fn options(&self) -> Options {
-        let mut options = Options::of(&self.resource);
+        let mut options = self.resource.spec.options.clone();
         // The manager asks for the same, but a restore ends without it.
         options.strict = options.strict && !crate::drbd::restore::awaits_resync(&self.resource);
         // A witness's term is strict mode that the hub can end.

@@ -17,7 +17,7 @@ use crate::drbd::restore::{Phase, RESTORING, Restore};
 pub(super) fn keep_down(seen: &Observed, now: Timestamp, plan: &mut Plan) -> bool {
     let resource = &seen.resource;
     let active = Restore::active(resource, now);
-    let Some(restore) = active.filter(|it| it.phase == Phase::Detached || it.is_due(resource))
+    let Some(restore) = active.filter(|it| it.phase() == Phase::Detached || it.is_due(resource))
     else {
         return false;
     };
@@ -27,7 +27,7 @@ pub(super) fn keep_down(seen: &Observed, now: Timestamp, plan: &mut Plan) -> boo
         plan.steps.extend(names().map(Step::Secondary));
         plan.steps.extend(names().map(Step::Down));
     }
-    if seen.kernel.is_empty() && restore.phase == Phase::Cloned {
+    if seen.kernel.is_empty() && restore.phase() == Phase::Cloned {
         // Metadata in an image has lost its loop device with DRBD.
         for volume in restore.disks.iter().filter_map(|it| it.present(resource)) {
             images::attach(seen, volume, plan);
@@ -42,9 +42,9 @@ pub(super) fn keep_down(seen: &Observed, now: Timestamp, plan: &mut Plan) -> boo
 /// stayed up, so the VM waits for neither the peer nor the hub.
 pub(super) fn keeps_role(seen: &Observed) -> bool {
     Restore::of(&seen.resource).is_some_and(|it| {
-        it.phase < Phase::Done
-            && it.agent_since == Some(seen.found.at)
-            && it.order.map(|order| order.epoch) == Some(seen.resource.spec.role_epoch)
+        it.phase() < Phase::Done
+            && it.agent.since == Some(seen.found.at)
+            && it.order().map(|order| order.epoch) == Some(seen.resource.spec.role_epoch)
     })
 }
 

@@ -221,8 +221,7 @@ pub(super) fn hand_over(seen: &Observed) -> Option<Step> {
     } else if spec.role == Role::Primary && names.all(is_primary) {
         record.up_to_date_at = Some(spec.role_epoch);
     }
-    (record.up_to_date_at != before)
-        .then(|| Step::RecordMove(serde_json::json!(record).to_string()))
+    (record.up_to_date_at != before).then_some(Step::RecordMove(record.up_to_date_at))
 }
 
 /// Whether a disk counts as Consistent only because its last Primary was another node of this site.

@@ -5,7 +5,6 @@ use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
 
 use super::super::model::ResourceState;
-use super::super::options::Options;
 use super::kernel_name;
 use crate::drbd::{is_drained, volume_lost};
 
@@ -16,7 +15,7 @@ use crate::drbd::{is_drained, volume_lost};
 pub fn converged(resource: &DRBDResource, kernel: &[ResourceState]) -> bool {
     if resource.metadata.deletion_timestamp.is_some()
         || volume_lost(resource).is_some()
-        || Options::of(resource).staged
+        || resource.spec.options.staged
         // It waits for the workload manager, which the next drain may send to this node.
         || is_drained(resource)
     {

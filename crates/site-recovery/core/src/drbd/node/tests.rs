@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
+use farshore_site_recovery_api::meta::annotations;
 use jiff::{SignedDuration, Timestamp};
 use proptest::prelude::*;
 use serde::Deserialize;
@@ -137,10 +138,6 @@ fn a_released_primary_is_demoted_and_taken_down_once_it_is_closed() {
 
 #[test]
 fn a_moved_primary_is_promoted_alone_only_if_it_left_up_to_date_and_its_role_still_holds() {
-    let annotate = |seen: &mut Observed, record: String| {
-        seen.resource.metadata.annotations =
-            Some([(node_move::ANNOTATION.to_owned(), record)].into());
-    };
     let place =
         |node: &str| serde_json::json!({"node": node, "hostname": node, "address": "10.1.0.1"});
     let record = serde_json::json!({"cluster": "east", "from": place("east-2"), "to": place("east-1"), "stage": "Reattaching", "since": now()});
@@ -151,12 +148,12 @@ fn a_moved_primary_is_promoted_alone_only_if_it_left_up_to_date_and_its_role_sti
         (DiskState::Diskless, 1, true, false),
     ] {
         let (mut new, _) = settled(&base(), now());
-        annotate(&mut new, record.to_string());
+        new.resource.spec.node_move = serde_json::from_value(record.clone()).unwrap();
         let mut old = new.clone();
         old.resource.spec.node_name = Some("east-2".into());
         state(&mut old).disk_state = left_as;
-        if let Step::RecordMove(text) = decide(&old, now()).steps.remove(0) {
-            annotate(&mut new, text);
+        if let Step::RecordMove(epoch) = decide(&old, now()).steps.remove(0) {
+            new.resource.spec.node_move.as_mut().unwrap().up_to_date_at = epoch;
         }
         new.found = Found { epoch, at: now() };
         new.resource.spec.role_epoch = epoch;
@@ -333,7 +330,7 @@ fn reason(status: &DRBDResourceStatus, type_: &str) -> String {
 
 fn with_options(text: &str) -> Observed {
     let mut seen = base();
-    seen.resource.metadata.annotations = Some([(annotations::OPTIONS.into(), text.into())].into());
+    seen.resource.spec.options = serde_json::from_str(text).unwrap();
     seen
 }
 
@@ -399,7 +396,12 @@ fn a_standby_on_the_primarys_storage_gets_no_new_metadata() {
 
 #[test]
 fn options_that_cannot_be_parsed_allow_nothing_but_a_demotion() {
-    let mut seen = with_options(r#"{"strict": "yes"}"#);
+    let mut seen = base();
+    let damaged = (
+        Record::Options.annotation().into(),
+        r#"{"strict": "yes"}"#.into(),
+    );
+    seen.resource.metadata.annotations = Some([damaged].into());
     state(&mut seen).no_quorum = true;
     let frozen = decide(&seen, now());
     assert_eq!(frozen.steps, []);
@@ -734,10 +736,8 @@ fn a_forced_promotion_outdates_first_on_drbd_9_and_continues_from_there() {
 
 #[test]
 fn a_long_verification_reports_its_bytes_and_time_left_once_a_minute() {
-    let mut seen = base();
     let options = serde_json::json!({"verify": {"at": now()}}).to_string();
-    let key = farshore_site_recovery_api::meta::annotations::OPTIONS;
-    seen.resource.metadata.annotations = Some([(key.into(), options)].into());
+    let mut seen = with_options(&options);
     let first = Some("Compared: 64 KiB of 1 MiB, about 16 min left.");
     for (second, expected) in [(0, None), (64, first), (70, first), (1024, None)] {
         state(&mut seen).verifying = second < 1024;

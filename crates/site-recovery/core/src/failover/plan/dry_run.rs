@@ -19,9 +19,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use super::super::hooks::{self, When};
 use super::super::step::Annotated;
 use super::super::{Decision, Observed, Side, Step};
-use crate::drbd::restore::{self, Phase, Restore};
+use crate::drbd::released;
+use crate::drbd::restore::{Phase, Restore};
 use crate::drbd::skew::{Alignment, Interruption};
-use crate::drbd::{options::Options, released};
 use crate::protection::roles;
 use crate::replication::is_stale;
 
@@ -119,30 +119,27 @@ pub(super) fn end_restores(side: &mut Side) {
         return;
     };
     for resource in all.values_mut().filter(|it| Restore::of(it).is_some()) {
-        let notes = &mut Arc::make_mut(resource).metadata.annotations;
-        notes.get_or_insert_default().remove(restore::ANNOTATION);
+        Arc::make_mut(resource).spec.restore = None;
     }
 }
 
 /// The site clones and replaces what a patch orders.
 fn follow_restore(side: &mut Side, vm: &VmRef, patch: &serde_json::Value) {
-    if let Some(text) = patch["metadata"]["annotations"][restore::ANNOTATION].as_str()
-        && let Ok(mut ordered) = serde_json::from_str::<Restore>(text)
+    if let Some(change) = patch["spec"].get("restore")
         && let Seen::Present(all) = &mut side.resources
         && let Some(resource) = all.get_mut(vm)
     {
-        ordered.phase = match ordered.phase {
-            Phase::Cloning | Phase::Cloned if ordered.order.is_none() => Phase::Cloned,
-            _ => Phase::Done,
-        };
-        let notes = Arc::make_mut(resource)
-            .metadata
-            .annotations
-            .get_or_insert_default();
-        notes.insert(
-            restore::ANNOTATION.into(),
-            serde_json::json!(ordered).to_string(),
-        );
+        let stored = &mut Arc::make_mut(resource).spec.restore;
+        let mut patched = serde_json::json!(stored);
+        json_patch::merge(&mut patched, change);
+        *stored = serde_json::from_value(patched).unwrap_or_default();
+        if let Some(restore) = stored {
+            restore.reach(Phase::Readable);
+            restore.reach(Phase::Cloned);
+            if restore.order().is_some() {
+                restore.reach(Phase::Done);
+            }
+        }
     }
 }
 
@@ -182,7 +179,7 @@ pub(super) fn reattach(seen: &mut Observed) {
         let (Some(source), Some(target)) = (sources.get_mut(&vm), targets.get_mut(&vm)) else {
             continue;
         };
-        if released(source).is_none() || is_stale(source) || Options::of(source).strict {
+        if released(source).is_none() || is_stale(source) || source.spec.options.strict {
             continue;
         }
         let mut volumes = target.status.clone().unwrap_or_default().volumes;
@@ -238,6 +235,7 @@ fn apply_desired_state(side: &mut Side) {
         state: current,
         replication: None,
         node: None,
+        off: false,
         message: None,
     };
     let members = mirror.spec.members.iter();

@@ -6,7 +6,6 @@ use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, RISKS};
 use farshore_site_recovery_api::{DRBDResource, restore};
 
 use crate::drbd::link_test;
-use crate::drbd::options::Options;
 use crate::drbd::sync::Link;
 use crate::failover::observed::Observed;
 use crate::failover::restore_scope::Scope;
@@ -54,7 +53,7 @@ pub(super) fn downtime(seen: &Observed, last: Option<&(String, i64)>) -> String 
     if let Some(warning) = link.busy_guest_warning(&disks) {
         text = format!("{text} {warning}");
     }
-    if restored.iter().any(|it| Options::of(it).strict) {
+    if restored.iter().any(|it| it.spec.options.strict) {
         text += " Strict mode is off until the resync ends.";
     }
     text

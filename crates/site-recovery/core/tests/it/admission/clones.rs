@@ -1,7 +1,7 @@
 //! KubeVirt's snapshots, clones and restores of a protected VM.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::meta::annotations::{OPTIONS, SNAPSHOT_WITHOUT_STATE};
+use farshore_site_recovery_api::meta::annotations::SNAPSHOT_WITHOUT_STATE;
 use farshore_site_recovery_core::admission::snapshot::{self, Facts, Storage};
 use farshore_site_recovery_core::admission::{Reason, Verdict};
 use serde_json::{Value, json};
@@ -100,8 +100,8 @@ fn a_snapshot_without_the_tpm_state_needs_a_consent() {
         panic!("not protected")
     };
     let origin = json!({"state": {"claim": "state", "storageClass": "block"}});
-    let options = json!({"volumes": {"tpm": {"origin": origin}}}).to_string();
-    resource.metadata.annotations = Some([(OPTIONS.into(), options)].into());
+    let options = json!({"volumes": {"tpm": {"origin": origin}}});
+    resource.spec.options = parsed(options);
     let mut consenting = vm.clone();
     consenting["metadata"]["annotations"][SNAPSHOT_WITHOUT_STATE] = "true".into();
     for verdict in [judge("Snapshot", &facts), complete(&facts).unwrap_err()] {

@@ -2,6 +2,7 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_api::restore::{POINT, RESTORE_VMS, SKIP_UNDO_POINT};
 use farshore_site_recovery_core::admission::{failover_request, test_failover};
 use serde_json::{Value, json};
 
@@ -316,4 +317,48 @@ fn a_verify_hook_needs_no_namespace_and_is_warned_of_one() {
     let warnings = test_failover::judge(&create(&test), &test_facts()).warnings;
     assert_eq!(warnings.len(), 1, "{warnings:?}");
     assert!(warnings[0].starts_with("spec.hooks.verify[1].namespace has no effect"));
+}
+
+#[test]
+fn a_restore_is_named_in_the_spec_or_in_annotations_that_agree_with_it() {
+    let mut facts = failover_facts("running", "running", "Protected");
+    let point = json!({"name": "noon", "site": "west", "time": "2026-01-01T00:00:00Z", "reason": "Scheduled"});
+    let status = json!({"activeCluster": "east", "recoveryPoints": [point]});
+    facts.group = Seen::Present(with_status(&group("shop", &["db01"]), status));
+    let vms = json!([{"namespace": "shop", "name": "db01"}]);
+    let all = json!({"point": "noon", "vms": vms, "skipUndoPoint": true});
+    for (fields, annotations, refused) in [
+        (&all, json!({}), None),
+        (
+            &all,
+            json!({POINT: "noon", RESTORE_VMS: "shop/db01", SKIP_UNDO_POINT: "true"}),
+            None,
+        ),
+        (&all, json!({POINT: "dawn"}), Some("spec.point")),
+        (&all, json!({RESTORE_VMS: "shop/db02"}), Some("spec.vms")),
+        (
+            &all,
+            json!({SKIP_UNDO_POINT: "false"}),
+            Some("spec.skipUndoPoint"),
+        ),
+        (&json!({"point": "dawn"}), json!({}), Some("spec.point")),
+        (&json!({"vms": vms}), json!({}), Some("spec.point")),
+    ] {
+        let mut request = json!(failover("shop-1", "west"));
+        json_patch::merge(
+            &mut request,
+            &json!({"metadata": {"annotations": annotations}, "spec": fields}),
+        );
+        let request: FailoverRequest = parsed(request);
+        let refusal = failover_request::judge(&create(&request), &facts).refusal;
+        assert_eq!(
+            refusal.and_then(|it| it.field).as_deref(),
+            refused,
+            "{fields} {annotations}"
+        );
+        if refused.is_none() {
+            assert!(request.point() == Some("noon") && request.skips_undo_point());
+            assert_eq!(json!(request.restored_vms().unwrap()), vms);
+        }
+    }
 }

@@ -218,8 +218,7 @@ fn the_copy_of_a_read_only_claim_stays_read_only() {
     let plain = resource("Primary", &[7000, 7001]);
     let mut copied = plain.clone();
     let options = json!({"volumes": {"data": {"origin": {"readOnly": {"claim": "iso"}}}}});
-    let notes = copied.metadata.annotations.get_or_insert_default();
-    notes.insert(annotations::OPTIONS.into(), options.to_string());
+    copied.spec.options = parsed(options);
     let with = |claim: &str, read_only: bool, mut disk: Value| {
         let mut vm = protected_machine();
         disk["name"] = json!("data");

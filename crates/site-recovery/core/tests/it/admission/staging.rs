@@ -3,7 +3,6 @@
 use farshore_common::Seen;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd_resource::VolumeMode;
-use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_core::admission::{Verdict, drbd_resource, migration, virtual_machine};
 use farshore_site_recovery_core::protection::manifest::disks;
 use serde_json::{Value, json};
@@ -14,8 +13,7 @@ use super::world::*;
 fn staged(role: &str, source: bool) -> DRBDResource {
     let mut staged = resource(role, &[7000, 7001]);
     staged.spec.initial_source = source;
-    staged.metadata.annotations =
-        Some([(annotations::OPTIONS.into(), r#"{"staged":true}"#.into())].into());
+    staged.spec.options.staged = true;
     staged
 }
 

@@ -13,7 +13,7 @@ use farshore_site_recovery_core::failover::guest::{Guest, probes};
 use farshore_site_recovery_core::failover::{Side, Step, Unrenewed};
 use serde_json::json;
 
-use super::world::{World, at, complain, fault, time, told, vms};
+use super::world::{World, at, fault, time, told, vms};
 
 fn recoverable(world: &mut World, reason: &str, message: &str) {
     let all = &mut Arc::make_mut(&mut world.seen.members[0])
@@ -61,7 +61,7 @@ fn lost() -> World {
 /// The mirror reports its first VM as one that its owner keeps off.
 fn keep_first_off(side: &mut Side) {
     World::mirror(side).status.as_mut().unwrap().vms[0].state = CurrentState::Stopped;
-    complain(side, "its owner keeps it powered off");
+    World::mirror(side).status.as_mut().unwrap().vms[0].off = true;
 }
 
 type Spoil = fn(&mut World);

@@ -13,9 +13,7 @@ use farshore_site_recovery_api::protection_group::DesiredState::{Running, Stoppe
 use farshore_site_recovery_api::restore::{
     POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, RESTORE_VMS, SKIP_UNDO_POINT,
 };
-use farshore_site_recovery_core::drbd::restore::{
-    ANNOTATION, MARK, Phase, Restore, STANDBY_PREDATES_RESTORE,
-};
+use farshore_site_recovery_core::drbd::restore::{MARK, Phase, Restore, STANDBY_PREDATES_RESTORE};
 use farshore_site_recovery_core::failover::Step;
 use farshore_site_recovery_core::failover::plan::plan;
 use farshore_site_recovery_core::points::contents::{Contents, RESTORE_FROM};
@@ -290,30 +288,6 @@ fn a_claim_that_is_replaced_during_a_restore_ends_it_before_anything_is_written(
 }
 
 #[test]
-fn an_order_of_release_0_2_is_carried_out_unless_its_index_has_another_claim() {
-    let mut world = World::new();
-    let mut resource = (*World::resources(&mut world.seen.source)[&vms()[0]]).clone();
-    let disk = json!({"index": 0, "volume": resource.spec.volumes[0], "snapshot": "root", "claimBytes": 1, "offset": 0});
-    let order = json!({"request": "r", "point": "noon", "phase": "Writing", "until": world.now, "disks": [disk]});
-    resource.metadata.annotations = Some(
-        [
-            (ANNOTATION.into(), order.to_string()),
-            (MARK.into(), "noon".into()),
-        ]
-        .into(),
-    );
-    let taken_over = Restore::active(&resource, world.now).unwrap();
-    assert_eq!(taken_over.phase, Phase::Cloning);
-    assert!(
-        taken_over
-            .order
-            .is_some_and(|it| it.was_half_restored && !it.keeps_disks)
-    );
-    resource.spec.volumes[0].pvc_name = "archive".into();
-    assert_eq!(Restore::active(&resource, world.now), None);
-}
-
-#[test]
 fn a_failover_to_the_data_that_a_restore_has_replaced_needs_force_or_a_point() {
     for (mut world, force, end) in [
         (World::new(), false, Failed),
@@ -342,15 +316,10 @@ fn an_order_that_no_agent_can_carry_out_is_withdrawn_when_the_request_ends() {
         world.round();
     }
     for resource in World::each_resource(&mut world.seen.target) {
-        let mut stuck = Restore::of(resource).unwrap();
-        (stuck.phase, stuck.agent_error) = (Phase::Cloned, Some("no metadata".into()));
-        resource.metadata.annotations = Some(
-            [
-                (ANNOTATION.into(), json!(stuck).to_string()),
-                (MARK.into(), "noon".into()),
-            ]
-            .into(),
-        );
+        let stuck = resource.spec.restore.as_mut().unwrap();
+        stuck.reach(Phase::Readable);
+        stuck.agent.error = Some("no metadata".into());
+        resource.metadata.annotations = Some([(MARK.into(), "noon".into())].into());
     }
     world.seen.request.spec.abort = true;
     assert_eq!(world.run(), Failed);

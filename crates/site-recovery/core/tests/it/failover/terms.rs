@@ -26,7 +26,7 @@ fn turned(spec: &FailoverRequestSpec) -> FailoverRequestSpec {
         queue: !spec.queue,
         timeout_seconds: Some(spec.timeout_seconds.map_or(3600, |s| s + 1)),
         reason: Some("another".into()),
-        abort: spec.abort,
+        ..spec.clone()
     }
 }
 

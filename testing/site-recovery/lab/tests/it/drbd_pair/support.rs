@@ -15,7 +15,6 @@ use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceS
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
 use farshore_site_recovery_core::binding;
-use farshore_site_recovery_core::drbd::options::Options as ResourceOptions;
 use farshore_site_recovery_lab::drbd::{Device, Drbd, Options};
 use farshore_site_recovery_lab::guest::{self, Disk, Ledger};
 use futures::future::BoxFuture;
@@ -96,11 +95,7 @@ impl Pair {
 
     /// Sets one of a side's options.
     pub async fn option(&self, side: usize, name: &str, value: bool) {
-        let resource = self.resources(side).get(&self.name).await.unwrap();
-        let mut options = json!(ResourceOptions::of(&resource));
-        options[name] = json!(value);
-        self.annotate(side, annotations::OPTIONS, &options.to_string())
-            .await;
+        self.patch(side, json!({"options": {name: value}})).await;
     }
 
     pub async fn annotate(&self, side: usize, key: &str, value: &str) {
@@ -257,19 +252,18 @@ impl Pair {
         let secret = json!({"metadata": {"name": names::shared_secret(&self.name)}, "stringData": {"secret": "s3cret"}});
         self.create(side, self.namespaced::<Secret>(side), secret)
             .await;
-        let options = staged.map(|options| json!({annotations::OPTIONS: options.to_string()}));
         self
             .create(
                 side,
                 self.resources(side),
                 json!({
                     "apiVersion": "siterecovery.trilio.io/v1alpha1", "kind": "DRBDResource",
-                    "metadata": {"name": self.name, "annotations": options},
+                    "metadata": {"name": self.name},
                     "spec": {
                         "nodeName": NODES[side], "vmRef": {"name": "db01"}, "zone": "metro1",
                         "cluster": cluster, "peerCluster": CLUSTERS[1 - side],
                         "role": if side == EAST { "Primary" } else { "Secondary" }, "roleEpoch": 1,
-                        "initialSource": side == EAST,
+                        "initialSource": side == EAST, "options": staged,
                         "volumes": [{"index": 0, "name": "root", "pvcName": "db01-root", "storageClass": "lab-block", "sizeBytes": BYTES, "volumeMode": mode, "port": PORT}],
                         "local": endpoint(side), "peer": staged.is_none().then(|| endpoint(1 - side)),
                     },

@@ -256,23 +256,23 @@ cases:
     kernelError: the kernel module drbd is not loaded
     noModule: true
   strict-mode-is-not-applied-on-the-old-module:
-    resource: {metadata: {annotations: {siterecovery.trilio.io/options: '{"strict":true}'}}}
+    resource: {spec: {options: {strict: true}}}
     series: V84
   strict-mode-promotes-nothing-without-the-peer:
-    resource: {metadata: {annotations: {siterecovery.trilio.io/options: '{"strict":true}'}}}
+    resource: {spec: {options: {strict: true}}}
     kernel: {drbd-shop-db01-1a2b3c4d: {role: Secondary, connectionState: Connecting, peerRole: Unknown, replicationState: "Off", peerDiskState: DUnknown, noQuorum: true}}
     applied: {drbd-shop-db01-1a2b3c4d: {config: {strict: true, twoCopies: true}}}
   staged-a-minor-of-another-resource-is-named:
-    resource: {metadata: {annotations: {siterecovery.trilio.io/options: '{"staged":true}'}}}
+    resource: {spec: {options: {staged: true}}}
     kernel: null
     volumes: [{conflict: Minor}]
   staged-a-host-path-volume-is-named:
-    resource: {metadata: {annotations: {siterecovery.trilio.io/options: '{"staged":true}'}}}
+    resource: {spec: {options: {staged: true}}}
     kernel: null
     volumes: [{hostPathClaim: db01-root}]
   staged-a-claim-that-the-vm-holds-alone-has-no-size-yet:
     resource:
-      metadata: {annotations: {siterecovery.trilio.io/options: '{"staged":true}'}}
+      spec: {options: {staged: true}}
       status: {conditions: [{type: BackingReady, status: "False", reason: ExclusiveClaimInUse, message: "", lastTransitionTime: 2026-01-01T00:00:00Z}]}
     kernel: null
     volumes: [{frontend: true}]

@@ -10,7 +10,7 @@ use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::restore::{
-    CLONED, CLONING, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, TAKING_UNDO_POINT, WRITING,
+    CLONED, CLONING, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, WRITING,
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -66,7 +66,8 @@ fn restores<'a>(seen: &'a FailoverContext) -> Vec<(&'a DRBDResource, Option<Rest
 /// Why the first VM that has not reached a phase is behind.
 fn behind(seen: &FailoverContext, phase: Phase) -> Option<Problem> {
     let mut all = restores(seen).into_iter();
-    let (resource, restore) = all.find(|(_, it)| it.as_ref().is_none_or(|it| it.phase < phase))?;
+    let (resource, restore) =
+        all.find(|(_, it)| it.as_ref().is_none_or(|it| it.phase() < phase))?;
     let vm = resource.vm();
     let fact = match phase {
         Phase::Swapped => format!("VM {vm} is not restored"),
@@ -75,14 +76,15 @@ fn behind(seen: &FailoverContext, phase: Phase) -> Option<Problem> {
     let Some(restore) = restore else {
         return Some(Problem::new(fact, NO_ORDER));
     };
-    let is_attaching = restore.phase == Phase::Cloning && restore.has_clones();
-    let cause = match (restore.delay, restore.agent_error) {
+    let is_attaching = restore.phase() == Phase::Cloning && restore.has_clones();
+    let reached = restore.phase();
+    let cause = match (restore.placement.delay, restore.agent.error) {
         (_, Some(cause))
         | (Some(Delay::Waiting(cause) | Delay::Error(cause) | Delay::Failed(cause)), None) => cause,
         (None, None) if is_attaching => "its node has not attached and read the clones".into(),
         (None, None) => "its node agent or its workload manager has not finished".into(),
     };
-    let namespace = match restore.phase {
+    let namespace = match reached {
         Phase::Cloning => record::NAMESPACE,
         _ => &vm.namespace,
     };
@@ -100,12 +102,12 @@ fn allow_for_clones(stage: &Stage, journal: &mut Journal) {
     let all = restores(stage.seen).into_iter().filter_map(|(_, it)| it);
     let all = Vec::from_iter(all);
     let is_copying = |it: &Restore| {
-        it.phase == Phase::Cloning
-            && it.agent_error.is_none()
-            && matches!(it.delay, None | Some(Delay::Waiting(_)))
+        it.phase() == Phase::Cloning
+            && it.agent.error.is_none()
+            && matches!(it.placement.delay, None | Some(Delay::Waiting(_)))
     };
     if all.iter().any(is_copying) {
-        let sizes = all.iter().flat_map(|it| &it.disks).map(|it| it.bytes);
+        let sizes = all.iter().flat_map(Restore::clones).map(|(_, it)| it.bytes);
         let bytes = sizes.fold(0, i64::saturating_add);
         let at = progress::last_clone_progress(stage.since, bytes, stage.now);
         journal.progressed(stage.seen, at);
@@ -180,7 +182,7 @@ fn ask_for_clones(
     let (mut steps, mut has_disks) = (Vec::new(), false);
     for (resource, stored) in restores(seen) {
         if let Some(stored) = stored {
-            if let Some(Delay::Failed(cause)) = stored.delay {
+            if let Some(Delay::Failed(cause)) = stored.placement.delay {
                 return Err(format!("for VM {}, {cause}", resource.vm()));
             }
             has_disks |= !stored.disks.is_empty();
@@ -189,7 +191,7 @@ fn ask_for_clones(
         let disks = scope.disks(resource)?;
         has_disks |= !disks.is_empty();
         // Only its record leads to the clones of an earlier restore, so that ends first.
-        if Restore::of(resource).is_some_and(|it| it.phase < Phase::Resyncing) {
+        if Restore::of(resource).is_some_and(|it| it.phase() < Phase::Resyncing) {
             steps.extend(withdraw_earlier(stage, resource));
             continue;
         }
@@ -209,7 +211,8 @@ fn ask_for_clones(
 /// Ends the restore of an earlier request, unless the site is about to finish it.
 fn withdraw_earlier(stage: &Stage, resource: &DRBDResource) -> Option<Step> {
     let earlier = Restore::active(resource, stage.now)?;
-    if earlier.phase == Phase::Detached || earlier.is_due(resource) && earlier.agent_error.is_none()
+    if earlier.phase() == Phase::Detached
+        || earlier.is_due(resource) && earlier.agent.error.is_none()
     {
         return None;
     }
@@ -230,7 +233,7 @@ pub(super) fn stop_target(stage: &Stage) -> Option<Next> {
 pub(super) fn is_pending(journal: &Journal) -> bool {
     matches!(
         journal.reason_of(POINT_RESTORED),
-        Some(CLONING | CLONED | TAKING_UNDO_POINT | WRITING)
+        Some(CLONING | CLONED | WRITING)
     )
 }
 
@@ -255,9 +258,9 @@ fn interruption(seen: &Observed) -> Option<(&'static str, String)> {
 /// Whether a site has failed to carry out the order, and no disk was changed. The request then withdraws it when it ends.
 fn cannot_begin(seen: &FailoverContext) -> bool {
     let all = Vec::from_iter(restores(seen).into_iter().filter_map(|(_, it)| it));
-    let ordered = || all.iter().filter_map(|it| Some((it, it.order.as_ref()?)));
-    ordered().all(|(it, order)| it.phase < Phase::Detached && !order.was_half_restored)
-        && ordered().any(|(it, _)| it.agent_error.is_some() || it.delay.is_some())
+    let ordered = || all.iter().filter_map(|it| Some((it, it.order()?)));
+    ordered().all(|(it, order)| it.phase() < Phase::Detached && !order.was_half_restored)
+        && ordered().any(|(it, _)| it.agent.error.is_some() || it.placement.delay.is_some())
 }
 
 /// Ends the request. Once the lock is released, the group starts each VM whose disks are not half restored.
@@ -293,7 +296,7 @@ fn replace_disks(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Nex
             return Some(end(stage, journal, reason, problem));
         }
         let (vm, cause) = restores(seen).into_iter().find_map(|(resource, it)| {
-            match it.map(|it| (it.phase, it.delay)) {
+            match it.map(|it| (it.phase(), it.placement.delay)) {
                 None => Some((resource.vm(), NO_ORDER.to_owned())),
                 Some((phase, Some(Delay::Failed(cause)))) if phase < Phase::Detached => {
                     Some((resource.vm(), cause))
@@ -360,7 +363,7 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     // Only force admits disks that are inconsistent, outdated or from different moments.
     let is_partial = unplanned::is(seen) && seen.request.spec.force
         || (all.iter()).any(|(of, it)| {
-            let was_half_restored = match &it.order {
+            let was_half_restored = match it.order() {
                 Some(order) => order.was_half_restored,
                 None => is_half_restored(of),
             };
@@ -368,9 +371,9 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
         });
     let (mut steps, mut done) = (Vec::new(), 0);
     for (resource, mut restore) in all {
-        if restore.phase >= Phase::Swapped {
+        if restore.phase() >= Phase::Swapped {
             done += restore.disks.len();
-        } else if restore.order.is_none() {
+        } else if restore.order().is_none() {
             restore.order = Some(Order {
                 epoch: resource.spec.role_epoch,
                 keeps_disks: journal.status().undo_point == undo,
@@ -427,7 +430,7 @@ pub(in crate::failover) fn upkeep(
     let (until, mut steps) = (kept_until(journal.deadline().unwrap_or(now)), Vec::new());
     for (resource, restore) in restores(seen) {
         if let Some(mut restore) =
-            restore.filter(|it| it.order.is_none() && it.phase <= Phase::Cloned)
+            restore.filter(|it| it.order().is_none() && it.phase() <= Phase::Cloned)
             && (has_ended || restore.until < until - MARGIN / 2)
         {
             restore.until = if has_ended { now } else { until };

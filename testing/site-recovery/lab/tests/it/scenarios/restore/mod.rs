@@ -1,6 +1,7 @@
 //! Going back to a recovery point: its test and its restore.
 
 mod leftovers;
+mod old_site;
 mod production;
 
 use std::time::Duration;
@@ -189,7 +190,7 @@ impl Shop {
     async fn restore_reaches(&self, site: &str, phase: Phase) {
         let reached = eventually("the restore's phase", || async {
             let restore = Restore::of(&serde_json::from_value(self.resource(site).await)?);
-            Ok((restore.map_or(Phase::Done, |it| it.phase) == phase).then_some(()))
+            Ok((restore.map_or(Phase::Done, |it| it.phase()) == phase).then_some(()))
         });
         assert!(
             reached.await.is_ok(),
@@ -239,7 +240,10 @@ async fn a_restore_is_protected_can_be_undone_in_place_and_keeps_the_owners_clai
     assert_eq!(shop.lab.guests.ledger().lost().len(), 3);
     let undo = text(&request["status"]["undoPoint"]);
     shop.listed(undo, "time").await;
-    shop.restore("undo", undo).await;
+    let mut by_field = user(&shop.lab).failover_manifest("undo", "shop", "west");
+    by_field["spec"]["point"] = json!(undo);
+    shop.create(&by_field).await;
+    shop.ends("undo", "Completed").await;
     shop.runs_with("west", DAMAGED).await;
     shop.clones_go().await;
 
@@ -455,10 +459,7 @@ async fn the_site_finishes_an_aborted_restore_without_the_hub_and_after_a_reboot
     let restore =
         Restore::of(&serde_json::from_value(shop.resource("west").await).unwrap()).unwrap();
     let volumes = shop.lab.objects("west", "PersistentVolume", "");
-    volumes
-        .delete(restore.disks[1].clone_volume.as_ref().unwrap())
-        .await
-        .unwrap();
+    volumes.delete(&restore.clone_volumes()[1]).await.unwrap();
     shop.ends("lost", "PointIncomplete").await;
     shop.runs_with("west", DAMAGED).await;
     shop.clones_go().await;

@@ -1,0 +1,4 @@
+//! The migrations that need requests.
+
+pub(crate) mod defaults;
+pub(crate) mod resources;
