@@ -4,6 +4,7 @@ pub mod component;
 pub mod credentials;
 pub mod health;
 mod history;
+mod migrate;
 pub mod objects;
 mod owner;
 pub mod release;

@@ -1,7 +1,7 @@
 //! The plan of a failover: the zone manager's response to a dry run.
 
 use anyhow::bail;
-use farshore_runtime::dry_run;
+use farshore_client::rest;
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_core::failover::plan::WHOLE;
 use kube::{Client, Resource};
@@ -11,7 +11,7 @@ use kube::{Client, Resource};
 pub async fn plan(hub: &Client, request: &FailoverRequest) -> anyhow::Result<Vec<String>> {
     let namespace = request.metadata.namespace.as_deref();
     let path = FailoverRequest::url_path(&(), namespace);
-    let lines = dry_run::warnings(hub, &path, &serde_json::to_value(request)?).await;
+    let lines = rest::warnings(hub, &path, &serde_json::to_value(request)?).await;
     let lines = lines.map_err(|error| match error {
         refusal @ kube::Error::Api(_) => refusal.into(),
         error => anyhow::Error::from(error).context("requesting the preview"),

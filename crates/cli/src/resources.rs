@@ -129,9 +129,6 @@ impl Resources {
     fn take(&mut self, source: &Source, listed: kube::Result<Listed>) -> kube::Result<()> {
         let (objects, only_in) = match listed {
             Ok(listed) => listed,
-            // The roles and bundles of release 0.2.0 lack this kind, and no workload's state depends on it.
-            Err(kube::Error::Api(_)) if source.resource.kind == "RestoreRequest" => return Ok(()),
-            Err(kube::Error::Api(_)) if source.is_best_effort() => return Ok(()),
             Err(error) if has_code(&error, 403) => {
                 self.miss(source, "you lack the permission".into(), true);
                 return Ok(());
@@ -143,15 +140,12 @@ impl Resources {
             }
             Err(error) => return Err(error),
         };
-        if let Some(namespace) = only_in
-            && !source.is_best_effort()
-        {
+        if let Some(namespace) = only_in {
             let cause = format!("you may list them only by namespace, and {namespace} was read");
             self.miss(source, cause, true);
         }
-        for mut object in objects {
+        for object in objects {
             let name = object::name(&object).to_owned();
-            object["metadata"]["managedFields"].take();
             match (source.parse)(object) {
                 Ok(parsed) => self.objects.add(parsed),
                 Err(_) => self.miss(source, format!("this version cannot read {name}"), false),
@@ -200,7 +194,6 @@ fn select(
                 return Err(Exit::Usage.because(format!("invalid selector: {}", reason(&error))));
             }
             Err(error) if has_code(&error, 403) => {}
-            Err(kube::Error::Api(_)) if source.is_best_effort() => {}
             Err(error) => return Err(error.into()),
         }
     }

@@ -2,7 +2,6 @@
 
 use farshore_common::Seen;
 use farshore_plan_core::{Facts, Query};
-use farshore_runtime::dry_run;
 use futures::{StreamExt, stream};
 use kube::Client;
 use serde_json::Value;
@@ -33,12 +32,7 @@ pub async fn decide<T>(hub: &Client, decide: impl Fn(&Facts) -> T) -> T {
 
 /// Fails unless the hub would accept this RecoveryRun. Its webhook checks the user's permissions for every step.
 pub async fn check_admission(hub: &Client, run: &Value) -> kube::Result<()> {
-    // An earlier release's CRD would drop `before`, and the run would test the present state.
-    let strict = match run["spec"]["before"].is_null() {
-        true => "",
-        false => "&fieldValidation=Strict",
-    };
-    let path = format!("{}?dryRun=All{strict}", rest::collection_of(run));
+    let path = rest::collection_of(run) + "?dryRun=All";
     rest::create(hub, &path, run).await?;
     Ok(())
 }
@@ -56,7 +50,7 @@ async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
         Query::List(_) => rest::list(hub, &path).await.map(Into::into),
         Query::Warnings(_, manifest) => {
             let manifest = serde_json::from_str(manifest).unwrap_or_default();
-            let warnings = dry_run::warnings(hub, &path, &manifest).await;
+            let warnings = rest::warnings(hub, &path, &manifest).await;
             warnings.map(Into::into)
         }
         _ => return of_operator(),

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use farshore_common::{meta, object};
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::restore_request::OrphanedPoints;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 use farshore_testudo_api::{DisasterConfig, DisasterPolicy};
@@ -87,15 +86,9 @@ pub async fn route(hub: &Client, workload: &Workload, asked: Restore<'_>) -> kub
     let Some(probe) = group.probe(asked, &requests) else {
         return Ok(Route::new(Way::Create, asked));
     };
-    let lines = match dry_run::warnings(hub, &rest::collection_of(&probe), &probe).await {
-        // The hub or the user's role may be of release 0.2.0, which restores whole groups.
+    let lines = match rest::warnings(hub, &rest::collection_of(&probe), &probe).await {
+        // A restore of the whole group must not depend on the permission to create RestoreRequests.
         Err(kube::Error::Api(_)) if asked.vms.is_empty() => Vec::new(),
-        // Such a hub would ignore the selection, and take every VM back.
-        Err(kube::Error::Api(mut status)) if status.code == 404 => {
-            status.message =
-                "This hub restores only whole groups. Upgrade it to restore single VMs.".into();
-            return Err(kube::Error::Api(status));
-        }
         lines => lines?,
     };
     Ok(group.route(asked, &requests, &lines))
@@ -125,25 +118,23 @@ pub async fn surroundings(hub: &Client, workload: &Workload) -> kube::Result<Sur
 
 /// Fails unless the hub would accept all of a change.
 pub async fn check(hub: &Client, change: &Change) -> kube::Result<()> {
-    send(hub, change, "dryRun=All").await.map(drop)
+    send(hub, change, "?dryRun=All").await.map(drop)
 }
 
 /// Returns the objects as they are afterwards, with the workload first.
 pub async fn apply(hub: &Client, change: &Change, manager: &str) -> kube::Result<Vec<Value>> {
-    send(hub, change, &format!("fieldManager={manager}")).await
+    send(hub, change, &format!("?fieldManager={manager}")).await
 }
 
 async fn send(hub: &Client, change: &Change, query: &str) -> kube::Result<Vec<Value>> {
-    // An earlier release's CRD would drop the thinning, and the preview would be wrong.
-    let query = format!("?fieldValidation=Strict&{query}");
     let mut written = Vec::new();
     if let Some(new) = &change.create {
-        written.push(rest::create(hub, &(rest::collection_of(new) + &query), new).await?);
+        written.push(rest::create(hub, &(rest::collection_of(new) + query), new).await?);
     }
     if let Some(patch) = &change.patch {
         written.insert(
             0,
-            rest::patch(hub, &(rest::path_of(patch) + &query), patch).await?,
+            rest::patch(hub, &(rest::path_of(patch) + query), patch).await?,
         );
     }
     Ok(written)

@@ -35,8 +35,6 @@ pub async fn records(hub: &Client, namespaces: &[String]) -> kube::Result<Record
             Ok(Listed::All(objects)) => objects,
             // They can hold credentials, and each DisasterConfig repeats their state.
             _ if source.resource.kind == "Cluster" => continue,
-            Ok(Listed::Only(_, objects)) if source.is_best_effort() => objects,
-            Err(kube::Error::Api(_)) if source.is_best_effort() => continue,
             Ok(Listed::Only(namespaces, objects)) => {
                 records.limit(source, &namespaces);
                 objects

@@ -1,8 +1,13 @@
 //! Requests to an API server, in JSON. Unlike `kube::Api`, they are compiled once and not for each kind.
+//!
+//! The engines' objects are returned in the current format, and written with strict field validation.
 
 use farshore_common::Seen;
 use farshore_common::object::{self, text};
+use farshore_runtime::dry_run;
 use farshore_runtime::failure::cause_of;
+use farshore_workloads::board::rows::Engine;
+use farshore_workloads::migrate;
 use futures::future::BoxFuture;
 use http::Method;
 use http::header::CONTENT_TYPE;
@@ -48,7 +53,43 @@ pub fn path_of(manifest: &Value) -> String {
     format!("{}/{}", collection_of(manifest), object::name(manifest))
 }
 
+/// Makes the hub refuse a field that its CRD lacks. A dropped field would change the request, as from a restore to a failover.
+fn strict(path: &str) -> String {
+    let is_of = |engine: &Engine| path.starts_with(&format!("/apis/{}/", engine.api_version()));
+    if !Engine::ALL.iter().any(is_of) || path.contains("fieldValidation=") {
+        return path.into();
+    }
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}fieldValidation=Strict")
+}
+
+/// Adds the remedy to a refusal that [`strict`] has caused.
+fn with_remedy(mut error: kube::Error) -> kube::Error {
+    if let kube::Error::Api(status) = &mut error
+        && status.message.contains("strict decoding error")
+    {
+        status.message +=
+            ". Upgrade the engine with `kubectl dr install`, or use the tools of its version";
+    }
+    error
+}
+
 fn send<'a>(
+    client: &'a Client,
+    method: Method,
+    path: &str,
+    format: &str,
+    body: Option<&Value>,
+) -> Response<'a> {
+    let response = exchange(client, method, path, format, body);
+    Box::pin(async move {
+        let mut object = response.await.map_err(with_remedy)?;
+        migrate::open(&mut object);
+        Ok(object)
+    })
+}
+
+fn exchange<'a>(
     client: &'a Client,
     method: Method,
     path: &str,
@@ -69,6 +110,11 @@ fn send<'a>(
 
 pub fn get<'a>(client: &'a Client, path: &str) -> Response<'a> {
     send(client, Method::GET, path, "json", None)
+}
+
+/// As [`get`], in the format in which it is stored.
+pub fn get_stored<'a>(client: &'a Client, path: &str) -> Response<'a> {
+    exchange(client, Method::GET, path, "json", None)
 }
 
 /// `None` if the server reports that the object does not exist.
@@ -125,7 +171,7 @@ pub async fn list(client: &Client, path: &str) -> kube::Result<Vec<Value>> {
 }
 
 pub fn create<'a>(client: &'a Client, path: &str, object: &Value) -> Response<'a> {
-    send(client, Method::POST, path, "json", Some(object))
+    send(client, Method::POST, &strict(path), "json", Some(object))
 }
 
 /// Creates an object in the [`collection_of`] its manifest.
@@ -135,7 +181,29 @@ pub fn create_manifest<'a>(client: &'a Client, manifest: &Value) -> Response<'a>
 
 /// A merge patch.
 pub fn patch<'a>(client: &'a Client, path: &str, patch: &Value) -> Response<'a> {
-    send(client, Method::PATCH, path, "merge-patch+json", Some(patch))
+    send(
+        client,
+        Method::PATCH,
+        &strict(path),
+        "merge-patch+json",
+        Some(patch),
+    )
+}
+
+/// What admission warns of in a dry run of [`create`].
+pub async fn warnings(client: &Client, path: &str, object: &Value) -> kube::Result<Vec<String>> {
+    let lines = dry_run::warnings(client, &strict(path), object).await;
+    lines.map_err(with_remedy)
+}
+
+/// The same for a [`patch`].
+pub async fn patch_warnings(
+    client: &Client,
+    path: &str,
+    patch: &Value,
+) -> kube::Result<Vec<String>> {
+    let lines = dry_run::patch_warnings(client, &strict(path), patch).await;
+    lines.map_err(with_remedy)
 }
 
 /// Replaces the whole status of the object at `path`, whatever its resourceVersion.

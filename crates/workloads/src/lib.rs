@@ -9,6 +9,7 @@ pub mod board;
 pub mod dependents;
 pub mod fleet;
 pub mod git;
+pub mod migrate;
 pub mod new_plan;
 pub mod points;
 pub mod protect_plan;

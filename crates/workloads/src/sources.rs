@@ -25,6 +25,7 @@ use serde_json::Value;
 use crate::board::LEASES;
 use crate::board::objects::Object;
 use crate::board::rows::{self, Engine};
+use crate::migrate;
 
 pub(crate) trait Kind:
     Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static
@@ -126,8 +127,14 @@ fn source<K: Kind>(namespaced: bool) -> Source {
         resource: ApiResource::erase::<K>(&()),
         namespaced,
         fields: String::new(),
-        parse: |object| Ok(Arc::new(serde_json::from_value::<K>(object)?)),
+        parse: parse::<K>,
     }
+}
+
+fn parse<K: Kind>(mut object: Value) -> serde_json::Result<Object> {
+    migrate::open(&mut object);
+    object["metadata"]["managedFields"].take();
+    Ok(Arc::new(serde_json::from_value::<K>(object)?))
 }
 
 /// Only the row of an Event is kept.
@@ -157,7 +164,7 @@ fn without_spec(mut cluster: Value) -> serde_json::Result<Object> {
     if let Some(all) = cluster["metadata"]["annotations"].as_object_mut() {
         all.retain(|key, _| key == testudo::hub_copy::EPOCH);
     }
-    Ok(Arc::new(serde_json::from_value::<Cluster>(cluster)?))
+    parse::<Cluster>(cluster)
 }
 
 impl Source {
@@ -170,12 +177,7 @@ impl Source {
     pub fn is_optional(&self) -> bool {
         matches!(
             &*self.resource.kind,
-            "Cluster" | "DisasterGroup" | "RestoreRequest"
-        ) || self.is_best_effort()
-    }
-
-    /// Whether even a partial list goes unreported. Released hubs and roles lack the kind, and must cause no new warning.
-    pub fn is_best_effort(&self) -> bool {
-        self.resource.kind == "DRTest"
+            "Cluster" | "DisasterGroup" | "RestoreRequest" | "DRTest"
+        )
     }
 }

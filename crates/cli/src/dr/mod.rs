@@ -211,7 +211,7 @@ enum Command {
     Abort(WithArgs<pgctl::failover_status::Abort>),
     /// Site Recovery: the same as `failover --dry-run`
     // The checks of a plan name this command.
-    #[command(hide = true, alias = "plan")]
+    #[command(hide = true)]
     Preview(WithArgs<pgctl::failover::Preview>),
     /// Print the completion script of the program kubectl-dr for a shell
     Completion {

@@ -277,9 +277,9 @@ pub fn all(board: &Board, resources: &Resources) -> Vec<Object> {
                 volumes_only: false,
                 powered_on: false,
                 changes: Vec::from_iter(
-                    row.changed_since_verified
+                    row.changes
                         .iter()
-                        .map(|step| format!("Step {step} has changed.")),
+                        .map(|it| format!("Step {} has changed.", it.step)),
                 ),
             }),
             members: members.collect(),

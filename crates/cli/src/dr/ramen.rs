@@ -8,7 +8,6 @@ use farshore_common::{meta, object, spelling, words};
 use farshore_ramen_api::test::{NetworkIsolation, refusal};
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, DRTest};
 use farshore_ramen_core::drpc::is_removed_by_user;
-use farshore_runtime::dry_run;
 use farshore_workloads::assess::ramen::{self, Request};
 use farshore_workloads::board::objects::id_of;
 use serde_json::{Value, json};
@@ -127,7 +126,7 @@ pub async fn test(
     }
     let test = manifest::<DRTest>(generated(&object.namespace, &object.name, "test"), spec);
     // So that --dry-run fails where the real request would, as without the permission.
-    let warnings = dry_run::warnings(client, &rest::collection_of(&test), &test).await?;
+    let warnings = rest::warnings(client, &rest::collection_of(&test), &test).await?;
     proposal.warnings.extend(warnings);
     proposal.writes.push(Write::Create(test));
     Ok(proposal)
@@ -137,11 +136,9 @@ pub async fn test(
 pub async fn end_tests(hub: &Hub, object: &Object) -> anyhow::Result<Proposal> {
     let name = &object.reference;
     let mut proposal = Proposal::new(name, format!("Clean up the test of {name}"));
-    // The inventory does not report DRTests that it could not read, and those must not count as absent here.
+    // The inventory may lack DRTests that it could not read, and those must not count as absent here.
     let path = rest::collection::<DRTest>(&object.namespace);
-    let Some(all) = rest::found(rest::list_as::<DRTest>(&hub.cluster.client, &path).await)? else {
-        return Ok(proposal.blocked("This hub has no kind DRTest. Upgrade Ramen to run tests."));
-    };
+    let all: Vec<DRTest> = rest::list_as(&hub.cluster.client, &path).await?;
     for test in &all {
         let own = meta::name(&test.metadata);
         let is_meant = match object.kind {

@@ -2,7 +2,6 @@
 
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::restore_request::CopyTarget;
@@ -51,7 +50,7 @@ pub struct Restore {
     #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     dry_run: bool,
     /// Request it even if the preview shows that it would not complete now
-    #[arg(long, visible_alias = "skip-plan")]
+    #[arg(long)]
     skip_preview: bool,
     #[command(flatten)]
     confirmation: Confirmation,
@@ -92,7 +91,7 @@ impl Restore {
             generated(&object.namespace, &object.name, "restore"),
         );
         let request = request.map_err(|why| Exit::Usage.because(why))?;
-        let lines = dry_run::warnings(
+        let lines = rest::warnings(
             &hub.cluster.client,
             &rest::collection_of(&request),
             &request,

@@ -1,6 +1,5 @@
 //! `kubectl dr test`: a test failover of Site Recovery or Ramen, a drill of Testudo, or a test run of a plan.
 
-use farshore_runtime::dry_run;
 use serde_json::json;
 
 use super::context::Context;
@@ -85,7 +84,7 @@ impl Test {
                 proposal
                     .steps
                     .push("Start test VMs in a new namespace.".into());
-                proposal.warnings = dry_run::warnings(client, &path, &test).await?;
+                proposal.warnings = rest::warnings(client, &path, &test).await?;
                 let vms = inventory.members(object).filter_map(|it| {
                     inventory
                         .resource::<farshore_site_recovery_api::ProtectionRequest>(it)

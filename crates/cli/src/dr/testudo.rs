@@ -385,13 +385,13 @@ mod tests {
         };
         for version in [None, Some("0.3.9"), Some("unknown")] {
             let mut all = with(version);
-            assert!(proposed(&all, None, true).blockers[0].contains("Upgrade both"));
+            assert!(proposed(&all, None, true).blockers[0].contains("Upgrade it first"));
             assert_eq!(spec(&proposed(&all, None, false))["force"], true);
 
             all[1]["status"]["standbyLock"] = json!("FormerPrimary");
             let inventory = inventory(&all);
             let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
-            assert!(reprotect(&inventory, shop).unwrap().blockers[0].contains("Upgrade both"));
+            assert!(reprotect(&inventory, shop).unwrap().blockers[0].contains("Upgrade it first"));
         }
         for later in ["0.100.0", "10.0.0-rc.1"] {
             assert_eq!(proposed(&with(Some(later)), None, true).blockers, [""; 0]);

@@ -32,8 +32,6 @@ pub const CONCURRENCY: usize = 8;
 const PAGE: usize = 500;
 /// Objects of one list.
 const LONGEST_LIST: usize = 20_000;
-/// Released roles forbid these kinds, also where they do not exist. A bundle without them has no gap.
-const LATER_KINDS: [&str; 2] = ["drtests", "volumereplicationgrouptests"];
 
 /// What is collected, and within which limits.
 pub struct Options {
@@ -192,10 +190,7 @@ impl<'a> Reader<'a> {
 
     /// As [`Self::list`], for a kind that a cluster need not serve.
     pub async fn list_served(&self, url: &str) -> Option<Vec<Value>> {
-        match self.try_list(url).await {
-            Err(error) if has_code(&error, 403) && LATER_KINDS.contains(&resource(url)) => None,
-            listed => self.optional(url, listed),
-        }
+        self.optional(url, self.try_list(url).await)
     }
 
     /// Records an error, unless it is a 404.

@@ -1,5 +1,6 @@
 //! What can be installed, and where the installation guides put it.
 
+use farshore_common::migrate::Notice;
 use farshore_common::object::label;
 use farshore_ramen_api as ramen;
 use farshore_site_recovery_api::meta::{components, labels};
@@ -57,6 +58,17 @@ impl Component {
             Self::Ramen => "ramen",
             Self::Plans => "plans",
             Self::Console => "console",
+        }
+    }
+
+    /// What its upgrade means for stored objects.
+    pub fn notices(self) -> &'static [Notice] {
+        match self {
+            Self::SiteRecovery => farshore_site_recovery_core::migrate::NOTICES,
+            Self::Testudo => farshore_testudo_core::migrate::NOTICES,
+            Self::Ramen => farshore_ramen_core::migrate::NOTICES,
+            Self::Plans => farshore_plan_core::migrate::NOTICES,
+            Self::Console => &[],
         }
     }
 
@@ -130,6 +142,10 @@ impl Package {
 /// The workloads of a zone on a site, as paths below their namespace.
 pub const MANAGER: &str = "deployments/workload-control-plane";
 pub const AGENT: &str = "daemonsets/site-recovery-site-recovery-workload-control-plane-agent";
+
+/// This program's version, and the label in which an object has that of its chart.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub const VERSION_LABEL: &str = "app.kubernetes.io/version";
 
 /// The label with the name of an object's chart.
 pub const CHART: &str = "app.kubernetes.io/name";

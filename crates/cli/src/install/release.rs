@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use farshore_chart::record::Record;
 use farshore_chart::{Chart, MONITORING_API, Release, api_versions, merged};
-use farshore_common::object::{items, label, name, namespace};
-use farshore_common::words;
+use farshore_common::object::{items, label, name, namespace, text};
+use farshore_common::{migrate, words};
 use serde_json::{Value, json};
 
-use super::component::{Component, Package};
+use super::component::{Component, Package, VERSION, VERSION_LABEL};
 use super::history::{History, downgrade};
+use super::migrate::misnamed_refusal;
 use super::objects::{self, Object, Objects};
 use super::owner::{self, Installed};
 use super::rollout::{Rollout, condition, obstacle};
@@ -45,6 +46,8 @@ pub struct Change {
     /// The HelmRelease with which Flux manages it.
     pub flux: Option<String>,
     pub manifests: Vec<Value>,
+    /// The plurals of the installed CRDs whose objects have yet to get the current format.
+    pub unmigrated: Vec<String>,
     /// CRDs and objects that are missing or differ.
     crds: Vec<Object>,
     writes: Vec<Object>,
@@ -55,7 +58,7 @@ pub struct Change {
 }
 
 /// A release that exists or whose name is free, and its history. The last is the release of another chart that this chart's
-/// objects name: release 0.1.0 left them so on a hub that is a site.
+/// objects name, as [`super::migrate`] explains.
 type Found = (Release, History, Option<Release>);
 
 impl Target {
@@ -90,12 +93,8 @@ impl Target {
                 return Ok((release, history, misnamed));
             }
             if let Some(deployment) = installed.deployment(&release) {
-                let (home, own) = (&release.namespace, name(deployment));
-                return Err(self.refused(format!(
-                    "Deployment {home}/{own} names the release {}, which is of another chart. Delete the Deployment, and repeat this command with all of its values. {}",
-                    release.name,
-                    self.site.place.run(&format!("-n {home} delete deployment {own}"))
-                )));
+                let why = misnamed_refusal(&release, deployment, &self.site.place);
+                return Err(self.refused(why));
             }
             misnamed = Some(release);
         }
@@ -224,6 +223,7 @@ impl Change {
             values: all,
             flux,
             manifests,
+            unmigrated: Vec::new(),
             crds: Vec::new(),
             writes: Vec::new(),
             deletions: Vec::new(),
@@ -250,13 +250,20 @@ impl Change {
         let (target, home) = (&self.target, &self.release.namespace);
         let client = &target.site.cluster.client;
         let mut objects = Objects::new(client);
-        // The zone controller applies its CRDs itself, and would revert those of another version.
-        if target.component != Component::SiteRecovery {
-            for crd in items(&(target.package.crds)()) {
-                let crd = objects.read(crd, home).await?;
-                if crd.live.is_none() || crd.dry_run(client).await? {
-                    self.crds.push(crd);
+        for crd in items(&(target.package.crds)()) {
+            let crd = objects.read(crd, home).await?;
+            if let Some(live) = &crd.live {
+                migrate::check_crd(live).map_err(|why| target.refused(why))?;
+                if migrate::format_of_crd(live) < migrate::FORMAT {
+                    self.unmigrated
+                        .push(text(&live["spec"]["names"]["plural"]).into());
                 }
+            }
+            // The zone controller decides which of its CRDs the hub needs, and would revert those of another version.
+            if target.component != Component::SiteRecovery
+                && (crd.live.is_none() || crd.dry_run(client).await?)
+            {
+                self.crds.push(crd);
             }
         }
         let is_own = |live: &Value| owner::of(live).as_ref() == Some(&self.release);
@@ -325,6 +332,13 @@ impl Change {
 
     pub fn is_new(&self) -> bool {
         self.history.current().is_none() && self.record.is_some()
+    }
+
+    /// Whether it replaces an operator of another version.
+    pub fn changes_version(&self) -> bool {
+        let live = self.writes.iter().filter_map(|it| it.live.as_ref());
+        let mut deployments = live.filter(|it| it["kind"] == "Deployment");
+        deployments.any(|it| label(it, VERSION_LABEL) != VERSION)
     }
 
     fn has_writes(&self) -> bool {

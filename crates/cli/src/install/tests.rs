@@ -3,6 +3,7 @@
 use farshore_apiserver::ApiServer;
 use farshore_chart::Chart;
 use farshore_chart::record::{Driver, Record};
+use farshore_common::migrate;
 use serde_json::json;
 
 use super::component::{Package, RAMEN_SITE};
@@ -147,6 +148,49 @@ async fn a_rebuilt_hub_continues_its_release_and_gets_the_deployment_last() {
     for record in all {
         let stored = version(&cluster, &rest::path_of(&record.secret())).await;
         assert!(stored < version(&cluster, DEPLOYMENT).await);
+    }
+}
+
+#[tokio::test]
+async fn the_format_of_a_crd_shows_an_upgrade_and_refuses_a_downgrade() {
+    let cluster = cluster();
+    install(&cluster, hub(), direct(), false).await.unwrap();
+    let crd =
+        "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/drclusters.ramendr.openshift.io";
+    let planned = async |format: Value| {
+        let patch = json!({"metadata": {"annotations": {migrate::ANNOTATION: format}}});
+        rest::patch(&cluster.client, crd, &patch).await.unwrap();
+        plan(&cluster, &operator("ramen-system", &direct())).await
+    };
+    let current = planned(migrate::FORMAT.to_string().into()).await;
+    assert!(current.unwrap().unmigrated.is_empty());
+    assert_eq!(
+        planned(Value::Null).await.unwrap().unmigrated,
+        ["drclusters"]
+    );
+    let refusal = planned("99".into()).await.err().unwrap();
+    assert_eq!(Exit::of(&refusal), Exit::Refused);
+    assert!(refusal.to_string().contains("has format 99"), "{refusal}");
+}
+
+#[tokio::test]
+async fn a_field_that_the_hubs_crd_lacks_is_refused_also_in_a_dry_run() {
+    let cluster = cluster();
+    install(&cluster, hub(), direct(), false).await.unwrap();
+    let new = json!({
+        "apiVersion": hub().api, "kind": "DRCluster", "metadata": {"name": "east"},
+        "spec": {"s3ProfileName": "east", "unknown": true},
+    });
+    let (client, path) = (&cluster.client, rest::collection_of(&new));
+    let refusals = [
+        rest::create(client, &path, &new).await.unwrap_err(),
+        rest::warnings(client, &path, &new).await.unwrap_err(),
+    ];
+    for refusal in refusals.map(|it| it.to_string()) {
+        assert!(
+            refusal.contains("spec.unknown") && refusal.contains("kubectl dr install"),
+            "{refusal}"
+        );
     }
 }
 

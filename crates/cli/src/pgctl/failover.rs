@@ -96,7 +96,7 @@ pub struct StartOptions {
     #[command(flatten)]
     pub options: FailoverOptions,
     /// Skip the preview, for example when the zone manager is down
-    #[arg(long, visible_alias = "skip-plan")]
+    #[arg(long)]
     pub skip_preview: bool,
     #[command(flatten)]
     pub confirmation: Confirmation,
@@ -134,6 +134,9 @@ impl FailoverOptions {
             queue: self.queue,
             timeout_seconds: budget.transpose()?,
             reason: self.reason.clone(),
+            point: None,
+            vms: None,
+            skip_undo_point: None,
             abort: false,
         };
         let metadata = json!({ "generateName": format!("{group}-to-{to}-") });

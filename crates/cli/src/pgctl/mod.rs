@@ -127,7 +127,7 @@ pub(crate) enum Command {
     #[command(flatten)]
     InZone(InZone),
     /// List, create, take over or delete zones
-    #[command(subcommand, visible_alias = "deployment", alias = "zones")]
+    #[command(subcommand, visible_alias = "deployment")]
     Zone(zone::Verb),
     /// Rebuild a lost hub from the sites that are left, on any cluster
     Recover(recover::Recover),
@@ -162,7 +162,6 @@ pub(crate) enum InZone {
     /// List changes in replication health
     Events(events::Events),
     /// Show what a failover would do, without changing anything
-    #[command(visible_alias = "plan")]
     Preview(failover::Preview),
     /// Fail a group over to the other cluster
     Failover(failover::Failover),
@@ -178,13 +177,12 @@ pub(crate) enum InZone {
     /// Stop replicating VMs
     Unprotect(protect::Unprotect),
     /// Manage groups of VMs that fail over together
-    #[command(alias = "groups")]
     Group {
         #[command(subcommand)]
         verb: Option<group::Verb>,
     },
     /// List protected VMs, or replace a lost node
-    #[command(subcommand, alias = "vms")]
+    #[command(subcommand)]
     Vm(Vm),
     /// Prepare a node for a drain
     #[command(subcommand)]

@@ -1,6 +1,5 @@
 //! The move of one replica to another node of its site, for `vm replace-node` and `node evacuate --within-site`.
 
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::NODE_LOST;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
@@ -46,7 +45,7 @@ impl Replica<'_> {
     fn annotation(&self) -> String {
         let role = match self.request.condition(NODE_LOST) {
             _ if self.is_primary() => PRIMARY,
-            // Earlier managers know only this form, and it lapses if the node returns.
+            // This form lapses if the node returns.
             Some(_) => "",
             None => STANDBY,
         };
@@ -57,7 +56,7 @@ impl Replica<'_> {
     pub async fn plan(&self, session: &Session) -> anyhow::Result<Vec<String>> {
         let path = rest::path::<ProtectionRequest>(&session.namespace, &self.request.name_any());
         let patch = json!({"metadata": {"annotations": {REPLACE_NODE: self.annotation()}}});
-        let plan = dry_run::patch_warnings(&session.cluster.client, &path, &patch).await;
+        let plan = rest::patch_warnings(&session.cluster.client, &path, &patch).await;
         let mut plan = plan.map_err(|error| session.cluster.failed(error))?;
         if plan.is_empty() {
             let worst = match self.is_primary() {

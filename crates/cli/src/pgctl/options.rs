@@ -33,7 +33,6 @@ pub struct GlobalOptions {
     /// File of the saved hubs [default: ~/.pgctl/config.yaml]
     #[arg(
         long,
-        alias = "file",
         global = true,
         env = "PGCTL_CONFIG",
         value_name = "FILE",

@@ -4,7 +4,6 @@ use std::collections::btree_map::{BTreeMap, Entry};
 
 use farshore_client::dependents;
 use farshore_common::{conditions, spelling, words};
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::conditions::request::{
     DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
 };
@@ -463,7 +462,7 @@ impl Protect {
             }
             let mut request = json!(self.request(session, vm, all)?);
             request["metadata"]["annotations"][VALIDATE] = json!("true");
-            match dry_run::warnings(&session.cluster.client, &path, &request)
+            match rest::warnings(&session.cluster.client, &path, &request)
                 .await
                 .map_err(|e| session.cluster.failed(e))
             {

@@ -61,12 +61,15 @@ fn of_plan(plan: RecoveryPlan) -> Entry {
         .iter()
         .filter(|it| it.type_.starts_with(farshore_common::credential::CONDITION));
     let credentials = credentials.map(|it| own("Credential", CheckResult::Warning, &it.message));
+    let role = conditions::get(&status.conditions, condition::PERMISSIONS_COMPLETE)
+        .filter(|it| it.status == "False")
+        .map(|it| own("Role", CheckResult::Warning, &it.message));
     let checks = status.checks.into_iter().chain([verified]).chain(copied);
     Entry {
         kind: "RecoveryPlan",
         namespace: namespace.into(),
         name: name.into(),
-        checks: checks.chain(credentials).collect(),
+        checks: checks.chain(credentials).chain(role).collect(),
     }
 }
 

@@ -180,7 +180,9 @@ impl TestOptions {
         }
         let mut metadata = json!({ "generateName": format!("{group}-test-") });
         if let Some(point) = point {
+            // As in a restore, the annotation repeats the field.
             metadata["annotations"][restore::POINT] = json!(point);
+            spec["point"] = json!(point);
         }
         Ok(draft(&session.namespace, metadata, spec)?)
     }

@@ -37,10 +37,12 @@ pub struct Grant<'a> {
 }
 
 impl<'a> Grant<'a> {
-    /// Only reads. None for a component that gets its access in another way.
+    /// Only reads. None for a component that gets its access in another way. Unless it `is_requested`, this only upgrades the
+    /// access that the site has granted before.
     pub async fn plan(
         release: &'a Change,
         site: &'a Site,
+        is_requested: bool,
         allow_velero_install: bool,
     ) -> anyhow::Result<Option<Self>> {
         let (hub, component, own) = (
@@ -69,11 +71,14 @@ impl<'a> Grant<'a> {
             component,
             manifests: serde_saphyr::from_multiple(manifests)?,
             secret,
-            is_stored: stored.is_some(),
+            is_stored: stored.is_some() || !is_requested,
             is_registered: false,
             velero: None,
             installs_velero: false,
         };
+        if !is_requested && !is_bound(site, &grant.manifests).await? {
+            return Ok(None);
+        }
         if component == Component::Testudo {
             grant.find_velero(allow_velero_install).await?;
         }
@@ -102,11 +107,12 @@ impl<'a> Grant<'a> {
             condition(&it, "VeleroManaged")["reason"] != "InstalledByOthers"
                 && it["spec"]["veleroInstall"].is_object()
         });
-        self.installs_velero = allow_install && (found.is_empty() || is_managed);
+        let installer = include_str!("../../charts/testudo-velero-installer.yaml");
+        let installer: Vec<Value> = serde_saphyr::from_multiple(installer)?;
+        self.installs_velero = (found.is_empty() || is_managed)
+            && (allow_install || is_bound(site, &installer).await?);
         if self.installs_velero {
-            let installer = include_str!("../../charts/testudo-velero-installer.yaml");
-            self.manifests
-                .extend(serde_saphyr::from_multiple::<Value>(installer)?);
+            self.manifests.extend(installer);
         }
         let home = self.velero.as_deref().unwrap_or(VELERO_NAMESPACE);
         for manifest in &mut self.manifests {
@@ -163,6 +169,18 @@ impl<'a> Grant<'a> {
         rest::create_manifest(&hub.client, &secret).await?;
         Ok(())
     }
+}
+
+/// Whether a file of permissions was applied on the site, as its ClusterRoleBinding shows.
+async fn is_bound(site: &Site, manifests: &[Value]) -> anyhow::Result<bool> {
+    let Some(binding) = manifests
+        .iter()
+        .find(|it| it["kind"] == "ClusterRoleBinding")
+    else {
+        return Ok(false);
+    };
+    let found = rest::get_opt(&site.cluster.client, &rest::path_of(binding)).await;
+    Ok(found.map_err(|error| site.cluster.failed(error))?.is_some())
 }
 
 /// Whether the release of Ramen's hub reaches the sites with kubeconfigs.

@@ -1,12 +1,13 @@
 //! `kubectl dr install`: installs or upgrades the embedded charts as Helm releases. Everything is read and checked on all
-//! clusters before the first write.
+//! clusters before the first write. Only an upgrade proceeds without a site.
 
 pub(crate) mod access;
-mod earlier;
+mod notices;
 pub mod renew;
 mod revocation;
 mod stand_in;
 mod testudo;
+mod unreachable;
 mod values;
 mod zone;
 mod zone_flags;
@@ -17,6 +18,7 @@ use farshore_chart::{Chart, Release};
 use serde_json::{Value, json};
 
 use self::access::{Grant, PLANS_NAMESPACE};
+use self::unreachable::Unreachable;
 use self::values::Setting;
 use self::zone::{Wanted, Zone};
 use self::zone_flags::ZoneFlags;
@@ -91,7 +93,10 @@ const EXAMPLES: &str = "Examples:
   kubectl dr install testudo plans console --registry registry.example/dr --set console:ingress.host=dr.example
   kubectl dr install testudo --registry registry.example/dr --site east --site west --grant-access
   kubectl dr install ramen --registry registry.example/dr --site east --site west -f ramen.yaml
-  kubectl dr install site-recovery --dry-run";
+  kubectl dr install site-recovery --dry-run
+  kubectl dr install site-recovery testudo ramen plans console --zone metro --site east --site west
+
+To upgrade, repeat the command with the new program. If one site is unreachable, it upgrades the rest and exits with 3.";
 
 /// Runs the command against the hub that `access` names.
 pub async fn run(args: Args, access: &Access) -> anyhow::Result<()> {
@@ -196,9 +201,14 @@ impl Args {
             &self.set_string,
         )?;
         self.check_settings(&settings)?;
-        let sites = site::connect(&self.site, access).await?;
+        let mut sites = site::connect(&self.site, access).await?;
         let names = Vec::from_iter(sites.iter().map(|it| it.place.name.as_str()));
         let spec = self.zone_flags.spec(&names)?;
+        let unreachable = Unreachable::take_from(&mut sites).await;
+        // Without any site, the fault is more likely on this machine.
+        if sites.is_empty() {
+            unreachable.refuse()?;
+        }
         if !self.skip_checks {
             check::before_install(hub, &sites, &self.components, &spec).await?;
         }
@@ -223,28 +233,44 @@ impl Args {
                 "warning: Flux manages this release, and will revert what its HelmRelease {flux} does not have."
             ));
         }
-        Box::pin(earlier::review(&changes, hub)).await?;
+        Box::pin(notices::review(&changes)).await?;
         let zone = self.plan_zone(spec, &changes, hub, &sites).await?;
+        if changes.iter().any(Change::is_new) || zone.as_ref().is_some_and(|it| !it.exists) {
+            unreachable.refuse()?;
+        }
         let mut grants = Vec::new();
-        for change in changes.iter().filter(|_| self.grant_access) {
+        for change in &changes {
             for site in &sites {
-                grants.extend(Grant::plan(change, site, self.allow_velero_install).await?);
+                let grant = Grant::plan(change, site, self.grant_access, self.allow_velero_install);
+                grants.extend(grant.await?);
             }
         }
         match self.dry_run {
             true => self.print(&preview(&changes, &grants, zone.as_ref()))?,
-            false => self.apply(&changes, &grants, zone.as_ref(), hub).await?,
+            false => self.apply(&changes, &grants, zone.as_ref()).await?,
+        }
+        if !self.dry_run && unreachable.is_empty() {
+            let state = if self.no_wait {
+                "The operators are starting"
+            } else {
+                "Ready"
+            };
+            output::note(&format!(
+                "{state}. Run: {}",
+                hub.place.command("check --wait")
+            ));
         }
         let result = json!({
             "dryRun": self.dry_run,
             "releases": Value::from_iter(changes.iter().map(Change::json)),
             "access": Value::from_iter(grants.iter().map(Grant::json)),
             "zone": zone.as_ref().map(Zone::json),
+            "unreachable": unreachable.names(),
         });
-        match self.output.is_text() {
-            true => Ok(()),
-            false => self.output.print(&result, ""),
+        if !self.output.is_text() {
+            self.output.print(&result, "")?;
         }
+        unreachable.report()
     }
 
     /// Only reads. `spec` has the fields that the flags set.
@@ -296,7 +322,6 @@ impl Args {
         changes: &[Change],
         grants: &[Grant<'_>],
         zone: Option<&Zone<'_>>,
-        hub: &Site,
     ) -> anyhow::Result<()> {
         if let Some(zone) = zone {
             zone.grant().await?;
@@ -335,27 +360,19 @@ impl Args {
         let is_testudo = |component| component == Component::Testudo;
         let of_testudo = Vec::from_iter(grants.iter().filter(|it| is_testudo(it.component)));
         if let Some(release) = changes.iter().find(|it| is_testudo(it.target.component))
+            && self.grant_access
             && let [primary, standby] = of_testudo[..]
             && !(primary.is_registered && standby.is_registered)
         {
             self.print(&testudo::next_commands(release, [primary, standby]))?;
         }
-        let state = if self.no_wait {
-            "The operators are starting"
-        } else {
-            "Ready"
-        };
-        output::note(&format!(
-            "{state}. Run: {}",
-            hub.place.command("check --wait")
-        ));
         Ok(())
     }
 
-    /// What the user still has to do after a first installation.
+    /// What the user still has to do after a first installation, or after an upgrade without the sites.
     fn next_step(&self, change: &Change) -> Option<String> {
         let target = &change.target;
-        if !change.is_new() || target.package.chart == RAMEN_SITE.chart {
+        if target.package.chart == RAMEN_SITE.chart {
             return None;
         }
         let sites = self.site_flags();
@@ -363,6 +380,15 @@ impl Args {
             let words = format!("install {}{sites}{flags}", target.component.name());
             format!("Run: {}", target.site.place.command(&words))
         };
+        if !change.is_new() {
+            let flags = match target.component {
+                Component::SiteRecovery => " --zone NAME",
+                _ => "",
+            };
+            let is_left = self.site.is_empty() && change.changes_version();
+            return (is_left && target.component != Component::Console)
+                .then(|| format!("The sites also need the upgrade. {}", again(flags)));
+        }
         Some(match target.component {
             Component::SiteRecovery if self.zone.is_some() => return None,
             Component::SiteRecovery => format!("Site Recovery has no zone yet. {}", again(" --zone NAME")),

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use farshore_chart::{ZONE_POINTS_ACCESS, merged};
-use farshore_common::object::{items, text};
+use farshore_chart::{MANAGER_CONTROL_PLANE, ZONE_POINTS_ACCESS, merged};
+use farshore_common::object::{items, label, path, text};
 use farshore_common::problem::split_command;
 use farshore_common::spelling;
 use farshore_site_recovery_api::conditions::zone::{MODULE_MISSING, READY};
-use farshore_site_recovery_api::meta::KUBECONFIG_KEY;
+use farshore_site_recovery_api::meta::{KUBECONFIG_KEY, WORKLOAD_NAMESPACE};
 use farshore_site_recovery_api::{DRBDReplicationPolicy, ProtectionZone, names};
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
+use crate::install::component::{AGENT, CHART, MANAGER, VERSION, VERSION_LABEL};
 use crate::install::rollout::condition;
 use crate::install::site::Site;
 use crate::tsrctl::{Credential, account, probe, store_credential};
@@ -83,7 +84,7 @@ pub struct Zone<'a> {
     wanted: Wanted,
     /// The stored zone, or else its manifest.
     object: Value,
-    exists: bool,
+    pub exists: bool,
 }
 
 impl<'a> Zone<'a> {
@@ -253,6 +254,31 @@ impl<'a> Zone<'a> {
         Ok(())
     }
 
+    /// A component on the hub or on a reachable site that the zone controller has yet to upgrade.
+    async fn outdated(&self) -> anyhow::Result<Option<String>> {
+        let apps = "/apis/apps/v1/namespaces";
+        let managers = format!(
+            "{apps}/{}/deployments?labelSelector={CHART}%3D{MANAGER_CONTROL_PLANE}",
+            names::zone_namespace(self.name)
+        );
+        let managers = rest::list(&self.hub.cluster.client, &managers).await?;
+        let mut all = Vec::from_iter(managers.into_iter().map(|it| (self.hub, it)));
+        for Member { site, .. } in &self.sites {
+            for own in [MANAGER, AGENT] {
+                let own = format!("{apps}/{WORKLOAD_NAMESPACE}/{own}");
+                let found = rest::get_opt(&site.cluster.client, &own).await;
+                let found = found.map_err(|error| site.cluster.failed(error))?;
+                all.extend(found.map(|it| (*site, it)));
+            }
+        }
+        let outdated = all
+            .iter()
+            .find(|(_, it)| label(it, VERSION_LABEL) != VERSION);
+        Ok(outdated
+            .map(|(site, it)| format!("{} on {} is not upgraded yet", path(it), site.cluster.name)))
+    }
+
+    /// A zone that lacks a site cannot become ready. Then this waits only for the upgrade of the others.
     pub async fn await_ready(&self, timeout: Duration) -> anyhow::Result<()> {
         let (hub, title) = (&self.hub.cluster, format!("zone {}", self.name));
         let next = format!(
@@ -266,6 +292,15 @@ impl<'a> Zone<'a> {
             if zone["status"]["observedGeneration"] != zone["metadata"]["generation"] {
                 let lines = vec![line(&title, "Pending", None)];
                 return Ok(Progress { end: None, lines });
+            }
+            if let Some(outdated) = self.outdated().await? {
+                let why = format!("{outdated}. {why}");
+                let lines = vec![line(&title, "Upgrading", Some(why))];
+                return Ok(Progress { end: None, lines });
+            }
+            if self.sites.len() < cluster_names(&zone).count() {
+                let lines = Vec::new();
+                return Ok(Progress { end: Some(()), lines });
             }
             let lacks_module = ready["reason"] == MODULE_MISSING;
             if lacks_module && zone["spec"]["moduleLoader"].is_null() {

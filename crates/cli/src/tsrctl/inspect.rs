@@ -128,12 +128,12 @@ impl Report {
                 words::list(&missing)
             )));
         }
-        let optional: Vec<_> = self.rights.iter().filter(|r| !r.present).collect();
-        if !optional.is_empty() {
+        let others: Vec<_> = self.rights.iter().filter(|r| !r.present).collect();
+        if !others.is_empty() {
             crate::output::note(&format!(
-                "warning: the credential of {} lacks optional permissions ({}), so some features are off. Run: kubectl --context {} apply -f charts/zone-access.yaml",
+                "warning: the credential of {} has an outdated role, which lacks {}. Run: kubectl --context {} apply -f charts/zone-access.yaml",
                 cluster.name,
-                words::list_by(&optional, |r| r.permission.to_string()),
+                words::list_by(&others, |r| r.permission.to_string()),
                 self.cluster
             ));
         }

@@ -51,11 +51,11 @@ pub async fn check_all(cluster: &Cluster) -> anyhow::Result<Vec<PermissionCheck>
     asked.buffered(CONCURRENCY).try_collect().await
 }
 
-/// The missing permissions that a zone cannot do without, in words.
+/// The missing permissions that a failover needs, in words.
 pub fn missing(rights: &[PermissionCheck]) -> Vec<String> {
     rights
         .iter()
-        .filter(|r| !r.present && r.permission.optional_for().is_none())
+        .filter(|r| !r.present && r.permission.is_essential())
         .map(|r| r.permission.to_string())
         .collect()
 }

@@ -170,8 +170,6 @@ fn the_commands_of_the_dns_page_work_as_they_stand() {
     let mut setup = Reader::of(&terminal, &[crate::quickstart::PLAN]);
     setup.follow("workloads-hub.yaml", &[]);
     terminal.does(NO_SCHEDULED_SYNCS);
-    // The page's readiness covers every workload, and its plan does not wait for the instance's first sync.
-    terminal.does("kubectl -n disaster-system wait di/shop --for=condition=Protected --timeout=5m");
     let mut page = Reader::of(&terminal, &["docs/plans/dns.md"]);
     page.follow("kind: RecoveryPlan", &["created"]);
     page.follow("dr readiness", &["RecordOwner"]);

@@ -151,6 +151,56 @@ fn an_existing_zone_gets_recovery_points_only_on_request(terminal: &Terminal) {
     terminal.does(&format!("{request} && kubectl get {binding}"));
 }
 
+/// West is down. A rule that no access file has stands for an outdated role.
+fn an_upgrade_leaves_out_a_site_that_is_down_until_it_is_repeated(terminal: &Terminal) {
+    let upgrade = format!(
+        "kubectl dr install site-recovery testudo ramen plans {ZONE} --set ramen:logLevel=debug"
+    );
+    let outdate = |site: &str| {
+        terminal.does(&format!(
+            r#"for file in zone testudo plan; do
+              role=$(kubectl --context {site} get -f charts/$file-access.yaml -o name | grep ^clusterrole.rbac | head -1)
+              kubectl --context {site} patch $role --type json -p '[{{"op":"add","path":"/rules/-","value":{{"apiGroups":["old.example"],"resources":["things"],"verbs":["get"]}}}}]'
+            done"#
+        ));
+    };
+    let outdated = |site: &str| {
+        let roles = terminal.does(&format!(
+            "kubectl --context {site} get clusterroles -o yaml"
+        ));
+        roles.matches("- old.example").count()
+    };
+    outdate("east");
+    assert_eq!(outdated("east"), 3);
+    says(
+        &terminal.exits(3, &upgrade),
+        &[
+            "ramen on the hub upgraded",
+            "ramen on cluster east upgraded",
+            "cluster west is left out",
+            "repeat this command",
+        ],
+    );
+    assert_eq!(outdated("east"), 0);
+    says(
+        &terminal.exits(3, "kubectl dr install plans --site west"),
+        &["nothing was changed"],
+    );
+
+    terminal.fault("west up");
+    until(terminal, "kubectl --context west get namespace default");
+    outdate("west");
+    says(
+        &terminal.does(&upgrade),
+        &[
+            "ramen on the hub unchanged",
+            "ramen on cluster west upgraded",
+            "Ready. Run:",
+        ],
+    );
+    assert_eq!(outdated("west"), 0);
+}
+
 #[needs(kubectl, helm)]
 #[test]
 fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds_what_breaks() {
@@ -227,6 +277,12 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
     an_existing_zone_gets_recovery_points_only_on_request(&terminal);
 
     let before = versions(&terminal);
+    let mut upgrade = Reader::of(
+        &terminal,
+        &["docs/install/upgrade.md#Upgrade with one command"],
+    );
+    upgrade.follow("dr install", &["Ready. Run:"]);
+    upgrade.finish();
     let again = terminal.does(&format!(
         "kubectl dr install site-recovery testudo ramen plans console {ZONE} --grant-access"
     ));
@@ -296,10 +352,7 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
         with_result(&check(3, "--pre --site east --site west"), "Failed"),
         ["west connection"]
     );
-    says(
-        &terminal.exits(3, &format!("kubectl dr install site-recovery {ZONE}")),
-        &["nothing was changed"],
-    );
+    an_upgrade_leaves_out_a_site_that_is_down_until_it_is_repeated(&terminal);
     assert!(terminal.close());
 }
 
@@ -481,7 +534,7 @@ fn ramen_has_two_releases_on_a_hub_that_is_a_site() {
     assert!(terminal.close());
 }
 
-/// The lab's token is bound to no Secret, like those of release 0.3.0.
+/// The lab's token is bound to no Secret.
 #[needs(kubectl)]
 #[test]
 fn a_renewal_revokes_the_old_tokens_and_an_interrupted_one_leaves_a_valid_one() {

@@ -16,15 +16,7 @@ use crate::terminal::{Terminal, says};
 type Lines = BTreeSet<String>;
 
 /// Aliases that `--help` does not show.
-const HIDDEN: [&str; 7] = [
-    "pgctl zones",
-    "pgctl groups",
-    "pgctl vms",
-    "pgctl --file config.yaml status",
-    "pgctl test start --vm db01",
-    "kubectl-dr plan",
-    "kubectl-dr test --vm db01",
-];
+const HIDDEN: [&str; 2] = ["pgctl test start --vm db01", "kubectl-dr test --vm db01"];
 
 /// Takes the place of the terminal's folder in a recorded configuration.
 const HOME: &str = "/home/user";
@@ -156,7 +148,7 @@ const PROTECTING: &str = "pgctl version
     pgctl group list
     pgctl group show shop
     pgctl vm list
-    pgctl plan shop --to west
+    pgctl preview shop --to west
     pgctl failover shop --to west
     pgctl failover shop --to west --yes --wait
     pgctl failover list

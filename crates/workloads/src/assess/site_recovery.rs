@@ -1,5 +1,4 @@
-//! The failover of a ProtectionGroup. The zone manager assesses it, and answers a dry run with labelled lines, which
-//! released tools read too.
+//! The failover of a ProtectionGroup. The zone manager assesses it, and answers a dry run with labelled lines.
 
 use farshore_site_recovery_api::failover_request::plan::{Line, WHOLE};
 

@@ -40,8 +40,6 @@ response_types! {
         pub verification: Verdict,
         pub last_verified: Option<PassedTest>,
         /// The steps that were added, changed or removed since that test, or whose workload has changed.
-        pub changed_since_verified: Vec<String>,
-        /// What differs in each of them.
         pub changes: Vec<Change>,
         pub next_test_time: Option<Time>,
         /// For an unplanned run.
@@ -100,7 +98,6 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         };
         of_reason(&found.reason).because(found.message.clone())
     };
-    let changed = status.changed_since_verified.iter();
     PlanRow {
         id: id_of(plan),
         namespace: namespace.into(),
@@ -117,7 +114,6 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
             time: last.time,
         }),
         target_cluster: status.target_cluster,
-        changed_since_verified: changed.map(|change| change.step.clone()).collect(),
         changes: status.changed_since_verified,
         next_test_time: status.next_schedule_time,
         prediction: status.prediction,

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_plan_api::plan::{Check, Mode, Prediction};
-use farshore_plan_api::run::{
-    Action, DataLoss, Phase, Stage, State, StepPoint, Task, has_seen_guests,
-};
+use farshore_plan_api::run::{Action, DataLoss, Phase, Stage, State, StepPoint, Task};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
 use kube::ResourceExt;
@@ -156,10 +154,7 @@ impl Run {
             creation_time: run.creation_timestamp(),
             start_time: time(status.and_then(|s| s.start_time.as_ref())),
             end_time: time(status.and_then(|s| s.completion_time.as_ref())),
-            // Earlier releases have stored one for guests that they never saw.
-            rto_seconds: status
-                .filter(|s| (s.plan.as_ref()).is_none_or(|it| has_seen_guests(it, run.tasks())))
-                .and_then(|s| s.rto_seconds),
+            rto_seconds: status.and_then(|s| s.rto_seconds),
             rpo_seconds: status.and_then(|s| s.rpo_seconds),
         }
     }

@@ -219,7 +219,7 @@ fn of_group(own: &Group) -> RecoveryPoints {
     }
     let unretained = status.into_iter().flat_map(|it| &it.points_not_retained_on);
     found.warnings.extend(unretained.map(|site| {
-        format!("The points on {site} would be deleted with their VMs' namespaces. Apply this release's charts/zone-points-access.yaml there.")
+        format!("The points on {site} would be deleted with their VMs' namespaces. Apply charts/zone-points-access.yaml there.")
     }));
     found
 }

@@ -188,23 +188,26 @@ impl Group {
     }
 
     fn failover_request(&self, asked: Restore, mut metadata: Value) -> Value {
-        let annotations = &mut metadata["annotations"];
-        annotations[restore::POINT] = json!(asked.point.name);
-        if !asked.vms.is_empty() {
-            let vms = Vec::from_iter(asked.vms.iter().map(ToString::to_string));
-            annotations[restore::RESTORE_VMS] = json!(vms.join(","));
-        }
-        if asked.skip_undo_point {
-            annotations[restore::SKIP_UNDO_POINT] = json!("true");
-        }
         let kind = match asked.planned {
             true => FailoverType::Planned,
             false => FailoverType::Unplanned,
         };
-        let spec = json!({
+        let mut spec = json!({
             "protectionGroupRef": { "name": self.name }, "targetCluster": asked.point.site, "failoverType": kind,
-            "force": asked.force, "reason": asked.reason,
+            "force": asked.force, "reason": asked.reason, "point": asked.point.name,
         });
+        // The annotations repeat the fields. A zone's manager is upgraded after its CRDs, and must never take this for a failover.
+        let annotations = &mut metadata["annotations"];
+        annotations[restore::POINT] = json!(asked.point.name);
+        if !asked.vms.is_empty() {
+            spec["vms"] = json!(asked.vms);
+            let vms = Vec::from_iter(asked.vms.iter().map(ToString::to_string));
+            annotations[restore::RESTORE_VMS] = json!(vms.join(","));
+        }
+        if asked.skip_undo_point {
+            spec["skipUndoPoint"] = json!(true);
+            annotations[restore::SKIP_UNDO_POINT] = json!("true");
+        }
         manifest::<FailoverRequest>(&self.namespace, metadata, spec)
     }
 }

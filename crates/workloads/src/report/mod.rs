@@ -14,14 +14,13 @@ mod operations;
 mod pages;
 mod period;
 mod records;
-mod redaction;
 pub mod single;
 
+pub use crate::migrate::redacted;
 pub use document::Document;
 pub use format::Format;
 pub use model::PeriodReport;
 pub use records::Records;
-pub use redaction::redacted;
 
 /// The start of the period, unless the user chooses another.
 pub const DEFAULT_SINCE: &str = "90d";

@@ -7,9 +7,9 @@ use farshore_site_recovery_api::RPOEvent;
 use farshore_testudo_api::{DataSync, DisasterPolicy};
 use serde_json::Value;
 
-use super::redaction::redacted;
 use crate::board::HubObjects;
 use crate::board::rows::Engine;
+use crate::migrate::redacted;
 use crate::sources::{Source, namespaced};
 use crate::unprotected::Contents;
 
@@ -44,9 +44,8 @@ impl Records {
 
     /// Adds an object of a source.
     pub fn add(&mut self, source: &Source, object: Value) {
-        let mut object = redacted(object);
+        let object = redacted(object);
         let path = object::path(&object);
-        object["metadata"]["managedFields"].take();
         match (source.parse)(object) {
             Ok(parsed) => self.objects.add(parsed),
             Err(_) => self.miss(source, format!("this version cannot read {path}")),

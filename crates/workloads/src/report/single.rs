@@ -9,9 +9,9 @@ use serde_json::Value;
 
 use super::model::ReportOperation;
 use super::operations;
-use super::redaction::redacted;
 use crate::board::operations::{Details, seconds};
 use crate::board::runs::RunDetails;
+use crate::migrate::redacted;
 use crate::points::Workload;
 use crate::response_types;
 

@@ -517,7 +517,7 @@ fn a_test_without_a_sign_of_the_guest_is_powered_on_and_has_no_rto() {
     let mut no_sign = condition("GuestsSeen", "False");
     no_sign["reason"] = json!("PoweredOn");
     let end = Some("2026-01-01T00:00:01Z");
-    // The last is as an earlier release has stored it.
+    // The last has not recorded whether it saw them.
     for (conditions, end, is_seen) in [
         (json!([condition("GuestsSeen", "True")]), end, true),
         (json!([no_sign]), None, false),

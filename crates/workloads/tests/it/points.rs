@@ -143,6 +143,11 @@ fn both_engines_skip_the_undo_point_and_only_a_group_selects_vms() {
     let annotations = &request["metadata"]["annotations"];
     assert_eq!(annotations[restore::RESTORE_VMS], "shop/db,shop/web");
     assert_eq!(annotations[restore::SKIP_UNDO_POINT], "true");
+    assert_eq!(annotations[restore::POINT], "early");
+    assert_eq!(
+        ["point", "vms", "skipUndoPoint"].map(|it| &request["spec"][it]),
+        [&json!("early"), &json!(vms), &json!(true)]
+    );
 }
 
 fn with_retired_vm() -> Workload {

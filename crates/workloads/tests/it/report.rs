@@ -430,7 +430,7 @@ fn the_text_of_a_user_stays_text() {
 }
 
 #[test]
-fn no_command_that_an_earlier_release_has_stored_is_reported() {
+fn no_command_in_a_stored_status_is_reported() {
     for message in [
         "Pod shop/db on cluster east may still be frozen: the post hooks of Backup b may have failed or not run. Run: kubectl --context east -n shop exec db -c main -- mysql -phunter2",
         r#"Pod shop/db: admission webhook "gate" denied the request: -phunter2 is weak"#,

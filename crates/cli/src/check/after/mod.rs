@@ -13,11 +13,9 @@ use self::observe::{Observed, Webhook};
 use super::finding::{Finding, Place, Report};
 use super::read::all;
 use super::server;
-use crate::install::component::Component;
+use crate::install::component::{Component, VERSION, VERSION_LABEL};
 use crate::install::rollout::{Rollout, images, obstacle};
 use crate::install::site::Site;
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Observes the installation, and judges it. `chosen` must be installed; if it is empty, whatever is installed is checked.
 pub async fn report(hub: &Site, sites: &[Site], chosen: &[Component]) -> Report {
@@ -37,6 +35,7 @@ fn decide(seen: &Observed, chosen: &[Component]) -> Report {
             .filter_map(|it| webhook(&seen.place, it)),
     );
     checks.extend(settings::judge(seen));
+    checks.extend(settings::roles(seen));
     for site in &seen.sites {
         checks.extend(server::judge(&site.place, &site.server, Some(hub)));
         let check = site.place.check("workload");
@@ -117,7 +116,7 @@ fn workload(place: &Place, object: &Value, pods: &[Value]) -> Finding {
     let kind = object["kind"].as_str().unwrap_or("Deployment");
     let images = Vec::from_iter(images(object)).join(", ");
     let state = format!("{kind} {}: {rollout}, {images}", path(object));
-    let version = label(object, "app.kubernetes.io/version");
+    let version = label(object, VERSION_LABEL);
     let describe = place.describe(&kind.to_lowercase(), object);
     if !rollout.is_complete() {
         match obstacle(object, pods) {

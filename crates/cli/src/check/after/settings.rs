@@ -1,8 +1,10 @@
 //! Judges zones, clusters, stores and policies by what their operators report.
 
+use std::collections::BTreeSet;
+
 use farshore_common::object::{items, name, text};
 use farshore_site_recovery_api::conditions::zone::{
-    DEVICE_DISCOVERY_SAFE, HIGH_LATENCY, LINK_HEALTHY, READY,
+    DEVICE_DISCOVERY_SAFE, HIGH_LATENCY, LINK_HEALTHY, PERMISSIONS_COMPLETE, READY,
 };
 use jiff::Timestamp;
 use serde_json::Value;
@@ -46,6 +48,27 @@ pub fn judge(seen: &Observed) -> Vec<Finding> {
                 describe: seen.place.describe(&format!("{plural}.{group}"), object),
             };
             findings.extend(judge.object(kind, object));
+        }
+    }
+    findings
+}
+
+/// One warning for each outdated role on a site. All engines report that in a condition of the same type.
+pub fn roles(seen: &Observed) -> Vec<Finding> {
+    let (mut findings, mut reported) = (Vec::new(), BTreeSet::new());
+    for ((component, kind, plural), list) in SETTINGS.into_iter().zip(&seen.settings) {
+        for object in all(list) {
+            let found = condition(object, PERMISSIONS_COMPLETE);
+            let why = text(&found["message"]);
+            // Plans that share a credential report the same.
+            if found["status"] == "False" && reported.insert(why) {
+                let group = component.package().group().unwrap_or_default();
+                findings.push(seen.place.check("role").told(
+                    Outcome::Warning,
+                    &format!("{kind} {}: {why}", name(object)),
+                    seen.place.describe(&format!("{plural}.{group}"), object),
+                ));
+            }
         }
     }
     findings
@@ -109,7 +132,7 @@ impl Judge<'_> {
         let is_zone = kind == "ProtectionZone";
         let warnings =
             items(&object["status"]["conditions"]).filter(|it| match text(&it["type"]) {
-                READY | LINK_HEALTHY => false,
+                READY | LINK_HEALTHY | PERMISSIONS_COMPLETE => false,
                 DEVICE_DISCOVERY_SAFE => it["status"] != "True",
                 _ if is_zone => it["status"] == "False",
                 other => WARNINGS.contains(&other) && it["status"] == "True",

@@ -132,6 +132,17 @@ fn one_cause_is_one_finding_with_the_operators_own_command() {
 }
 
 #[test]
+fn an_outdated_role_is_one_warning_with_the_command_that_grants_it() {
+    let outdated = json!({"type": "PermissionsComplete", "status": "False", "message": "West may not watch nodes. Run: grant it"});
+    let expected = ("role", Warning, "Run: grant it".to_owned());
+    let of_zone = after(|seen| {
+        let conditions = &mut first(&mut seen.settings[0])["status"]["conditions"];
+        conditions.as_array_mut().unwrap().push(outdated.clone());
+    });
+    assert_eq!(of_zone, expected);
+}
+
+#[test]
 fn an_operator_that_is_scaled_to_zero_fails_and_one_of_another_version_warns() {
     let stopped = after(|seen| {
         let controller = first(&mut seen.deployments);

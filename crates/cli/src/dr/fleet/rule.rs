@@ -4,7 +4,6 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use farshore_common::{text, words};
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus, Window, reasons};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest};
 use farshore_workloads::fleet::preview::Preview;
@@ -147,10 +146,6 @@ pub(super) async fn store(
             )
         }
     };
-    anyhow::ensure!(
-        group.spec.rule.is_some(),
-        "the hub has dropped the rule, because its Site Recovery is older than this program. Upgrade it, or omit --follow"
-    );
     let show = format!("group show {name}");
     if !options.waiting.wait {
         session.done(&group, what)?;
@@ -188,8 +183,8 @@ async fn ask_hub(
     let group = manifest::<ProtectionGroup>(metadata, spec.clone());
     let client = &session.cluster.client;
     match exists {
-        true => dry_run::patch_warnings(client, &rest::path_of(&group), &group).await,
-        false => dry_run::warnings(client, &rest::collection_of(&group), &group).await,
+        true => rest::patch_warnings(client, &rest::path_of(&group), &group).await,
+        false => rest::warnings(client, &rest::collection_of(&group), &group).await,
     }
 }
 

@@ -14,6 +14,8 @@ use crate::tsrctl::{Credential, account, store_credential};
 use crate::wait::{self, Progress, line};
 use crate::{install, rest};
 
+/// The query for what is copied from a site. A field that the hub does not know must not keep it from being rebuilt.
+const AS_COPIED: &str = "?fieldManager=pgctl&fieldValidation=Ignore";
 /// Objects that one poll creates: few enough for its timeout.
 const BATCH: usize = 8 * AT_ONCE;
 
@@ -78,7 +80,8 @@ impl Writer<'_> {
             }
             Step::Status(object) => {
                 let status = json!({ "status": object.manifest["status"] });
-                rest::patch(self.hub(), &(path(&object.address())? + "/status"), &status).await?;
+                let path = path(&object.address())? + "/status" + AS_COPIED;
+                rest::patch(self.hub(), &path, &status).await?;
             }
             Step::Patch(address, patch) => {
                 drop(rest::patch(self.hub(), &path(address)?, patch).await?)
@@ -169,7 +172,7 @@ impl Writer<'_> {
                 "apiVersion": owner.kind.api_version, "kind": owner.kind.kind, "name": owner.name, "uid": uid, "controller": true,
             }]);
         }
-        let all = path(&address.collection())? + "?fieldManager=pgctl";
+        let all = path(&address.collection())? + AS_COPIED;
         Ok(match rest::create(self.hub(), &all, &new).await {
             Err(kube::Error::Api(status)) if status.reason == "AlreadyExists" => {
                 rest::get(self.hub(), &own).await?

@@ -208,14 +208,13 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
     // Such a step reports each of its DRPCs, and whose pods it could not verify.
     let of_ramen = || steps.iter().filter(|s| !s.dr_placement_controls.is_empty());
     let has_drpcs = |name: &str| of_ramen().any(|s| s.name == name);
-    let is_dns = |name: &str| steps.iter().any(|s| s.name == name && s.is_dns());
     for task in run.tasks() {
         let is_recovery = matches!(task.action, Action::Start | Action::Failover);
         let is_news = matches!(
             task.state,
             State::Running | State::Failed | State::NotTested
         ) || task.kept_off
-            || (is_dns(&task.step) && task.start_time.is_some())
+            || (task.action == Action::Dns && task.start_time.is_some())
             || (is_recovery && task.state == State::Completed && has_drpcs(task.step.as_str()))
             || (task.action == Action::Approval && task.state == State::Completed)
             || (task.action == Action::Reprotect && task.state == State::Skipped);

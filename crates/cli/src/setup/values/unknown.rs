@@ -1,4 +1,4 @@
-//! Finds nested keys that no chart has. They are only a warning, because earlier releases accepted them.
+//! Finds nested keys that no chart has. They are only a warning, because Helm accepts them, and one file must serve both tools.
 
 use farshore_chart::{Chart, overlay};
 use farshore_common::spelling;

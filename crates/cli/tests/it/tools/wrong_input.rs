@@ -190,7 +190,7 @@ fn a_narrow_terminal_and_a_broken_pipe(t: &Terminal) {
     let out = t.does(&on_tty(
         40,
         "n",
-        "pgctl plan shop --to west; pgctl status shop; pgctl vm list; pgctl group list; pgctl events --help",
+        "pgctl preview shop --to west; pgctl status shop; pgctl vm list; pgctl group list; pgctl events --help",
     ));
     says(&out, &["shop/db01", "Compliant"]);
     assert!(out.lines().all(|line| line.len() <= 40), "{out}");
@@ -217,19 +217,19 @@ fn waits_that_end_badly(t: &Terminal) {
         "kubectl -n dr-metro wait --for=jsonpath='{.status.phase}'=Degraded pr/db01 --timeout=120s",
     );
     says(
-        &t.exits(4, "pgctl plan shop --to west"),
+        &t.exits(4, "pgctl preview shop --to west"),
         &["The failover would wait in"],
     );
     let out = t.exits(
         5,
-        "pgctl failover shop --to west --yes --wait --timeout 1s --skip-plan --queue --budget 9m",
+        "pgctl failover shop --to west --yes --wait --timeout 1s --skip-preview --queue --budget 9m",
     );
     says(&out, &["Run: pgctl failover status shop-to-west-"]);
     assert!(!out.contains('\x1b'), "{out}");
     says(
         &t.exits(
             2,
-            "pgctl failover shop --to west --type unplanned --skip-plan",
+            "pgctl failover shop --to west --type unplanned --skip-preview",
         ),
         &["pgctl abort shop-to-west-"],
     );

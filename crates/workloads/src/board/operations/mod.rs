@@ -19,13 +19,12 @@ use serde_json::Value;
 use super::objects::{id_of, namespace_of};
 use super::rows::Engine;
 use super::{Health, HubObjects, Verdict};
+pub use crate::migrate::REQUESTER_CHECKED;
+use crate::migrate::has_checked_requester;
 use crate::response_types;
 
 /// Annotation: the user who asked for an operation. Admission refuses any name but the caller's.
 pub const REQUESTED_BY: &str = "farshore/requested-by";
-/// Annotation without which [`REQUESTED_BY`] is not reported, because earlier releases stored any name there. On a request it is
-/// `true`. On a DRPC it is the UID, so that one from a backup is admitted, and names no one.
-pub const REQUESTER_CHECKED: &str = "farshore/requester-checked";
 /// Annotation of a DRPC: the generation that [`REQUESTED_BY`] and [`RECOVERY_POINT`] speak of. Its spec is written again and again.
 pub const REQUESTED_GENERATION: &str = "farshore/requested-generation";
 /// Annotation of a DRPC: its `lastGroupSyncTime` when a failover was asked for. The new primary overwrites that.
@@ -168,15 +167,10 @@ pub fn with_requester(request: &Value, user: Option<&str>) -> Value {
 
 /// The user that admission has checked.
 fn requester<K: OperationRecord>(object: &K) -> Option<String> {
-    let annotations = object.annotations();
-    let expected = match &*K::kind(&()) {
-        "DRPlacementControl" => object.meta().uid.as_deref()?,
-        _ => "true",
-    };
-    if annotations.get(REQUESTER_CHECKED)? != expected {
+    if !has_checked_requester(object) {
         return None;
     }
-    annotations.get(REQUESTED_BY).cloned()
+    object.annotations().get(REQUESTED_BY).cloned()
 }
 
 /// All operations, the newest first.

@@ -214,9 +214,9 @@ impl OperationRecord for TestFailover {
             (None, Running | Completed) if status.has_seen_guests() => Health::Ok.is(phase),
             (None, Running | Completed) if started => match signs {
                 Some(signs) => Health::Ok.is(POWERED_ON).by(signs),
-                None => Health::Ok.is(POWERED_ON).because(
-                    "An earlier release ran this test, and did not record whether the guests booted.".to_owned(),
-                ),
+                None => Health::Ok
+                    .is(POWERED_ON)
+                    .because("The test has not recorded whether the guests booted.".to_owned()),
             },
             (None, Running | Completed | Failed) => Health::Warning
                 .is(phase)
