@@ -169,7 +169,7 @@ impl Cluster {
         self.bind_and_reclaim();
     }
 
-    /// A point as release 0.2.0 stored it.
+    /// A point whose record only names its snapshot.
     fn with_old_point(policy: &str) -> Self {
         let mut cluster = Self::default();
         cluster.provision("shop", "root", "old");
