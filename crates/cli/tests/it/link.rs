@@ -33,7 +33,7 @@ fn the_link_is_measured_and_a_protected_vm_is_changed_and_maintained() {
     maintain_the_replicas(&terminal);
     change_the_vm(&terminal);
 
-    // Turning TLS off restarts the agents, and one that starts ignores an earlier request.
+    // Turning TLS off restarts the agents, and one that is stopped while it measures has no result.
     for site in ["east", "west"] {
         terminal.does(&format!(
             "kubectl --context {site} -n trilio-site-recovery-system rollout status daemonset --timeout=3m"

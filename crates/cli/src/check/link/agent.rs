@@ -18,22 +18,30 @@ use super::super::read::{get, look};
 use super::observe::End;
 use crate::rest;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a request is written for an agent that ignores it.
+const ATTEMPTS: u32 = 3;
+/// An agent finds a request with one renewal of its Lease, and responds with one of the next two.
+const RENEWALS_TO_RESPOND: u32 = 3;
 
 /// Returns the first state after [`State::Running`].
 pub async fn ask(end: &End<'_>, peer: &End<'_>, id: &str, task: Task) -> Result<State, Finding> {
-    let request = Request {
+    let mut request = json!(Request {
         id: id.into(),
         local: end.address,
         peer: peer.address,
         task,
-    };
-    found(
-        end,
-        "write",
-        set(end, Some(json!(request).to_string())).await,
-    )?;
-    wait(end, id, |state| *state != State::Running).await
+    });
+    // An agent that starts or reconnects cannot tell how old a request is, and ignores it until its text changes.
+    for attempt in 1..=ATTEMPTS {
+        request["attempt"] = attempt.into();
+        let lease = found(end, "write", set(end, Some(request.to_string())).await)?;
+        let watch = Watch::new(id, |state| *state != State::Running, &lease);
+        if let Some(state) = follow(end, watch).await? {
+            return Ok(state);
+        }
+    }
+    Err(unknown(end, "ignores the request"))
 }
 
 /// Ends what the agent still does. If this fails, the agent's own timeout does.
@@ -48,22 +56,82 @@ pub async fn state(end: &End<'_>, id: &str) -> Result<Option<State>, Finding> {
 
 /// Waits for a state. An agent that never reports it leaves the result unknown.
 pub async fn wait(end: &End<'_>, id: &str, is_it: fn(&State) -> bool) -> Result<State, Finding> {
-    let (began, first) = (Instant::now(), read(end).await?);
-    let mut has_begun = false;
-    let why = loop {
+    let watch = Watch::new(id, is_it, &read(end).await?);
+    let state = follow(end, watch).await?;
+    state.ok_or_else(|| unknown(end, "was restarted"))
+}
+
+/// None if the agent ignores the request.
+async fn follow(end: &End<'_>, mut watch: Watch<'_>) -> Result<Option<State>, Finding> {
+    let began = Instant::now();
+    loop {
         sleep(POLL_INTERVAL).await;
-        let lease = read(end).await?;
-        match state_in(&lease, id) {
-            Some(state) if is_it(&state) => return Ok(state),
-            Some(_) if began.elapsed() < EXPIRY + TASK_TIMEOUT => has_begun = true,
-            Some(_) => break "did not finish",
-            None if has_begun => break "was restarted, or got the request of another check",
-            None if began.elapsed() < EXPIRY => {}
-            None if lease["spec"]["renewTime"] == first["spec"]["renewTime"] => break "is down",
-            None => break "ignores the request: it is of an earlier version, or has just started",
+        match watch.judge(&read(end).await?, began.elapsed()) {
+            Verdict::Pending => {}
+            Verdict::Reached(state) => return Ok(Some(state)),
+            Verdict::Ignored => return Ok(None),
+            Verdict::Failed(why) => return Err(unknown(end, why)),
         }
-    };
-    Err(unknown(end, why))
+    }
+}
+
+/// What a Lease shows of a request.
+#[derive(Debug, PartialEq)]
+pub enum Verdict {
+    Pending,
+    Reached(State),
+    /// The agent runs, and has not taken it.
+    Ignored,
+    /// A clause about the agent.
+    Failed(&'static str),
+}
+
+/// Follows one request on a Lease. All times count from its creation.
+pub struct Watch<'a> {
+    id: &'a str,
+    is_wanted: fn(&State) -> bool,
+    request: String,
+    renew_time: Value,
+    renewals: u32,
+    last_renewal: Duration,
+    first_response: Option<Duration>,
+}
+
+impl<'a> Watch<'a> {
+    /// `lease` has the request.
+    pub fn new(id: &'a str, is_wanted: fn(&State) -> bool, lease: &Value) -> Self {
+        Self {
+            id,
+            is_wanted,
+            request: annotation(lease, LINK_TEST).into(),
+            renew_time: lease["spec"]["renewTime"].clone(),
+            renewals: 0,
+            last_renewal: Duration::ZERO,
+            first_response: None,
+        }
+    }
+
+    pub fn judge(&mut self, lease: &Value, now: Duration) -> Verdict {
+        if lease["spec"]["renewTime"] != self.renew_time {
+            self.renew_time = lease["spec"]["renewTime"].clone();
+            self.renewals += 1;
+            self.last_renewal = now;
+        }
+        match state_in(lease, self.id) {
+            Some(state) if (self.is_wanted)(&state) => Verdict::Reached(state),
+            Some(_) if now < *self.first_response.get_or_insert(now) + EXPIRY + TASK_TIMEOUT => {
+                Verdict::Pending
+            }
+            Some(_) => Verdict::Failed("did not finish"),
+            None if annotation(lease, LINK_TEST) != self.request => {
+                Verdict::Failed("got the request of another check")
+            }
+            None if self.first_response.is_some() => Verdict::Failed("was restarted"),
+            None if self.renewals >= RENEWALS_TO_RESPOND => Verdict::Ignored,
+            None if now >= self.last_renewal + EXPIRY => Verdict::Failed("is down"),
+            None => Verdict::Pending,
+        }
+    }
 }
 
 fn state_in(lease: &Value, id: &str) -> Option<State> {
@@ -101,6 +169,6 @@ fn unknown(end: &End<'_>, why: &str) -> Finding {
     let describe = place.run(&format!("-n {WORKLOAD_NAMESPACE} describe pod {}", end.pod));
     place.check("link-agent").unknown(
         format!("node {} is not measured: its agent {why}", end.node),
-        format!("Repeat the check when the agent runs the current version. {describe}"),
+        format!("Repeat the check when the agent runs. {describe}"),
     )
 }

@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::words;
 use farshore_site_recovery_api::ProtectionZone;
-use farshore_site_recovery_api::meta::annotations::LINK_THROUGHPUT;
 use farshore_site_recovery_core::drbd::link_test::{self, State, Task, Throughput};
 use futures::future::join_all;
 use kube::ResourceExt;
@@ -214,13 +213,16 @@ impl Test<'_> {
         if measured.is_empty() {
             return;
         }
-        let mut all = link_test::throughputs(&self.zone);
-        all.extend(measured);
-        let annotations = json!({ LINK_THROUGHPUT: json!(all).to_string() });
-        let patch = json!({"metadata": {"uid": self.zone.uid(), "annotations": annotations}});
+        let patch =
+            json!({"metadata": {"uid": self.zone.uid()}, "status": {"linkThroughput": measured}});
         let (namespace, name) = (self.zone.namespace(), self.zone.name_any());
         let path = rest::path::<ProtectionZone>(&namespace.unwrap_or_default(), &name);
-        let stored = look(rest::patch(&self.hub.client, &path, &patch)).await;
+        let stored = look(rest::patch(
+            &self.hub.client,
+            &format!("{path}/status"),
+            &patch,
+        ))
+        .await;
         let check = self.hub.place.check("link-stored");
         self.report.checks.push(match stored.present() {
             Some(_) => check.passed(format!(
@@ -231,7 +233,7 @@ impl Test<'_> {
                     "cannot store the throughput on zone {name}: {}",
                     stored.unknown().map_or("it is gone".into(), ToString::to_string)
                 ),
-                "For `protect` to predict with it, repeat the check with the permission to patch the zone",
+                "For `protect` to predict with it, repeat the check with the permission to patch protectionzones/status",
             ),
         });
     }

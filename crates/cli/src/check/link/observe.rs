@@ -9,7 +9,7 @@ use farshore_site_recovery_api::meta::{WORKLOAD_NAMESPACE, components, labels};
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionRequest, ProtectionZone, names,
 };
-use farshore_site_recovery_core::drbd::node_report::NodeReport;
+use farshore_site_recovery_core::drbd::node_report::{EXPIRY, NodeReport};
 use farshore_site_recovery_core::drbd::ports_of;
 use farshore_site_recovery_core::zone::hand_over::Record;
 use farshore_site_recovery_core::zone::nodes::Node;
@@ -20,9 +20,11 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
 use super::super::finding::{Finding, Place};
 use super::super::read::look;
+use super::agent::POLL_INTERVAL;
 use crate::exit::Exit;
 use crate::install::site::Site;
 use crate::pgctl::failover_status::has_ended;
@@ -88,7 +90,20 @@ struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
+    /// An agent that has just started reports its node only when it has loaded DRBD, so it gets time for that.
     async fn read(site: &'a Api) -> Result<Self, Finding> {
+        let deadline = Instant::now() + EXPIRY;
+        loop {
+            let cluster = Self::read_once(site).await?;
+            let is_starting = |(node, _): &(Node, String)| node.ready && node.report.is_none();
+            if !cluster.nodes.iter().any(is_starting) || Instant::now() >= deadline {
+                return Ok(cluster);
+            }
+            sleep(POLL_INTERVAL * 4).await;
+        }
+    }
+
+    async fn read_once(site: &'a Api) -> Result<Self, Finding> {
         let uid = site.namespace("kube-system").await?.uid();
         let record = Record::of(site.namespace(WORKLOAD_NAMESPACE).await?.annotations());
         let pods = format!(
@@ -149,7 +164,7 @@ impl<'a> Cluster<'a> {
                     place.run(&format!("describe node {}", node.name)),
                 ),
                 _ if node.report.is_none() => (
-                    "its agent has not started, or is of an earlier version",
+                    "its agent has not started",
                     place.run(&format!("-n {WORKLOAD_NAMESPACE} describe pod {pod}")),
                 ),
                 None => (

@@ -1,9 +1,13 @@
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use farshore_site_recovery_core::drbd::link_test::{Probed, Received};
+use farshore_site_recovery_api::meta::annotations::{LINK_TEST, LINK_TEST_RESULT};
+use farshore_site_recovery_core::drbd::link_test::{Probed, Received, Response, State};
+use serde_json::json;
 
 use super::super::finding::Outcome::{self, Failed, Passed, Unknown, Warning};
 use super::super::finding::{Finding, Place};
+use super::agent::{Verdict, Watch};
 use super::judge::Path;
 use super::{AT_ONCE, rounds};
 
@@ -83,5 +87,48 @@ fn every_node_is_probed_and_none_twice_in_a_round() {
             assert_eq!(distinct(&round), (round.len(), round.len()));
             assert!(round.len() <= AT_ONCE);
         }
+    }
+}
+
+/// The verdict on the last of these Leases, each with its second, its renewal, its request and its response.
+fn watched(leases: &[(u64, u64, &str, Option<State>)]) -> Verdict {
+    let lease = |renewed: u64, request: &str, state: Option<State>| {
+        let id = "it".to_owned();
+        let response = state.map(|state| json!(Response { id, state }).to_string());
+        let annotations = json!({ LINK_TEST: request, LINK_TEST_RESULT: response });
+        json!({ "metadata": { "annotations": annotations }, "spec": { "renewTime": renewed } })
+    };
+    let mut watch = Watch::new("it", |it| *it == State::Listening, &lease(0, "own", None));
+    let mut verdict = Verdict::Pending;
+    for (second, renewed, request, state) in leases {
+        assert_eq!(verdict, Verdict::Pending, "before second {second}");
+        let lease = lease(*renewed, request, state.clone());
+        verdict = watch.judge(&lease, Duration::from_secs(*second));
+    }
+    verdict
+}
+
+#[test]
+fn an_agent_that_has_just_started_is_asked_again_and_only_one_that_does_not_renew_is_down() {
+    let silent = |second, renewed| (second, renewed, "own", None);
+    let running = |second, renewed| (second, renewed, "own", Some(State::Running));
+    let listening = (40, 3, "own", Some(State::Listening));
+    let started = [silent(30, 1), silent(40, 2), silent(50, 3)];
+    assert_eq!(watched(&started), Verdict::Ignored);
+    let slow = [silent(30, 1), silent(39, 2), listening];
+    assert_eq!(watched(&slow), Verdict::Reached(State::Listening));
+    for (leases, why) in [
+        (vec![silent(34, 0), silent(35, 0)], "is down"),
+        (vec![running(1, 1), silent(2, 2)], "was restarted"),
+        (
+            vec![running(30, 1), running(109, 2), running(110, 3)],
+            "did not finish",
+        ),
+        (
+            vec![(1, 0, "other", None)],
+            "got the request of another check",
+        ),
+    ] {
+        assert_eq!(watched(&leases), Verdict::Failed(why));
     }
 }
