@@ -6,7 +6,6 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, RawPathParams};
 use farshore_client::rest;
 use farshore_common::text::is_name;
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::names;
 use farshore_workloads::board::objects::path_in;
 use http::request::Parts;
@@ -123,7 +122,7 @@ impl Call {
     pub async fn dry_run<K: Kind>(&self, spec: Value) -> Result<Vec<String>> {
         let new = json!({"metadata": self.metadata(self.object_name()), "spec": spec});
         let path = hub::collection::<K>(Some(&self.namespace()))?;
-        Ok(dry_run::warnings(&self.hub().client, &path, &hub::typed::<K>(new)).await?)
+        Ok(rest::warnings(&self.hub().client, &path, &hub::typed::<K>(new)).await?)
     }
 
     /// The board, with the path's namespace on it if the user may see that.

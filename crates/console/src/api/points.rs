@@ -2,7 +2,6 @@
 
 use farshore_client::{points, rest};
 use farshore_common::points::Point;
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::VmRef;
 use farshore_site_recovery_api::restore_request::CopyTarget;
 use farshore_workloads::assess::restore::assess;
@@ -130,7 +129,7 @@ async fn read(call: &Call, id: &str) -> Result<Workload> {
         .ok_or_else(|| ApiError::not_found(kinds))
 }
 
-/// A point of the workload with this id. An earlier release lists none, and would ignore the one in a request.
+/// A point of the workload with this id.
 pub(super) async fn find(call: &Call, id: &str, name: &str) -> Result<(Workload, Point)> {
     let workload = read(call, id).await?;
     let point = workload
@@ -150,7 +149,7 @@ pub async fn deleted_groups(call: Call) -> Result<Vec<String>> {
 pub async fn plan(call: Call, given: NewRestore) -> Result<Plan> {
     let found = Resolved::read(&call, given).await?;
     let (route, new) = found.request(&call).await?;
-    let lines = dry_run::warnings(&call.hub().client, &rest::collection_of(&new), &new).await?;
+    let lines = rest::warnings(&call.hub().client, &rest::collection_of(&new), &new).await?;
     let summary = BoardSummary::of(&call, &id(&call)).await;
     let mut plan = Plan::from(assess(
         &found.workload,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use farshore_site_recovery_api::test_failover::NetworkIsolation;
 use farshore_testudo_api::operation::OperationType;
-use farshore_testudo_api::points::name_point;
 use farshore_testudo_api::{DisasterDrill, DisasterInstance, DisasterOperation};
 use farshore_workloads::assess::testudo::{Request, assess};
 use schemars::JsonSchema;
@@ -136,7 +135,7 @@ pub async fn start_drill(call: Call, asked: Drill) -> Result<Written> {
     }
     if let Some(point) = &asked.point {
         points::find(&call, &id_of(&tested), point).await?;
-        name_point(&mut drill, point);
+        drill["spec"]["point"] = json!(point);
     }
     Ok(vec![
         call.hub()

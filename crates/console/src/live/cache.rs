@@ -129,8 +129,7 @@ impl Cache {
                 object.name_any()
             )
         };
-        let entry = |mut object: DynamicObject| {
-            object.metadata.managed_fields = None;
+        let entry = |object: DynamicObject| {
             let parsed = serde_json::to_value(&object).and_then(source.parse);
             (key(&object), parsed.map_err(|why| why.to_string()))
         };

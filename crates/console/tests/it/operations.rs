@@ -170,7 +170,7 @@ async fn an_earlier_testudo_gets_only_an_unplanned_failover() {
     ] {
         let path = format!("{SHOP}/{path}");
         let answer = setting.ask(&olga, "POST", &path, asked).await;
-        let is_refused = answer.json.to_string().contains("Upgrade both");
+        let is_refused = answer.json.to_string().contains("Upgrade it first");
         assert_eq!((answer.code, is_refused), (code, code != 201), "{path}");
     }
 }

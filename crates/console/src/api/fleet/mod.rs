@@ -14,7 +14,7 @@ use farshore_workloads::fleet::{AT_A_TIME, Stage, check_group_name};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Call;
 use super::endpoints::{Batch, distinct};
@@ -74,10 +74,9 @@ fn group_exists(name: &str) -> String {
     )
 }
 
-/// A group of the path's zone, as the hub has it: the released type lacks the rule.
-async fn find_group(call: &Call, name: &str) -> Result<Option<Value>> {
-    let path = hub::path::<ProtectionGroup>(&call.namespace(), name)?;
-    match call.hub().read(&path).await {
+/// A group of the path's zone.
+async fn find_group(call: &Call, name: &str) -> Result<Option<ProtectionGroup>> {
+    match call.hub().get(&call.namespace(), name).await {
         Err(error) if error.is(StatusCode::NOT_FOUND) => Ok(None),
         found => found.map(Some),
     }

@@ -133,7 +133,7 @@ impl ProtectionPreview {
             ));
         }
         let mut whole = new.rule()?;
-        let Some(old) = rule::stored(&group.unwrap_or_default())? else {
+        let Some(old) = group.and_then(|it| it.spec.rule) else {
             return Ok(Some(whole));
         };
         if (&old.namespaces, &old.selector) != (&new.namespaces, &new.selector) {

@@ -1,7 +1,7 @@
 //! The rule of a group, by which the zone manager protects VMs and makes them members.
 
-use farshore_common::object::name;
-use farshore_runtime::dry_run;
+use farshore_client::rest;
+use farshore_common::meta;
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::rule::{Restart, Rule, RuleStatus, Window};
 use farshore_workloads::{git, response_types};
@@ -55,15 +55,11 @@ impl NewRule {
     }
 }
 
-pub(super) fn stored(group: &Value) -> Result<Option<Rule>> {
-    hub::parse(group["spec"]["rule"].clone())
-}
-
-fn ensure_not_from_git(group: &Value) -> Result<()> {
-    match git::manager(&hub::parse(group["metadata"].clone())?) {
+fn ensure_not_from_git(group: &ProtectionGroup) -> Result<()> {
+    match git::manager(&group.metadata) {
         Some(tool) => Err(ApiError::conflict(format!(
             "{tool} manages group {}, and would undo this change. Change spec.rule in the group's source instead.",
-            name(group)
+            meta::name(&group.metadata)
         ))),
         None => Ok(()),
     }
@@ -73,26 +69,25 @@ fn ensure_not_from_git(group: &Value) -> Result<()> {
 pub(super) async fn check(
     call: &Call,
     name: &str,
-    group: Option<&Value>,
+    group: Option<&ProtectionGroup>,
     rule: &NewRule,
 ) -> Result<Vec<String>> {
     let (client, namespace) = (&call.hub().client, call.namespace());
     let Some(group) = group else {
         let new = json!({"metadata": {"name": name}, "spec": spec(rule)});
         let path = hub::collection::<ProtectionGroup>(Some(&namespace))?;
-        return Ok(dry_run::warnings(client, &path, &hub::typed::<ProtectionGroup>(new)).await?);
+        return Ok(rest::warnings(client, &path, &hub::typed::<ProtectionGroup>(new)).await?);
     };
     ensure_not_from_git(group)?;
     let path = hub::path::<ProtectionGroup>(&namespace, name)?;
-    Ok(dry_run::patch_warnings(client, &path, &json!({"spec": spec(rule)})).await?)
+    Ok(rest::patch_warnings(client, &path, &json!({"spec": spec(rule)})).await?)
 }
 
 pub async fn get(call: Call) -> Result<GroupRule> {
-    let path = hub::path::<ProtectionGroup>(&call.namespace(), call.name("group"))?;
-    let group = call.hub().read(&path).await?;
+    let group: ProtectionGroup = call.get().await?;
     Ok(GroupRule {
-        rule: stored(&group)?,
-        status: hub::parse(group["status"]["rule"].clone())?,
+        rule: group.spec.rule,
+        status: group.status.and_then(|it| it.rule),
     })
 }
 
@@ -110,13 +105,12 @@ pub async fn set(call: Call, asked: NewRule) -> Result<Written> {
 
 /// The members stay.
 pub async fn remove(call: Call) -> Result<Written> {
-    let path = hub::path::<ProtectionGroup>(&call.namespace(), call.name("group"))?;
-    let group = call.hub().read(&path).await?;
+    let group: ProtectionGroup = call.get().await?;
     change(&call, &group, json!({"rule": null})).await
 }
 
-async fn change(call: &Call, group: &Value, spec: Value) -> Result<Written> {
+async fn change(call: &Call, group: &ProtectionGroup, spec: Value) -> Result<Written> {
     ensure_not_from_git(group)?;
-    let patch = json!({"metadata": {"uid": group["metadata"]["uid"]}, "spec": spec});
+    let patch = json!({"metadata": {"uid": group.metadata.uid}, "spec": spec});
     call.patch::<ProtectionGroup>(patch).await
 }

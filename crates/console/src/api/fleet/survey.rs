@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use farshore_client::rest;
 use farshore_common::{conditions, words};
-use farshore_runtime::dry_run;
 use farshore_site_recovery_api::conditions::zone::{MODULE_MISSING, READY};
 use farshore_site_recovery_api::rule::Rule;
 use farshore_site_recovery_api::{
@@ -183,7 +183,7 @@ impl Survey {
 async fn validate(call: &Call, request: Value, plan: &mut Plan, deadline: Instant) -> bool {
     let dry_run = async {
         let path = hub::collection::<ProtectionRequest>(Some(&call.namespace()))?;
-        Ok::<_, ApiError>(dry_run::warnings(&call.hub().client, &path, &request).await?)
+        Ok::<_, ApiError>(rest::warnings(&call.hub().client, &path, &request).await?)
     };
     if Instant::now() >= deadline {
         return false;

@@ -2,7 +2,7 @@
 
 use farshore_client::{dependents, rest};
 use farshore_common::object::name;
-use farshore_common::{Seen, words};
+use farshore_common::{Seen, merge_patch, words};
 use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::RecoveryPlanSpec;
 use farshore_plan_core::validate;
@@ -15,10 +15,10 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ObjectMeta;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::edit::{self, Edit};
-use super::manifest::{Manifest, merge_patch};
+use super::manifest::Manifest;
 use crate::api::Call;
 use crate::api::endpoints::Written;
 use crate::api::plan::snapshot_if_ready;
@@ -264,9 +264,10 @@ pub async fn change(call: Call, asked: PlanChange) -> Result<Written> {
         if stored.version() != asked.version {
             break;
         }
-        let patch: Value = json!({
+        let changes = merge_patch::difference(&json!(stored.manifest.spec), &spec);
+        let patch = json!({
             "metadata": {"resourceVersion": stored.metadata.resource_version},
-            "spec": merge_patch(&json!(stored.manifest.spec), &spec),
+            "spec": changes.unwrap_or_else(|| json!({})),
         });
         match call.patch::<RecoveryPlan>(patch).await {
             Err(error) if error.is(StatusCode::CONFLICT) => {}

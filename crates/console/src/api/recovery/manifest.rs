@@ -56,7 +56,7 @@ impl Manifest {
         Ok(found)
     }
 
-    /// Of a plan on the hub. It fails rather than lose a field that a later release has written.
+    /// Of a plan on the hub. It fails rather than lose a field that it does not know.
     pub fn of_stored(plan: &Value) -> Result<Self, String> {
         let own = &plan["metadata"];
         typed(&json!({
@@ -113,16 +113,4 @@ fn ignored(given: &Value, kept: &Value, path: &str) -> Option<String> {
         }),
         _ => None,
     }
-}
-
-/// The merge patch that turns `old` into `new`.
-pub fn merge_patch(old: &Value, new: &Value) -> Value {
-    let (Value::Object(before), Value::Object(after)) = (old, new) else {
-        return new.clone();
-    };
-    let mut patch = serde_json::Map::from_iter(before.keys().map(|key| (key.clone(), Value::Null)));
-    for (key, value) in after {
-        patch.insert(key.clone(), merge_patch(&old[key], value));
-    }
-    patch.into()
 }
