@@ -53,6 +53,11 @@ pub async fn install(lab: &Lab, cluster: &str, releases: &[Release<'_>]) -> Resu
     for definition in definitions.iter().flatten() {
         lab.apply(cluster, &json!(definition)).await?;
     }
+    upgrade(lab, cluster, releases).await
+}
+
+/// Applies today's charts, but not their CRDs, as `helm upgrade` does.
+pub async fn upgrade(lab: &Lab, cluster: &str, releases: &[Release<'_>]) -> Result<()> {
     for release in releases {
         let place = (release.name, release.namespace);
         lab.install_chart(cluster, release.chart, place, &release.values)

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 
 use crate::dns::{self, Zone, external_dns};
 
-pub(crate) const ACCESS: &str = include_str!("../charts/plan-access.yaml");
+/// The access file of a site.
+pub const ACCESS: &str = include_str!("../charts/plan-access.yaml");
 const EXAMPLE: &str = include_str!("../examples/plans/shop.yaml");
 
 /// The namespace of the example's plan. Whoever runs it may create Jobs there, so it is not the operator's.

@@ -42,17 +42,25 @@ pub fn hub_of(state: &Recording) -> &'static str {
 
 /// Resumes a state, and upgrades its sites and its hub.
 pub async fn upgraded(state: &Recording) -> Result<CombinedLab> {
-    let (lab, hub) = (resume(state).await?, hub_of(state));
-    let (mut clusters, mut releases) = (Vec::from(SITES), hub::releases(&lab)?);
+    let lab = resume(state).await?;
+    upgrade(&lab, state, &SITES).await?;
+    Ok(lab)
+}
+
+/// Upgrades these sites of a resumed state, and its hub.
+pub async fn upgrade(lab: &CombinedLab, state: &Recording, sites: &[&str]) -> Result<()> {
+    upgrade_access(lab, sites).await?;
+    let hub = hub_of(state);
+    let (mut clusters, mut releases) = (Vec::from(sites), hub::releases(lab)?);
     if hub == "hub" {
         clusters.push(hub);
     } else {
-        lose_hub(&lab).await?;
+        lose_hub(lab).await?;
         for release in &mut releases {
             *release = helm_release(state, hub, release.chart)?;
         }
     }
-    hub::install(&lab.lab, hub, &releases).await?;
+    hub::upgrade(&lab.lab, hub, &releases).await?;
     restart_operators_on(&lab.lab, state, &clusters).await?;
     // A step of the upgrade: the recorded application has neither snapshots nor hooks.
     for instance in state.objects(hub, "DisasterInstance") {
@@ -62,13 +70,14 @@ pub async fn upgraded(state: &Recording) -> Result<CombinedLab> {
             .objects(hub, "DisasterInstance", namespace_of(instance));
         instances.patch(name_of(instance), accept).await?;
     }
-    Ok(lab)
+    Ok(())
 }
 
 /// Resumes a state whose hub is lost before its upgrade, so the copies are as the release wrote them. The sites are
 /// upgraded, and the simulators expect the next hub on west.
 pub async fn without_hub(state: &Recording) -> Result<CombinedLab> {
     let lab = resume(state).await?;
+    upgrade_access(&lab, &SITES).await?;
     lose_hub(&lab).await?;
     restart_operators_on(&lab.lab, state, &SITES).await?;
     Ok(lab)
@@ -82,8 +91,8 @@ pub async fn lose_hub(lab: &CombinedLab) -> Result<()> {
     Ok(())
 }
 
-/// The sites get today's access manifests and Ramen's chart. The recorded operators are idle until they are replaced.
-async fn resume(state: &Recording) -> Result<CombinedLab> {
+/// The recorded operators are idle until they are replaced.
+pub async fn resume(state: &Recording) -> Result<CombinedLab> {
     let own = Options {
         transport: Transport::Direct,
         bare: true,
@@ -96,15 +105,20 @@ async fn resume(state: &Recording) -> Result<CombinedLab> {
     for cluster in CLUSTERS {
         external_dns::start(&lab.lab, cluster, &lab.dns).await?;
     }
+    Ok(lab)
+}
+
+/// The sites get today's access manifests and Ramen's chart.
+pub async fn upgrade_access(lab: &CombinedLab, sites: &[&str]) -> Result<()> {
     let values = json!({ "config": lab.ramen_user()?.ramen.config, "directAccess": true });
-    for site in SITES {
+    for site in sites {
         lab.lab.apply_all(site, plans::ACCESS).await?;
         let (chart, within) = ("ramen-dr-cluster", ramen::meta::NAMESPACE);
         lab.lab
             .install_chart(site, chart, (chart, within), &values)
             .await?;
     }
-    Ok(lab)
+    Ok(())
 }
 
 /// A release as `pgctl recover` has installed it on a cluster.

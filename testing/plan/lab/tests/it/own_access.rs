@@ -1,13 +1,16 @@
 //! The plan operator reaches Secrets only in the namespaces that have a plan, and cannot grant itself more.
 
 use anyhow::Result;
-use farshore_lab::objects::Objects;
+use farshore_lab::lab::documents;
+use farshore_lab::objects::{Objects, items, text};
 use farshore_lab::processes::account_token;
 use farshore_lab::scenario::{engine, pass};
 use farshore_lab::servers::ServerKind;
 use farshore_lab::wait::eventually;
 use farshore_plan_api::run::{Phase, State};
 use farshore_plan_api::{NAMESPACE, OPERATOR};
+use farshore_plan_core::permissions;
+use farshore_plan_lab::plans::ACCESS;
 use kube::Client;
 use kube::api::{ApiResource, GroupVersionKind};
 use serde_json::json;
@@ -157,5 +160,22 @@ async fn a_run_waits_for_a_binding_that_is_refused_at_first() -> Result<()> {
     pass(20).await;
     find("RecoveryPlan").await?;
     admin.ends(&name, Phase::Completed).await?;
+    Ok(())
+}
+
+#[test]
+fn the_check_of_a_sites_role_asks_for_just_what_the_access_file_grants() -> Result<()> {
+    let all = documents(ACCESS)?;
+    let rules = Value::from_iter(all.iter().flat_map(|it| items(&it["rules"]).cloned()));
+    assert_eq!(permissions::missing(&rules), NOTHING);
+    let checked = permissions::missing(&Value::Null);
+    for rule in items(&rules) {
+        for resource in items(&rule["resources"]) {
+            for verb in items(&rule["verbs"]) {
+                let granted = format!("{} {}", text(verb), text(resource));
+                assert!(checked.contains(&granted), "{granted} is not checked");
+            }
+        }
+    }
     Ok(())
 }

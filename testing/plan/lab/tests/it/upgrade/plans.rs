@@ -5,18 +5,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use farshore_common::migrate;
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{condition, is_deleting, items, name_of, namespace_of, text, uid_of};
 use farshore_lab::recording::Recording;
 use farshore_lab::topology::{SITES, peer_of};
 use farshore_lab::upgrade::{
-    OBSERVATION, Recorder, created, ensure_survived, metrics, recorded, states,
+    OBSERVATION, Recorder, created, ensure_second_run_writes_nothing, ensure_survived,
+    kill_after_each_migration_write, metrics, migration_writes, recorded, states,
 };
 use farshore_plan_api::NAMESPACE;
 use farshore_plan_api::run::{Phase, State};
+use farshore_plan_core::migrate::STEPS;
 use farshore_plan_lab::pgctl::pgctl;
 use farshore_plan_lab::plans::{Planner, example};
-use farshore_plan_lab::released::{self, STORY, hub_of};
+use farshore_plan_lab::released::{self, STORY, each_state, hub_of};
 use farshore_plan_lab::workloads::{
     SHOP, application, places, protect_application, protect_shop, protect_vm, vm,
 };
@@ -93,16 +96,59 @@ async fn no_workload_restarts_and_runs_end_and_work() -> Result<()> {
     let mut served = BTreeSet::new();
     for release in recorded::releases_with(STORY) {
         for (file, state) in states(&release, STORY)? {
-            served.extend(Box::pin(upgrade(&state)).await.context(file)?);
+            let lab = Box::pin(released::upgraded(&state)).await?;
+            served.extend(Box::pin(works(&lab, &state)).await.context(file)?);
         }
     }
     recorded::assert_kept("metrics-plans", &served);
     Ok(())
 }
 
-/// Returns the plan operator's metrics.
-async fn upgrade(before: &Recording) -> Result<BTreeSet<String>> {
-    let (lab, hub) = (Box::pin(released::upgraded(before)).await?, hub_of(before));
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn a_waiting_run_ends_although_the_operators_die_at_each_write_of_the_migration() -> Result<()>
+{
+    let state = each_state("waiting")?.pop().context("no release")?;
+    let lab = Box::pin(released::resume(&state)).await?;
+    let deaths = kill_after_each_migration_write(&lab.lab);
+    Box::pin(released::upgrade(&lab, &state, &SITES)).await?;
+    Box::pin(works(&lab, &state)).await?;
+    let writes = migration_writes(&lab.lab);
+    ensure!(
+        writes.iter().any(|it| it.contains("recoveryruns")),
+        "{writes:#?}"
+    );
+    ensure!(deaths.count() > 0);
+    ensure_second_run_writes_nothing(&lab.lab).await
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "an upgrade: cargo xtask verify upgrade"]
+async fn a_run_leaves_a_site_that_was_down_during_the_upgrade() -> Result<()> {
+    let state = each_state("ready")?.pop().context("no release")?;
+    let lab = Box::pin(released::resume(&state)).await?;
+    lab.lab.fault("east down").await?;
+    Box::pin(released::upgrade(&lab, &state, &["west"])).await?;
+    // Until then, the webhooks are not served.
+    sleep(OBSERVATION).await;
+    let planner = Planner::on(&lab.lab, "hub");
+    finish(&planner, &planner.start("Unplanned").await?).await?;
+    ensure!(places(&lab)? == ["west"; 3]);
+    lab.check_invariants()?;
+
+    lab.lab.fault("east up").await?;
+    released::upgrade_access(&lab, &["east"]).await?;
+    let has_caught_up = |plan: &Value| {
+        let holds = |name: &&str| condition(plan, name)["status"] == "True";
+        ["Copied", "PermissionsComplete"].iter().all(holds)
+    };
+    let what = "the copy on east";
+    planner.plan_until(what, has_caught_up).await.map(drop)
+}
+
+/// Checks an upgraded lab, and returns the plan operator's metrics.
+async fn works(lab: &CombinedLab, before: &Recording) -> Result<BTreeSet<String>> {
+    let hub = hub_of(before);
     let planner = Planner::on(&lab.lab, hub);
     let mut planned = before.objects("hub", "RecoveryRun");
     planned.retain(|run| run["spec"]["mode"] == "Planned");
@@ -119,13 +165,15 @@ async fn upgrade(before: &Recording) -> Result<BTreeSet<String>> {
     sleep(OBSERVATION).await;
     let standby = peer_of(primary);
     ready_for(&planner, standby).await?;
-    ensure_data(&lab, primary).await?;
+    ensure_data(lab, primary).await?;
     let after = lab.lab.record()?;
-    ensure_no_restart(&lab, before, &after, primary)?;
+    ensure_no_restart(lab, before, &after, primary)?;
     for run in before.objects(hub, "RecoveryRun") {
         let has_ended = !run["status"]["completionTime"].is_null();
         let now = planner.runs.get(name_of(run)).await?;
-        let is_kept = !has_ended || now["status"] == run["status"];
+        let mut opened = run.clone();
+        migrate::open(STEPS, "RecoveryRun", &mut opened);
+        let is_kept = !has_ended || now["status"] == opened["status"];
         ensure!(is_kept, "the record of {} has changed", name_of(run));
     }
 
@@ -134,7 +182,7 @@ async fn upgrade(before: &Recording) -> Result<BTreeSet<String>> {
         _ => "Failback",
     };
     finish(&planner, &planner.start(mode).await?).await?;
-    ensure_data(&lab, standby).await?;
+    ensure_data(lab, standby).await?;
     let mut pods = lab.lab.operator_pods(&after, hub);
     pods.retain(|pod| namespace_of(pod) == NAMESPACE);
     metrics::scrape_pods(&lab.lab, &[(hub, pods)]).await
