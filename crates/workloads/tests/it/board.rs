@@ -337,11 +337,16 @@ fn a_certificate_error_of_a_drcluster_is_no_lost_site() {
         let (mut objects, mut validated) =
             (HubObjects::default(), condition("Validated", "Unknown"));
         validated["reason"] = json!(reason);
+        let mut conditions = vec![validated];
+        if reason == "CertificateInvalid" {
+            conditions.push(condition("CredentialProblem", "True"));
+            conditions[1]["reason"] = json!(reason);
+        }
         add::<DRCluster>(
             &mut objects,
             "/east",
             json!({"s3ProfileName": "s"}),
-            json!({"conditions": [validated]}),
+            json!({"conditions": conditions}),
         );
         let status = json!({
             "phase": "Deployed", "conditions": [condition("Available", "Unknown")],
