@@ -108,7 +108,7 @@ pub(crate) async fn follow(hub: &Hub) {
     }
 }
 
-/// Returns whether there is nothing to do until the site changes.
+/// Returns whether all resources of the site were converted already.
 async fn convert(hub: &Hub, site: &ClusterClient) -> Result<bool, ReconcileError> {
     let path = |it: Listed| {
         let (namespace, name) = meta::namespace_and_name(&it.resource.metadata);
@@ -124,29 +124,19 @@ async fn convert(hub: &Hub, site: &ClusterClient) -> Result<bool, ReconcileError
     if !is_upgraded(hub, site).await {
         return Ok(false);
     }
-    let mut has_written = false;
     for (namespace, name) in due {
         // Each write here would be a conflict for the failover.
         if hub.is_failing_over() {
             return Ok(false);
         }
         let path = format!("/apis/{GROUP}/{VERSION}/namespaces/{namespace}/drbdresources/{name}");
-        if let Some(patch) = site
-            .at(&path)
-            .await?
-            .as_ref()
-            .and_then(resource::conversion)
+        let (stored, all) = (site.at(&path).await?, site.json(DRBD_RESOURCE, &namespace));
+        if let Some(patch) = stored.as_ref().and_then(resource::conversion)
+            && let Err(error) = all.merge(&name, &patch).await
+            && !error.is_conflict()
         {
-            has_written = true;
-            if let Err(error) = site
-                .json(DRBD_RESOURCE, &namespace)
-                .merge(&name, &patch)
-                .await
-                && !error.is_conflict()
-            {
-                tracing::warn!(cluster = site.name, namespace, name, %error, "cannot remove the annotations that a DRBDResource no longer needs; retrying");
-            }
+            tracing::warn!(cluster = site.name, namespace, name, %error, "cannot remove the annotations that a DRBDResource no longer needs; retrying");
         }
     }
-    Ok(!has_written)
+    Ok(false)
 }
