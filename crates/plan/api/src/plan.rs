@@ -442,7 +442,6 @@ pub mod reason {
     pub const NOT_COPIED: &str = "NotCopied";
     pub const SUPERSEDED: &str = "Superseded";
     pub const GRANTED: &str = "Granted";
-    pub const PERMISSIONS_MISSING: &str = "PermissionsMissing";
     pub const NOT_CHECKED: &str = "NotChecked";
     pub const ARMED: &str = "Armed";
     pub const NOT_ARMED: &str = "NotArmed";

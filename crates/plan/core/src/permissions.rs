@@ -1,6 +1,7 @@
 //! Compares the credential for each site with what its access file grants. It only reports: no run waits for it.
 
 use farshore_common::conditions::{self, Truth};
+use farshore_common::credential::INSUFFICIENT_PERMISSIONS;
 use farshore_common::object::items;
 use farshore_common::{Cause, words};
 use farshore_plan_api::plan::{RecoveryPlanSpec, condition, reason};
@@ -102,5 +103,5 @@ fn judge(site: &str, review: Result<Value, Cause>) -> (Truth, &'static str, Stri
     };
     let (missing, fix) = (words::list(&missing), sites::grant(Some(site)));
     let message = format!("The role on {site} lacks these permissions: {missing}. {fix}");
-    (truth, reason::PERMISSIONS_MISSING, message)
+    (truth, INSUFFICIENT_PERMISSIONS, message)
 }

@@ -217,19 +217,19 @@ fn all_that_a_job_names_is_checked_where_it_runs() {
             "Pod=Failed",
         ),
         (
-            "an earlier credential, and a Job that names nothing",
+            "a credential that lacks permissions, and a Job that names nothing",
             one(site_job(json!({}))),
             as_released,
             "",
         ),
         (
-            "an earlier credential, and a probe",
+            "a credential that lacks permissions, and a probe",
             one(probe(json!({ "host": "web" }))),
             as_released,
             "",
         ),
         (
-            "an earlier credential, and a Secret",
+            "a credential that lacks permissions, and a Secret",
             one(site_job(key_of_secret())),
             as_released,
             "References=Warning",
