@@ -127,9 +127,7 @@ impl WatchSet {
                 missing.forbidden.push(plural.clone());
             }
             for ((_, namespace), cache) in shown {
-                if !source.is_best_effort() {
-                    missing.partial.extend(namespace.clone());
-                }
+                missing.partial.extend(namespace.clone());
                 if let Access::Stale(why) = &cache.access {
                     missing.outage.get_or_insert_with(|| why.clone());
                 }
