@@ -190,6 +190,23 @@ mod tests {
     }
 
     #[test]
+    fn a_copy_of_a_newer_format_is_neither_read_nor_replaced() {
+        let copy = Stored {
+            writer: Hub {
+                uid: Some("this".into()),
+                epoch: 0,
+            },
+            format: 99,
+            ..Stored::default()
+        };
+        let access = Access::to("west", Some("this"), [], "epoch");
+        let refusal = access.check(0, Some(&copy), || true).unwrap_err();
+        let cause = refusal.cause("west").to_string();
+        assert!(cause.contains("west has format 99"), "{cause}");
+        assert_eq!(copy.decode::<serde_json::Value>(), None);
+    }
+
+    #[test]
     fn the_rebuild_of_one_pair_gives_no_access_to_another_pairs_copy() {
         let west = ObjectMeta {
             name: Some("west".into()),

@@ -114,11 +114,6 @@ fn resources(name: &str, group: &Value) -> Vec<Resource> {
 }
 
 fn may_list(review: &Value, resource: &Resource) -> bool {
-    items(&review["status"]["resourceRules"]).any(|rule| {
-        let has = |field: &str, value: &str| items(&rule[field]).any(|it| it == value || it == "*");
-        has("verbs", "list")
-            && has("apiGroups", resource.group())
-            && has("resources", &resource.plural)
-            && items(&rule["resourceNames"]).next().is_none()
-    })
+    let rules = &review["status"]["resourceRules"];
+    crate::permissions::allows(rules, resource.group(), &resource.plural, "list")
 }

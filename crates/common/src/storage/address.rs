@@ -136,11 +136,6 @@ fn addresses(volume: &Volume) -> Vec<Address> {
     all
 }
 
-/// Whether a PV is a folder on a file server. A provisioner may hand out such a folder a second time.
-pub fn is_share(volume: &Volume) -> bool {
-    share(volume).is_some()
-}
-
 /// Whether a volume of a pod names storage outside its node.
 pub fn is_remote(inline: &Value) -> bool {
     let volume = Volume::deserialize(json!({"spec": inline})).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::credential::INSUFFICIENT_PERMISSIONS;
-use farshore_common::object::items;
+use farshore_common::permissions::allows;
 use farshore_common::{Cause, words};
 use farshore_plan_api::plan::{RecoveryPlanSpec, condition, reason};
 use farshore_plan_api::{RecoveryPlan, SITE_NAMESPACE};
@@ -36,21 +36,13 @@ pub fn missing(rules: &Value) -> Vec<String> {
     for (group, resources, verbs) in GRANTED {
         for resource in *resources {
             for verb in *verbs {
-                if !items(rules).any(|rule| allows(rule, group, resource, verb)) {
+                if !allows(rules, group, resource, verb) {
                     all.push(format!("{verb} {resource}"));
                 }
             }
         }
     }
     all
-}
-
-fn allows(rule: &Value, group: &str, resource: &str, verb: &str) -> bool {
-    let has = |field: &str, value: &str| items(&rule[field]).any(|it| it == value || it == "*");
-    has("apiGroups", group)
-        && has("resources", resource)
-        && has("verbs", verb)
-        && items(&rule["resourceNames"]).next().is_none()
 }
 
 /// The status of the credential's SelfSubjectRulesReview.

@@ -1,6 +1,6 @@
 //! What the hub's credential must be allowed on a site, with the transport `direct`.
 
-use farshore_common::object::items;
+use farshore_common::permissions;
 use serde_json::{Value, json};
 
 use crate::kinds::{self, Kind};
@@ -37,14 +37,7 @@ pub fn missing(review: &Value) -> Vec<String> {
     }
     let allows = |kind: Kind, verb: &str| {
         let group = kind.api_version.split_once('/').map_or("", |it| it.0);
-        items(&review["status"]["resourceRules"]).any(|rule| {
-            let has =
-                |list: &str, wanted: &str| items(&rule[list]).any(|it| it == "*" || it == wanted);
-            has("verbs", verb)
-                && has("apiGroups", group)
-                && has("resources", kind.plural)
-                && items(&rule["resourceNames"]).next().is_none()
-        })
+        permissions::allows(&review["status"]["resourceRules"], group, kind.plural, verb)
     };
     let lacking = |(kind, verbs): (Kind, &[&str])| {
         let verbs = Vec::from_iter(verbs.iter().copied().filter(|verb| !allows(kind, verb)));

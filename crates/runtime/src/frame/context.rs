@@ -236,15 +236,6 @@ impl Frame {
         self.with(|scope| scope.name_reads(evidence))
     }
 
-    /// Whether a read through this frame may come from a cache. It may then come from what the process remembers too.
-    pub fn may_remember(&self) -> bool {
-        let may = self.scope.may_use_cache();
-        if may {
-            self.scope.used_cache();
-        }
-        may
-    }
-
     /// Whether this run reads this evidence live.
     pub fn reads_live(&self, evidence: Evidence) -> bool {
         !self.evidence(evidence).scope.may_use_cache()

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use farshore_common::object::{items, text};
+use farshore_common::permissions::lacking;
 use farshore_common::{Problem, words};
 use serde_json::Value;
 
@@ -51,33 +52,6 @@ impl Granted {
         }
         missing
     }
-}
-
-/// The permissions of a rule that none of the granted rules has.
-fn lacking(wanted: &Value, granted: &Value) -> Vec<String> {
-    let has = |list: &Value, value: &Value| items(list).any(|it| it == value || it == "*");
-    let covers_names = |rule: &&Value| {
-        let (names, needed) = (&rule["resourceNames"], &wanted["resourceNames"]);
-        items(names).next().is_none()
-            || (needed.is_array() && items(needed).all(|it| has(names, it)))
-    };
-    let mut lacking = Vec::new();
-    for group in items(&wanted["apiGroups"]) {
-        for resource in items(&wanted["resources"]) {
-            for verb in items(&wanted["verbs"]) {
-                let allows = |rule: &Value| {
-                    has(&rule["apiGroups"], group)
-                        && has(&rule["resources"], resource)
-                        && has(&rule["verbs"], verb)
-                };
-                if !items(granted).filter(covers_names).any(allows) {
-                    let permission = format!("{} {}.{}", text(verb), text(resource), text(group));
-                    lacking.push(permission.trim_end_matches('.').into());
-                }
-            }
-        }
-    }
-    lacking
 }
 
 #[cfg(test)]
