@@ -16,6 +16,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
+use crate::migrate::points::for_sites;
+
 /// The longest copy. All annotations of an object may take 256 KiB.
 const LIMIT: usize = 128 << 10;
 
@@ -131,8 +133,9 @@ pub fn of_request(request: &ProtectionRequest) -> Option<String> {
 
 /// The copy of a group, for its mirrors. The sites also take their recovery points by it.
 pub fn of_group(group: &ProtectionGroup) -> Option<String> {
+    let points = group.spec.recovery_points.as_ref().map(for_sites);
     let mut spec = fields(json!({
-        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": group.spec.recovery_points,
+        "desiredState": group.spec.desired_state, "hooks": group.spec.hooks, "recoveryPoints": points,
         "rule": group.spec.rule, "witness": group.spec.witness, "nodeFailover": group.spec.node_failover,
     }));
     spec.retain(|_, value| !value.is_null() && *value != "running");

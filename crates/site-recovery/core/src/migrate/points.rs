@@ -1,10 +1,13 @@
-//! Recovery points. Up to release 0.3.0, a point on demand had the reason `Scheduled`, and a flag beside it.
+//! Recovery points, and their settings.
 
 use farshore_common::migrate::{self, Step};
 use farshore_common::object::items;
 use farshore_common::points::PointReason;
+use farshore_common::{schedule, time};
+use farshore_site_recovery_api::recovery_points::PointSettings;
 use serde_json::{Value, json};
 
+/// Up to release 0.3.0, a point on demand had the reason `Scheduled`, and this flag beside it.
 const FLAG: &str = "onDemand";
 
 /// The steps for the text of a record. Records are no objects, so they have a list of their own.
@@ -40,6 +43,16 @@ pub const REQUESTED: Step = Step {
         }
     },
 };
+
+/// The settings as Go would spell them. A site that still runs release 0.3.0 or earlier reads no other form, and would then
+/// resync without a point.
+pub fn for_sites(given: &PointSettings) -> PointSettings {
+    PointSettings {
+        schedule: schedule::for_go(&given.schedule),
+        retention: time::go_duration(&given.retention).unwrap_or_else(|_| given.retention.clone()),
+        thinning: given.thinning.clone(),
+    }
+}
 
 #[cfg(test)]
 mod tests {

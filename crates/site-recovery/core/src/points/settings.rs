@@ -86,6 +86,10 @@ mod tests {
         let mut group = ProtectionGroup::new("g", from_value(json!({"members": []})).unwrap());
         group.spec.recovery_points = Some(given("@every 1d", "30d"));
         let copy = hub_copy::of_group(&group).unwrap();
+        assert!(
+            copy.contains("720h") && copy.contains("@every 24h"),
+            "{copy}"
+        );
         group.metadata.annotations = Some([(HUB_COPY.into(), copy)].into());
         let on_site = Settings::of_mirror(&group).unwrap();
         assert_eq!(on_site.retention.length().as_hours(), 720);
