@@ -117,7 +117,8 @@ pub fn is_converted(resource: &dyn object::Object) -> bool {
     !object::annotation(resource, FORMAT_KEY).is_empty()
 }
 
-/// The step that derives the fields of an annotated resource. A damaged annotation leaves its field as it is.
+/// The step that derives the fields of an annotated resource. A damaged annotation leaves its field as it is, but for
+/// the constraints: the zone manager derives those from the VM again when it misses them.
 pub(super) fn open(resource: &mut Value) {
     let annotations = resource["metadata"]["annotations"].clone();
     let mut keys = Record::ALL
@@ -130,7 +131,10 @@ pub(super) fn open(resource: &mut Value) {
     resource["metadata"]["annotations"][ANNOTATED] = json!("true");
     for record in Record::ALL {
         let text = annotations[record.annotation()].as_str();
-        let parsed = text.map_or(Ok(Value::Null), |text| record.parse(text, resource));
+        let mut parsed = text.map_or(Ok(Value::Null), |text| record.parse(text, resource));
+        if record == Record::Constraints && parsed.is_err() {
+            parsed = Ok(Value::Null);
+        }
         match (parsed, resource["spec"].as_object_mut()) {
             (Ok(field), Some(spec)) if is_blank(&field) => drop(spec.remove(record.field())),
             (Ok(field), Some(spec)) => drop(spec.insert(record.field().into(), field)),
@@ -155,8 +159,8 @@ pub fn changes_a_record(patch: &Value) -> bool {
 
 /// A merge patch of `live`, in the form in which that is stored. It must be sent with the resourceVersion of `live`.
 ///
-/// A damaged annotation is not overwritten, because what it held would be lost. The site reports it, and the rest of the patch,
-/// such as a demotion, must not wait for that.
+/// Of the damaged annotations only the constraints are overwritten, because what the others held would be lost.
+/// The site reports those, and the rest of the patch, such as a demotion, must not wait for that.
 pub fn for_site(live: &DRBDResource, mut patch: Value) -> Value {
     let is_annotated = meta::entry(&live.metadata.annotations, ANNOTATED).is_some();
     // A resource with nothing but defaults has no annotation, whichever release its site has.
@@ -167,7 +171,7 @@ pub fn for_site(live: &DRBDResource, mut patch: Value) -> Value {
     for record in Record::ALL {
         let fields = patch.get_mut("spec").and_then(Value::as_object_mut);
         if let Some(change) = fields.and_then(|it| it.remove(record.field()))
-            && record.damage(live).is_none()
+            && (record == Record::Constraints || record.damage(live).is_none())
         {
             let field = &mut spec[record.field()];
             json_patch::merge(field, &change);
@@ -224,10 +228,10 @@ pub fn is_upgraded(pods: &[Arc<Pod>], leases: &[Arc<Lease>]) -> bool {
         if has_ended || !is_agent && component != components::WORKLOAD_CONTROL_PLANE {
             continue;
         }
-        if OLD_VERSIONS.contains(&meta::label(&pod.metadata, "app.kubernetes.io/version")) {
+        if is_old(pod) {
             return false;
         }
-        // The label is the chart's, whose values can name an old image. So each agent that runs must confirm it.
+        // An image can also be named by its digest, so each agent that runs must confirm its format.
         if is_agent && phase == Some("Running") {
             let node = pod.spec.as_ref().and_then(|it| it.node_name.as_deref());
             let lease = leases.get(names::agent_lease(node.unwrap_or_default()).as_str());
@@ -240,6 +244,15 @@ pub fn is_upgraded(pods: &[Arc<Pod>], leases: &[Arc<Lease>]) -> bool {
         }
     }
     has_agent
+}
+
+/// The label has the chart's version, and the chart's values can name an older image.
+fn is_old(pod: &Pod) -> bool {
+    let containers = pod.spec.iter().flat_map(|it| &it.containers);
+    let images = containers.filter_map(|it| it.image.as_deref()?.split('@').next());
+    let tags = images.filter_map(|image| Some(image.rsplit_once(':')?.1));
+    let label = meta::label(&pod.metadata, "app.kubernetes.io/version");
+    tags.chain([label]).any(|it| OLD_VERSIONS.contains(&it))
 }
 
 #[cfg(test)]

@@ -337,7 +337,7 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
         .or(is_mixed.then_some(of_restore).flatten())
     {
         let message = format!(
-            "DRBDResource {} is not changed, because its {damage}.",
+            "DRBDResource {} is not changed, because its {damage}. Correct that annotation.",
             label(resource)
         );
         return plan.fail("ConfigInvalid", message);

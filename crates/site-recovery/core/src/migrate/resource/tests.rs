@@ -140,6 +140,20 @@ fn a_damaged_annotation_is_reported_and_neither_clears_its_field_nor_is_overwrit
 }
 
 #[test]
+fn damaged_constraints_are_written_again() {
+    let key = Record::Constraints.annotation();
+    let mut resource = opened(&stored(json!({key: r#"{"labels":{"a":"b"}}"#})));
+    resource["metadata"]["annotations"][key] = json!("{");
+    assert_eq!(
+        read(&resource).spec.node_constraints,
+        Constraints::default()
+    );
+    let wanted = json!({"labels": {"a": "b"}});
+    send(&mut resource, json!({"spec": {"nodeConstraints": wanted}}));
+    assert_eq!(annotation(&resource, key), wanted);
+}
+
+#[test]
 fn a_restore_keeps_all_that_an_old_site_has_recorded_in_each_phase() {
     for phase in [
         "Cloning",
@@ -228,4 +242,9 @@ fn a_site_is_upgraded_when_no_old_process_is_left_and_each_agent_confirms_it() {
         );
     }
     assert!(!is_upgraded(&[], &leases));
+    let mut pinned = json!(*pod(manager, "0.4.0", "new"));
+    pinned["spec"]["containers"] =
+        json!([{"name": "manager", "image": "example.com:5000/workload-manager:0.3.0"}]);
+    let pinned = Arc::new(serde_json::from_value(pinned).unwrap());
+    assert!(!is_upgraded(&[pod(agent, "0.4.0", "new"), pinned], &leases));
 }
