@@ -180,6 +180,8 @@ pub struct ProtectionRequestStatus {
     /// Whether the defaults that are stored in the spec were brought up to date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub migrated: bool,
+    /// The UID of the RestoreRequest whose VM this status describes, until that VM is protected.
+    pub restored_by: Option<String>,
     /// The copies of Services, policies and routes that were seen where the VM runs. If you delete one, its original is deleted too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub primary_copies: Vec<PrimaryCopy>,
