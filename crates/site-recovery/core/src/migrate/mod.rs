@@ -26,6 +26,7 @@ pub const STEPS: &[Step] = &[
         marks: &["\"PointRestored\""],
         apply: restore::open_request,
     },
+    request::RESTORED_BY,
     zone::LINK_THROUGHPUT,
     group::OWNER_KEEPS_OFF,
     points::REQUESTED,

@@ -1,6 +1,6 @@
 //! Up to release 0.3.0, the API server wrote `copyDependencies: false` into every ProtectionRequest that left the field out.
 
-use farshore_common::migrate::Notice;
+use farshore_common::migrate::{Notice, Step};
 use farshore_common::object::items;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{
@@ -53,6 +53,31 @@ pub(super) const REPLICAS_DIFFER: Notice = notice(
     "the replicas differ, so after their next disconnect they wait for a recovery point or resync-from. Resolve that first",
 );
 
+/// How the message of the condition `Restoring` began. In release 0.3.0, only that had the RestoreRequest's UID.
+const RESTORING: &str = "Protecting the VM of the RestoreRequest with the UID ";
+
+pub(super) const RESTORED_BY: Step = Step {
+    kind: "ProtectionRequest",
+    marks: &[RESTORING],
+    apply: record_restore,
+};
+
+fn record_restore(request: &mut Value) {
+    let status = &request["status"];
+    let condition = items(&status["conditions"]).find(|it| it["type"] == "Restoring");
+    let uid = condition.and_then(|it| {
+        it["message"]
+            .as_str()?
+            .strip_prefix(RESTORING)?
+            .strip_suffix('.')
+    });
+    if status["restoredBy"].is_null()
+        && let Some(uid) = uid.map(Value::from)
+    {
+        request["status"]["restoredBy"] = uid;
+    }
+}
+
 /// Whether the VM's claims of TPM and EFI state must be listed. Release 0.1.0 neither replicated that state nor set this
 /// condition, and while the VM is off, only such a claim shows that it has any.
 pub fn may_have_unknown_state(request: &ProtectionRequest) -> bool {
@@ -94,6 +119,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_restore_that_has_begun_gets_its_uid_from_the_message() {
+        let message = "Protecting the VM of the RestoreRequest with the UID r-1.";
+        let mut stored =
+            json!({"status": {"conditions": [{"type": "Restoring", "message": message}]}});
+        record_restore(&mut stored);
+        assert_eq!(stored["status"]["restoredBy"], "r-1");
+        stored["status"]["restoredBy"] = json!("r-2");
+        for current in [stored, json!({"spec": {}})] {
+            let mut opened = current.clone();
+            record_restore(&mut opened);
+            assert_eq!(opened, current);
+        }
+    }
 
     #[test]
     fn only_the_consoles_false_in_a_rule_is_no_choice() {

@@ -26,19 +26,11 @@ pub fn is_requested(request: &ProtectionRequest) -> bool {
     !meta::annotation(&request.metadata, RESTORED_BY).is_empty()
 }
 
-/// The condition's message. It differs for each restore.
-fn acknowledgement(request: &ProtectionRequest) -> String {
-    format!(
-        "Protecting the VM of the RestoreRequest with the UID {}.",
-        meta::annotation(&request.metadata, RESTORED_BY)
-    )
-}
-
 /// Whether the status describes the restored VM.
 pub(crate) fn has_begun(request: &ProtectionRequest) -> bool {
-    request
-        .condition(RESTORING)
-        .is_some_and(|it| it.message == acknowledgement(request))
+    let status = request.status.as_ref();
+    status.and_then(|it| it.restored_by.as_deref())
+        == Some(meta::annotation(&request.metadata, RESTORED_BY))
 }
 
 /// Returns whether the request was decided here.
@@ -46,6 +38,7 @@ pub(super) fn decide(ctx: &RequestContext, decision: &mut Decision) -> bool {
     let request = &ctx.seen.request;
     if !is_requested(request) {
         conditions::remove(&mut decision.status.conditions, RESTORING);
+        decision.status.restored_by = None;
         return false;
     }
     if !has_begun(request) && ctx.s.resource.is_absent() {
@@ -90,7 +83,9 @@ fn begin(ctx: &RequestContext, decision: &mut Decision) {
     if !views.is_empty() {
         return decision.steps.extend(views);
     }
+    let uid = meta::annotation(&request.metadata, RESTORED_BY);
     decision.status = ProtectionRequestStatus {
+        restored_by: Some(uid.into()),
         phase: Some(ProtectionPhase::Validating),
         observed_generation: request.metadata.generation,
         // Another task writes these.
@@ -102,7 +97,7 @@ fn begin(ctx: &RequestContext, decision: &mut Decision) {
         RESTORING,
         Truth::True,
         "FromRecoveryPoint",
-        acknowledgement(request),
+        format!("Protecting the VM of the RestoreRequest with the UID {uid}."),
     );
     not_protected(decision, request.metadata.generation, ctx.now);
 }
