@@ -606,6 +606,12 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - protectionzones/status
+  verbs:
+  - patch
+- apiGroups:
   - ""
   resources:
   - secrets

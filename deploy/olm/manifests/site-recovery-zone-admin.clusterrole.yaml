@@ -113,6 +113,12 @@ rules:
   - patch
   - delete
 - apiGroups:
+  - siterecovery.trilio.io
+  resources:
+  - protectionzones/status
+  verbs:
+  - patch
+- apiGroups:
   - ""
   resources:
   - secrets

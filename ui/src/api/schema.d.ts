@@ -4828,7 +4828,7 @@ export interface components {
          * @description Type of an operation.
          * @enum {string}
          */
-        OperationType: "failover" | "reprotect" | "undo" | "cancel" | "reset" | "pause" | "resume" | "synconce" | "syncdata" | "syncresource" | "drill" | "drill-cleanup";
+        OperationType: "failover" | "reprotect" | "undo" | "cancel" | "reset" | "pause" | "resume" | "synconce" | "syncdata" | "syncresource" | "drill" | "drill-cleanup" | "restore";
         /** @description A cluster that the hub cannot reach. */
         Outage: {
             /** @description The failovers away from it since it was lost, with their results. */
@@ -5058,10 +5058,10 @@ export interface components {
             points: string[];
         };
         /**
-         * @description Why a point was taken. BeforeDiscard holds the side of a split brain that was discarded.
+         * @description Why a point was taken. Requested is a point on demand. BeforeDiscard holds the side of a split brain that was discarded.
          * @enum {string}
          */
-        PointReason: "Scheduled" | "BeforeResync" | "BeforeDiscard" | "BeforeRestore";
+        PointReason: "Scheduled" | "Requested" | "BeforeResync" | "BeforeDiscard" | "BeforeRestore";
         /** @description New settings for recovery points. Each is a duration such as `1h` or `30d`, and stays as it is if it is left out. */
         PointSchedule: {
             /** @description The time between two points. */
@@ -5187,8 +5187,6 @@ export interface components {
         /** @description A recovery plan, and whether it would work now. */
         RecoveryPlan: {
             /** @description The steps that were added, changed or removed since that test, or whose workload has changed. */
-            changedSinceVerified: string[];
-            /** @description What differs in each of them. */
             changes: components["schemas"]["Change"][];
             /** @description The worst first. */
             checks: components["schemas"]["Check"][];
