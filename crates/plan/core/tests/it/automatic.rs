@@ -1,6 +1,7 @@
 //! A plan that starts its own run.
 
 use farshore_common::conditions;
+use farshore_plan_api::plan::RecoveryPlanStatus;
 use farshore_plan_core::{Command, Settings, readiness};
 use serde_json::{Value, json};
 
@@ -31,12 +32,18 @@ fn witness(world: &mut World, state: &str, due: &str) {
     world.put(GROUP, json!({ "status": status }));
 }
 
+/// As the operator does. A merge would keep the fields that the new status lacks.
+fn replace_status(world: &mut World, status: &RecoveryPlanStatus) {
+    world.put(PLAN, json!({ "status": null }));
+    world.put(PLAN, json!({ "status": status }));
+}
+
 /// Stores the plan's status. Returns the reason and message of its condition, and the runs that it creates.
 fn decide(world: &mut World) -> (String, Vec<Value>) {
     let (plan, settings) = (world.plan(), Settings::default());
     let decision =
         world.decide(|facts| readiness::decide(&plan, facts, &settings, None, world.now));
-    world.put(PLAN, json!({ "status": decision.status }));
+    replace_status(world, &decision.status);
     let report = conditions::get(&decision.status.conditions, "Automatic");
     let runs = decision.commands.into_iter().filter_map(|it| match it {
         Command::Create(_, run) if run["kind"] == "RecoveryRun" => Some(run),
@@ -178,7 +185,7 @@ fn a_run_that_could_not_be_created_is_created_again() {
     let (_, first) = decide(&mut world);
     let mut status = world.plan().status.clone().unwrap();
     readiness::keep_due(&mut status, stored.as_ref());
-    world.put(PLAN, json!({ "status": status }));
+    replace_status(&mut world, &status);
     assert_eq!((first.len(), decide(&mut world).1), (1, first));
 }
 
