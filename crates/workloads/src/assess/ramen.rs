@@ -7,9 +7,7 @@ use farshore_common::meta::path;
 use farshore_common::progress::rounded;
 use farshore_common::spelling;
 use farshore_common::words;
-use farshore_ramen_api::conditions::{
-    CRD_CURRENT, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
-};
+use farshore_ramen_api::conditions::{PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE};
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::policy::DrType;
@@ -200,11 +198,7 @@ fn add_downtime(
         ),
         None => "Unknown: the storage has reported no regular sync.".into(),
     };
-    let mut crds = leaving.iter().filter_map(|it| it.condition(CRD_CURRENT));
-    let mut sentences = match crds.any(|it| it.status == "False") {
-        true => format!("{expected} It has no deadline until you update the hub's CRDs."),
-        false => format!("{expected} It rolls back after {}.", rounded(limit)),
-    };
+    let mut sentences = format!("{expected} It rolls back after {}.", rounded(limit));
     let hides_first_sync = |drpc: &&DRPlacementControl| {
         drpc.recovery_point().is_none()
             && policy(objects, drpc)

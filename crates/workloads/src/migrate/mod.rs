@@ -30,13 +30,12 @@ const ENGINES: [(&str, &[Step]); 4] = [
 
 /// Brings an object, or each object of a list, to the current format. A step may read its `managedFields`.
 pub fn open(object: &mut Value) {
+    if let Some(Value::Array(items)) = object.get_mut("items") {
+        return items.iter_mut().for_each(open);
+    }
     let group = text(&object["apiVersion"]).split('/').next();
-    let Some((_, steps)) = ENGINES.iter().find(|(own, _)| group == Some(own)) else {
-        return;
-    };
-    match object.get_mut("items") {
-        Some(items) => migrate::open_within(steps, items),
-        None => migrate::open_within(steps, object),
+    if let Some((_, steps)) = ENGINES.iter().find(|(own, _)| group == Some(own)) {
+        migrate::open_within(steps, object);
     }
 }
 
@@ -52,7 +51,7 @@ mod tests {
             let status = json!({"onDemandPoints": {"a": "2026-01-01T00:00:00Z"}, "recoveryPoints": [{"name": "a", "reason": reason}]});
             json!({"apiVersion": api, "kind": "DisasterInstance", "metadata": {}, "status": status})
         };
-        let list = |api: &str, reason: &str| json!({"apiVersion": api, "kind": "DisasterInstanceList", "metadata": {}, "items": [instance(api, reason)]});
+        let list = |api: &str, reason: &str| json!({"items": [instance(api, reason)]});
         for (api, reason) in [
             (farshore_testudo_api::API_VERSION, "Requested"),
             ("example.com/v1", "Scheduled"),

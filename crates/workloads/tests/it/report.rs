@@ -34,10 +34,10 @@ fn records(manifests: &[Value]) -> Records {
     let mut records = Records::default();
     records.objects.engines = Engine::ALL.into();
     for manifest in manifests {
-        records.add(
-            &source(manifest["kind"].as_str().unwrap()),
-            manifest.clone(),
-        );
+        let source = source(manifest["kind"].as_str().unwrap());
+        let mut stored = manifest.clone();
+        stored["apiVersion"] = json!(source.resource.api_version);
+        records.add(&source, stored);
     }
     for cluster in ["east", "west"] {
         records
