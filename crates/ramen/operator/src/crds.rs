@@ -16,12 +16,14 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{ReconcileError, Result};
 
 /// Pause after the CRDs could not be applied.
 const RETRY: Duration = Duration::from_secs(2);
+/// The same, if the controllers run meanwhile.
+const RETRY_OTHERS: Duration = Duration::from_secs(30);
 
 /// The CRDs of a chart.
 pub(crate) struct Chart {
@@ -57,10 +59,14 @@ impl Chart {
         }
     }
 
-    async fn apply(&self, frame: &Frame) -> Result<Option<Mismatch>> {
+    /// Also returns whether it must be repeated. Only an error with an essential CRD may keep a failover from running.
+    async fn apply(&self, frame: &Frame) -> Result<(Option<Mismatch>, bool)> {
         let essential = self.essential.apply(&frame.home()).await?.outdated;
-        let others = self.others.apply(&frame.home()).await?.outdated;
-        Ok(Mismatch::new(self.name, &essential, &others))
+        let (others, has_failed) = match self.others.apply(&frame.home()).await {
+            Ok(applied) => (applied.outdated, false),
+            Err(error) => (vec![error.to_string()], true),
+        };
+        Ok((Mismatch::new(self.name, &essential, &others), has_failed))
     }
 
     /// Has every object of the essential kinds reconciled again.
@@ -112,7 +118,7 @@ impl Crds {
         loop {
             let (following, changed) = frame.following("the CRDs");
             let checked = async {
-                let found = chart.apply(&following).await?;
+                let (found, has_failed) = chart.apply(&following).await?;
                 let same = std::mem::replace(&mut *lock(&self.mismatch), found.clone()) == found;
                 stale |= running && !same;
                 running = true;
@@ -127,10 +133,11 @@ impl Crds {
                     chart.wake(frame).await?;
                 }
                 stale = false;
-                Ok::<_, ReconcileError>(())
+                Ok::<_, ReconcileError>(has_failed)
             };
             match checked.await {
-                Ok(()) => changed.await,
+                Ok(false) => changed.await,
+                Ok(true) => timeout(RETRY_OTHERS, changed).await.unwrap_or_default(),
                 Err(error) => {
                     tracing::error!(%error, "cannot apply the CRDs; retrying in {} s", RETRY.as_secs());
                     sleep(RETRY).await;

@@ -30,6 +30,7 @@ const ROUTINE: &[&str] = &[
     "observedGeneration",
     "observedSpec",
     "observedEpoch",
+    "lastUpdateTime",
     "prepareForFinalSyncComplete",
     "finalSyncComplete",
     "lastGroupSyncTime",

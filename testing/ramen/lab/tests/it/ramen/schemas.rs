@@ -302,3 +302,33 @@ async fn an_outdated_role_is_named_and_holds_up_no_failover() -> Result<()> {
         .await?;
     user.until(clusters(), "west", is_complete).await.map(drop)
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_crd_of_tests_that_cannot_be_applied_holds_up_no_failover() -> Result<()> {
+    let (user, apps) = (registered(Transport::Ocm).await?, [App::of("shop", VOLUME)]);
+    user.protect(&apps).await?;
+    user.set_operator("hub", false).await?;
+    let roles = user.objects("hub", "ClusterRole", "");
+    let rules = roles.get("ramen-hub").await?["rules"].take();
+    let trimmed = Vec::from_iter(items(&rules).filter(|it| it["resourceNames"].is_null()));
+    roles
+        .patch("ramen-hub", json!({ "rules": trimmed }))
+        .await?;
+    let tests = ours("hub").into_iter();
+    let tests = tests.filter(|crd| crd["spec"]["names"]["kind"] == "DRTest");
+    install(&user, "hub", tests.map(|crd| without(crd, &["phase"]))).await?;
+    user.set_operator("hub", true).await?;
+    user.hears(&apps[0], "CRDCurrent", "False", &["drtests", "forbidden"])
+        .await?;
+    user.fail_over(&apps, "west").await?;
+
+    roles.patch("ramen-hub", json!({ "rules": rules })).await?;
+    user.until_drpc(&apps[0], |drpc| condition(drpc, "CRDCurrent").is_null())
+        .await?;
+    let refused = user.ramen.oracle.take_violations();
+    assert!(
+        refused.iter().all(|it| it.contains("/drtests.")),
+        "{refused:?}"
+    );
+    Ok(())
+}
