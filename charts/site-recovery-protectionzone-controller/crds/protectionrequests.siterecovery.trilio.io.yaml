@@ -506,6 +506,12 @@ spec:
                 - bytesTotal
                 - lastProgressTime
                 type: object
+              restoredBy:
+                description: >-
+                  The UID of the RestoreRequest whose VM this status describes, until that VM is
+                  protected.
+                nullable: true
+                type: string
               roleEpoch:
                 description: A counter that increases with each role change.
                 format: int64

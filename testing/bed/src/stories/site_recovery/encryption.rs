@@ -10,11 +10,11 @@ use crate::nodes;
 use crate::shell::{progress, until};
 
 const SPEED_PAGE: &str = include_str!("../../../docs/site-recovery/sync-speed.md");
-const PATCH: &str = "kubectl -n dr-metro patch drbdreplicationpolicy metro-default --type=merge";
+const PATCH: &str = "kubectl -n dr-metro patch drbdreplicationpolicy metro-default --type=merge -p '{\"spec\":{\"net\"";
 
 pub async fn speed_up() -> anyhow::Result<()> {
     let before = upgrade::interruptions().await?;
-    command(manual::block(SPEED_PAGE, &format!("{PATCH} \\"))?).await?;
+    command(manual::block(SPEED_PAGE, PATCH)?).await?;
     for site in BOTH {
         until("DRBD to use the new hash", async || {
             nodes::run(
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_guides_have_the_commands_that_the_bed_runs() {
-        let speed = manual::block(SPEED_PAGE, &format!("{PATCH} \\")).unwrap();
+        let speed = manual::block(SPEED_PAGE, PATCH).unwrap();
         assert!(speed.contains("xxhash64"));
     }
 }

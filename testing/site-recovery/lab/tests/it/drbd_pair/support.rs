@@ -12,7 +12,6 @@ use farshore_lab::storage::{BLOCK_BYTES, Storage, Volume};
 use farshore_runtime::{Clock, Connector, Process};
 use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourcePhase, DRBDResourceStatus};
-use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
 use farshore_site_recovery_core::binding;
 use farshore_site_recovery_lab::drbd::{Device, Drbd, Options};
