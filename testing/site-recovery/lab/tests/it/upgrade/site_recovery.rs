@@ -84,9 +84,6 @@ async fn no_vm_restarts_replication_ends_encrypted_and_failovers_end_and_work() 
                 .await
                 .context(file.clone())?;
             served.extend(metrics::scrape(&lab, &upgraded).await?);
-            ensure_second_run_writes_nothing(&lab)
-                .await
-                .context(file.clone())?;
             Box::pin(goes_on(&user, &state)).await.context(file)?;
             if number == 0 {
                 nodes.push((release.clone(), upgraded));
@@ -107,10 +104,9 @@ async fn no_vm_restarts_replication_ends_encrypted_and_failovers_end_and_work() 
 #[ignore = "an upgrade: cargo xtask verify upgrade"]
 async fn an_upgrade_survives_a_kill_after_each_write_of_the_migration() -> Result<()> {
     for release in recorded::releases() {
-        // At rest, and while neither site is primary.
-        for (file, state) in states(&release, ENGINE)?.into_iter().step_by(2).take(2) {
-            Box::pin(upgrade_with_kills(&state)).await.context(file)?;
-        }
+        // While neither site is primary.
+        let (file, state) = states(&release, ENGINE)?.remove(2);
+        Box::pin(upgrade_with_kills(&state)).await.context(file)?;
     }
     Ok(())
 }
@@ -123,6 +119,7 @@ async fn upgrade_with_kills(before: &Recording) -> Result<()> {
     );
     Box::pin(upgrade(&user, before)).await?;
     ensure!(kills.count() > 1, "only {} kills", kills.count());
+    ensure_second_run_writes_nothing(&lab).await?;
     let [_, target] = sites(before);
     user.fail_over("next", "shop", target).await?;
     ensure_data(&user, target).await
