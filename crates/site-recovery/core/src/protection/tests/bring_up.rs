@@ -196,6 +196,7 @@ fn a_vm_starts_at_its_deadline_although_its_sync_advances() {
 #[test]
 fn a_vm_does_not_stay_down_for_a_sync_without_progress() {
     let mut world = stopped_for_its_first_sync();
+    world.seen.request.status.as_mut().unwrap().progress = None;
     let progress = decide(&world.seen, world.now).status.progress;
     world.seen.request.status.as_mut().unwrap().progress = progress;
     let switches = |seconds| {

@@ -9,7 +9,7 @@ use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use serde_json::json;
 
 use super::world::{EAST, WEST, World, agrees, claim, observed, stop_both};
-use crate::drbd::restore::{Phase, Restore};
+use crate::drbd::restore::{Disk, Phase, Restore};
 use crate::protection::decide;
 use crate::protection::manifest::disks;
 use crate::vm::{self, Source};
@@ -431,7 +431,10 @@ fn disks_are_neither_added_nor_removed_until_a_restore_has_ended() {
     remove_root(&mut removing, EAST);
     for (mut world, after) in [(removing, 1), (with_new_disk(), 3)] {
         let until = "2100-01-01T00:00:00Z".parse().unwrap();
-        let mut record = Restore::new("r", "shop", "noon", Vec::new(), until);
+        let replica = world.resource(WEST).unwrap();
+        let data = &replica.spec.volumes[1];
+        let restored = vec![Disk::new(replica, data, data)];
+        let mut record = Restore::new("r", "shop", "noon", restored, until);
         for (phases, count) in [
             (&[Phase::Readable, Phase::Cloned][..], 2),
             (&[Phase::Detached, Phase::Swapped], after),

@@ -224,8 +224,10 @@ impl World {
             writes -= 1;
             self.write_status(decision.status.clone());
         }
-        for step in &decision.steps {
-            if writes == 0 || self.apply(step, step.patch(&self.seen)).is_err() {
+        // The manager diffs with what it has observed, and not with what earlier steps have made of that.
+        let patches = Vec::from_iter(decision.steps.iter().map(|step| step.patch(&self.seen)));
+        for (step, patch) in decision.steps.iter().zip(patches) {
+            if writes == 0 || self.apply(step, patch).is_err() {
                 return;
             }
             writes -= 1;
