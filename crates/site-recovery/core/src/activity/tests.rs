@@ -61,7 +61,11 @@ fn what_is_unread_or_malformed_blocks_changes_but_no_unplanned_failover() {
 
 #[test]
 fn a_restore_counts_without_its_lock_while_the_site_writes() {
-    let resource = primary(&json!({restore::MARK: "noon"}));
+    let mut resource = primary(&json!({restore::MARK: "noon"}));
+    let volume = json!({"index": 0, "name": "root", "pvcName": "root", "storageClass": "c", "sizeBytes": 1, "port": 7000});
+    let disk = json!({"index": 0, "claim": "root", "volume": volume});
+    let record = json!({"request": "r", "group": "shop", "point": "noon", "until": Timestamp::UNIX_EPOCH, "disks": [disk], "agent": {"phase": "Detached"}, "order": restore::Order::default()});
+    resource.spec.restore = from_value(record).unwrap();
     for wanted in CHANGES.into_iter().chain([Test, DrainPrimary, StartVm]) {
         assert!(
             on_hub(&Seen::Absent, Seen::Present(&resource))

@@ -13,6 +13,7 @@ use farshore_site_recovery_api::conditions::resource::{
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceStatus, DRBDVolumeStatusEntry};
 use farshore_site_recovery_api::meta::finalizers;
+use farshore_site_recovery_core::migrate::STEPS;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
@@ -55,6 +56,13 @@ fn faked() -> PostParams {
         field_manager: Some("fake".into()),
         ..PostParams::default()
     }
+}
+
+/// These agents report no format, so the manager gives their options in the annotation.
+fn opened(stored: &DRBDResource) -> DRBDResource {
+    let mut resource = json!(stored);
+    farshore_common::migrate::open(STEPS, "DRBDResource", &mut resource);
+    serde_json::from_value(resource).unwrap()
 }
 
 impl Workload {
@@ -114,7 +122,7 @@ impl Workload {
             .contains(&cluster.to_string())
         {
             for resource in resources.list(&ListParams::default()).await?.items {
-                self.agent(cluster, client, &resource).await?;
+                self.agent(cluster, client, &opened(&resource)).await?;
             }
         }
         let resources = resources.list(&ListParams::default()).await?;
@@ -136,7 +144,7 @@ impl Workload {
     async fn peer(&self, cluster: &str, name: &str) -> Option<DRBDResource> {
         let (_, client) = self.clusters.iter().find(|(c, _)| c != cluster)?;
         let api: Api<DRBDResource> = Api::namespaced(client.clone(), SHOP);
-        api.get_opt(name).await.ok()?
+        api.get_opt(name).await.ok()?.as_ref().map(opened)
     }
 
     async fn agent(&self, cluster: &str, client: &Client, live: &DRBDResource) -> kube::Result<()> {

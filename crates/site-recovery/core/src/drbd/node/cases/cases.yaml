@@ -16,6 +16,7 @@ base:
       volumes: [{index: 0, name: root, pvcName: db01-root, storageClass: lab-block, sizeBytes: 1048576, port: 7003}]
       local: {nodeName: east-1, address: 10.1.0.1}
       peer: {nodeName: west-1, address: 10.2.0.1}
+      resyncRate: {minKiBps: 4096}
   anchor: {name: drbd-anchor-1a2b3c4d, running: true}
   secret: s3cret
   volumes: [{data: /dev/x/data, meta: /dev/x/meta, hasMetadata: true, frontend: true}]
