@@ -12,17 +12,14 @@ use farshore_apiserver::{ApiServer, ApiService, Hooks, LogEntry, Options};
 use farshore_common::conditions;
 use farshore_runtime::{CancellationToken, Clock, Connector, Process};
 use farshore_site_recovery_api::conditions::zone as zone_condition;
-use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_api::meta::annotations::NODE_REPORT;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     DRBDReplicationPolicy, DRBDResource, DRBDVolume, ProtectionGroup, ProtectionRequest,
-    ProtectionZone, names,
+    ProtectionZone,
 };
 use futures::StreamExt;
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Node, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{
@@ -228,12 +225,7 @@ impl World {
             for patch in [&ready, &address] {
                 nodes.patch_status(&name, &params, patch).await.unwrap();
             }
-            create(
-                &Api::<Namespace>::all(admin(server)),
-                namespace(WORKLOAD_NAMESPACE),
-            )
-            .await;
-            let pods = Api::<Pod>::namespaced(admin(server), WORKLOAD_NAMESPACE);
+            let pods = Api::<k8s_openapi::api::core::v1::Pod>::default_namespaced(admin(server));
             let labels = json!({"siterecovery.trilio.io/zone": ZONE, "app.kubernetes.io/component": "drbd-node-agent"});
             let spec =
                 json!({"nodeName": name, "containers": [{"name": "agent", "image": "agent"}]});
@@ -242,18 +234,7 @@ impl World {
                 json!({"metadata": {"name": "agent", "labels": labels}, "spec": spec}),
             )
             .await;
-            let running = Patch::Merge(json!({"status": {"phase": "Running"}}));
-            for patch in [&ready, &running] {
-                pods.patch_status("agent", &params, patch).await.unwrap();
-            }
-            // The manager writes a DRBDResource in the format that the site's agents report.
-            let report = json!({"format": farshore_common::migrate::FORMAT, "module": "V9"});
-            let notes = json!({NODE_REPORT: report.to_string()});
-            create(
-                &Api::<Lease>::namespaced(admin(server), WORKLOAD_NAMESPACE),
-                json!({"metadata": {"name": names::agent_lease(&name), "annotations": notes}}),
-            )
-            .await;
+            pods.patch_status("agent", &params, &ready).await.unwrap();
         }
         let workload = Workload::new(&east, &west);
         let clock = Clock::virtual_from("2026-01-01T00:00:00Z".parse().unwrap());
