@@ -262,7 +262,7 @@ async fn a_site_with_an_outdated_role_is_not_claimed_and_one_that_is_claimed_sta
             .unwrap();
     };
     let mut fewer = role["rules"].as_array().unwrap().clone();
-    fewer.retain(|rule| rule["resources"][0] != "storageprofiles");
+    fewer.retain(|rule| rule["resources"][0] != "storageclasses");
     grant(&json!(fewer)).await;
     world.start(&world.servers["hub"].admin_token());
     world.served().await;
@@ -281,7 +281,7 @@ async fn a_site_with_an_outdated_role_is_not_claimed_and_one_that_is_claimed_sta
         .await;
     assert_eq!(
         condition(&zone, "PermissionsComplete").unwrap().message,
-        "A site's role is outdated: on cluster west, the credential may not list storageprofiles.cdi.kubevirt.io. Run: kubectl --context west apply -f charts/zone-access.yaml"
+        "A site's role is outdated: on cluster west, the credential may not list storageclasses.storage.k8s.io. Run: kubectl --context west apply -f charts/zone-access.yaml"
     );
     let statuses =
         ["ClustersValidated", "WorkloadsDeployed"].map(|it| condition(&zone, it).unwrap().status);
