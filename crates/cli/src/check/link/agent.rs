@@ -18,7 +18,7 @@ use super::super::read::{get, look};
 use super::observe::End;
 use crate::rest;
 
-pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a request is written for an agent that ignores it.
 const ATTEMPTS: u32 = 3;
 /// An agent finds a request with one renewal of its Lease, and responds with one of the next two.

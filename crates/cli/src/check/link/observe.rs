@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use farshore_common::object::{name, text};
 use farshore_common::{meta, projection, spelling};
@@ -24,11 +25,13 @@ use tokio::time::{Instant, sleep};
 
 use super::super::finding::{Finding, Place};
 use super::super::read::look;
-use super::agent::POLL_INTERVAL;
 use crate::exit::Exit;
 use crate::install::site::Site;
 use crate::pgctl::failover_status::has_ended;
 use crate::rest;
+
+/// Between two reads of a site whose agents are starting.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The API server of the hub or of a site.
 pub struct Api {
@@ -99,7 +102,7 @@ impl<'a> Cluster<'a> {
             if !cluster.nodes.iter().any(is_starting) || Instant::now() >= deadline {
                 return Ok(cluster);
             }
-            sleep(POLL_INTERVAL * 4).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
