@@ -15,11 +15,11 @@ use farshore_site_recovery_api::{
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{Basis, Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, zone_refusal};
+use super::{Decision, Observed, SETTLED, Side, WAITING, is_half_adopted, zone_refusal};
 use crate::activity::{Activities, Activity, Running};
 use crate::new_condition::NewCondition;
-use crate::run_state::{self, Guest};
-use crate::{message, refs, vm};
+use crate::run_state::Guest;
+use crate::{message, refs};
 
 /// The observed world, seen from its source cluster.
 pub(crate) struct RequestContext<'a> {
@@ -136,17 +136,6 @@ impl<'a> RequestContext<'a> {
     /// What the source's instance is doing. Use it only where that is known.
     pub fn guest(&self) -> Guest {
         Guest::of(self.s.vmi.present())
-    }
-
-    /// Halts the VM on the standby cluster. Returns whether that takes a write.
-    pub fn halt_standby(&self, decision: &mut Decision) -> bool {
-        let why = ("stop it on the standby cluster", Basis::Everything);
-        decision.edit_vm(self, self.target, why, |machine| {
-            if !vm::is_halted(machine) {
-                run_state::hold(machine, Guest::of(self.t.vmi.present()));
-                vm::annotate(machine, annotations::RESTART, None);
-            }
-        })
     }
 
     /// Value of the annotation `protected-by` on the VMs of this request.

@@ -60,6 +60,17 @@ pub(super) fn stop_to_restore(ctx: &RequestContext, decision: &mut Decision) -> 
     decision.edit_vm(ctx, ctx.source, why, |machine| hold(machine, ctx.guest()))
 }
 
+/// Halts the VM on the standby cluster, which [`release`] never starts again. Returns whether that takes a write.
+pub(super) fn halt_standby(ctx: &RequestContext, decision: &mut Decision) -> bool {
+    let why = ("stop it on the standby cluster", Basis::Everything);
+    decision.edit_vm(ctx, ctx.target, why, |machine| {
+        if !vm::is_halted(machine) {
+            run_state::hold(machine, Guest::of(ctx.t.vmi.present()));
+            vm::annotate(machine, annotations::RESTART, None);
+        }
+    })
+}
+
 /// Gives a VM that [`hold`] has stopped back to its owner. That can take a second call, when its instance exists.
 pub(super) fn release(machine: &mut Value, guest: Guest) {
     if awaits_restart(machine) && run_state::give_back(machine, guest) {

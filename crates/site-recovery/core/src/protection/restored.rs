@@ -16,7 +16,7 @@ use serde_json::json;
 use super::context::{RequestContext, not_protected};
 use super::manifest::{disks, volumes};
 use super::pair::{backing, drbd_volumes, resource};
-use super::{Decision, Side, Step, WAITING};
+use super::{Decision, Side, Step, WAITING, downtime};
 
 /// A condition that is present from the new beginning until the VM is protected.
 const RESTORING: &str = "Restoring";
@@ -121,7 +121,7 @@ fn waits(ctx: &RequestContext, decision: &mut Decision) -> bool {
         || !ctx.t.resource.is_absent()
         || claims.any(|it| backing::made(ctx, it) && it.metadata.deletion_timestamp.is_none());
     if has_old_vm && !ctx.s.vm.is_absent() {
-        ctx.halt_standby(decision);
+        downtime::halt_standby(ctx, decision);
     }
     let (reason, problem) = if let Some((cluster, why)) = ctx.unknown() {
         (

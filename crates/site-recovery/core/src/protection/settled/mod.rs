@@ -27,7 +27,9 @@ use super::pair::{backing, backup, block_tracking, disk_labels, marks, resource,
 use super::pair::{report, shared_storage};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
-use super::{Basis, Decision, MOVING, Observed, Side, Step, WAITING, replace_node, roles, standby};
+use super::{
+    Basis, Decision, MOVING, Observed, Side, Step, WAITING, downtime, replace_node, roles, standby,
+};
 use crate::activity::Activity;
 use crate::drbd::restore::{Phase, Restore, STANDBY_PREDATES_RESTORE};
 use crate::placement::BYPASS_CLEARED;
@@ -491,7 +493,7 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
         return;
     }
     if ctx.t.mirrored.present() == Some(&false) {
-        ctx.halt_standby(decision);
+        downtime::halt_standby(ctx, decision);
     }
     // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
     let status = ctx.t.status();

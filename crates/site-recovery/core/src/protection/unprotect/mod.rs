@@ -444,7 +444,9 @@ fn next(ctx: &RequestContext, decision: &mut Decision) -> Next {
     }
     // Nothing is given back or removed on either side while the VM runs on the side that is to lose
     // its data, or while the side that is to keep its data does not have the newest.
-    if ctx.s.vmi.present().is_some() && ctx.t.vmi.present().is_some() && ctx.halt_standby(decision)
+    if ctx.s.vmi.present().is_some()
+        && ctx.t.vmi.present().is_some()
+        && downtime::halt_standby(ctx, decision)
     {
         // It was left by an unplanned failover and lives on. Nobody else stops it any more.
         return Ok(());
