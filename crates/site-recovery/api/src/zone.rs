@@ -13,6 +13,7 @@ use crate::zone_settings::{Anchor, BYTES, ModuleLoader};
 
 /// A disaster-recovery domain of exactly two workload clusters under this hub. Creating it installs the control planes
 /// on all three clusters.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",

@@ -283,7 +283,7 @@ async fn a_strict_vm_gets_a_point_on_demand_from_a_group_snapshot_which_only_its
         .unwrap();
     pass(10).await;
     assert_eq!(
-        (stored(), point(&lab, "west", "Scheduled").await.as_str()),
+        (stored(), point(&lab, "west", "Requested").await.as_str()),
         (2, "update")
     );
     let records = lab.objects("west", "ConfigMap", record::NAMESPACE);

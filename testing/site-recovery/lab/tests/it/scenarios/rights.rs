@@ -29,15 +29,25 @@ use super::{
 const ACCOUNT: &str = "system:serviceaccount:site-recovery-access:site-recovery";
 
 /// Needed, and not in the log: an apply of what is not there yet is a patch in it, and takes both rights.
-const APPLIED: [&str; 8] = [
+const APPLIED: [&str; 10] = [
     "create serviceaccounts",
     "create services",
+    "create mutatingwebhookconfigurations.admissionregistration.k8s.io",
     "create validatingwebhookconfigurations.admissionregistration.k8s.io",
     "create customresourcedefinitions.apiextensions.k8s.io",
     "create daemonsets.apps",
     "create deployments.apps",
     "create clusterrolebindings.rbac.authorization.k8s.io",
     "create clusterroles.rbac.authorization.k8s.io",
+    "create priorityclasses.scheduling.k8s.io",
+];
+
+/// Needed for what this story lacks: an instance type's revision, a pending start on the standby, and LVMS.
+const FOR_OTHER_STORIES: [&str; 4] = [
+    "create controllerrevisions.apps",
+    "patch virtualmachines.kubevirt.io/status",
+    "list lvmclusters.lvm.topolvm.io",
+    "watch lvmclusters.lvm.topolvm.io",
 ];
 
 /// What the zone did on the workload clusters so far. The servers' logs forget, so that this is asked often.
@@ -249,7 +259,8 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
         name: "site-recovery".into(),
         namespace: "trilio-site-recovery-system".into(),
     };
-    let values = json!({ "zone": { "name": ZONE }, "cluster": { "name": "east" } });
+    let values = json!({ "zone": { "name": ZONE }, "cluster": { "name": "east" },
+        "webhook": { "enabled": true, "caBundle": "Q0E=" } });
     let chart = Chart::embedded(WORKLOAD_CONTROL_PLANE)
         .unwrap()
         .with_registry("farshore");
@@ -263,6 +274,7 @@ async fn a_zone_is_refused_nothing_and_uses_each_right_that_it_has_on_a_workload
         .filter(|right| !done.contains(right) && !given_on.contains(right))
         .map(ToString::to_string)
         .collect();
+    unused.retain(|right| !FOR_OTHER_STORIES.contains(&right.as_str()));
     if engine() == ServerKind::Kube {
         // Their stores are used again and keep the definitions: none may have to be looked for by its name.
         unused.retain(|right| right != "get customresourcedefinitions.apiextensions.k8s.io");
