@@ -1,5 +1,6 @@
 //! Recovery points of a ProtectionGroup.
 
+use farshore_common::points::Point;
 pub use farshore_common::retention::Thinning;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
@@ -117,3 +118,19 @@ pub struct PointDetails {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
+
+/// The points that a site keeps of a group that was deleted, or has no protected member.
+#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct OrphanedPoints {
+    /// The name of the group.
+    pub group: String,
+    /// The cluster that has the points.
+    pub site: String,
+    /// The points, oldest first.
+    #[serde(default)]
+    pub points: Vec<Point>,
+    /// The VMs that are in any of them.
+    #[serde(default)]
+    pub vms: Vec<VmRef>,
+}
+

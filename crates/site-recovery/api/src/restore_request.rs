@@ -9,6 +9,7 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::failover_request::plan::ENDS;
+pub use crate::recovery_points::OrphanedPoints;
 use crate::{LocalRef, ProtectionRequest, VmRef};
 
 /// The field manager of its controller.
@@ -257,21 +258,6 @@ impl Retirement {
             until,
         }
     }
-}
-
-/// The points that a site keeps of a group that was deleted, or has no protected member.
-#[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct OrphanedPoints {
-    /// The name of the group.
-    pub group: String,
-    /// The cluster that has the points.
-    pub site: String,
-    /// The points, oldest first.
-    #[serde(default)]
-    pub points: Vec<Point>,
-    /// The VMs that are in any of them.
-    #[serde(default)]
-    pub vms: Vec<VmRef>,
 }
 
 /// The reason with which a request would fail, from the warnings of its dry run.

@@ -7,8 +7,8 @@ use k8s_openapi::jiff::Timestamp;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
+use crate::recovery_points::OrphanedPoints;
 use crate::replication_policy::DRBDReplicationPolicySpec;
-use crate::restore_request::OrphanedPoints;
 use crate::zone_settings::{Anchor, BYTES, ModuleLoader};
 
 /// A disaster-recovery domain of exactly two workload clusters under this hub. Creating it installs the control planes

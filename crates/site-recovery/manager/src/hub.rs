@@ -1,6 +1,6 @@
 //! The context of every reconciler: the zone's namespace on the hub, and its workload clusters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -31,7 +31,6 @@ use tokio::time::Instant;
 
 use crate::findings::Findings;
 use crate::heartbeats::Heartbeats;
-use crate::migrate::resources::UpgradedSites;
 use crate::site_locks::SiteLocks;
 
 /// Pause between reads of the zone at start.
@@ -67,7 +66,8 @@ pub struct Hub {
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) site_access: Arc<SiteLocks>,
-    pub(crate) upgraded_sites: Arc<UpgradedSites>,
+    /// The sites of which all processes were seen to read the current format.
+    pub(crate) upgraded_sites: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Deref for Hub {

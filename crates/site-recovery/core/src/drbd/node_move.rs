@@ -2,8 +2,8 @@
 
 use farshore_common::meta;
 use farshore_site_recovery_api::DRBDResource;
+pub use farshore_site_recovery_api::drbd_resource::node_move::{NodeMove, Place, Stage};
 use farshore_site_recovery_api::meta::finalizers;
-pub use farshore_site_recovery_api::node_move::{NodeMove, Place, Stage};
 
 /// A request's condition that is True while a replica moves, and False while its move waits to begin. Also a reason of `Protected`.
 pub const MOVING_NODE: &str = "MovingNode";

@@ -2,10 +2,10 @@
 
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::drbd::Role;
-pub use farshore_site_recovery_api::drbd_options::{
+use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
+pub use farshore_site_recovery_api::drbd_resource::options::{
     Blocks, Difference, Options, Origin, VerifyRun, VolumeOptions,
 };
-use farshore_site_recovery_api::drbd_resource::DRBDVolumeSpec;
 
 /// The added disk of a primary, while it is only checked and the VM may still use its claim.
 pub fn staged_disk(resource: &DRBDResource) -> Option<&DRBDVolumeSpec> {

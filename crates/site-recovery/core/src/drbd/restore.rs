@@ -1,6 +1,6 @@
-//! What the [restore](farshore_site_recovery_api::drbd_restore) of a VM's disks means for its DRBDResource.
+//! What the [restore](farshore_site_recovery_api::drbd_resource::restore) of a VM's disks means for its DRBDResource.
 
-pub use farshore_site_recovery_api::drbd_restore::{
+pub use farshore_site_recovery_api::drbd_resource::restore::{
     CLONE_FOR, ClonedDisk, Delay, Disk, MARK, Order, Phase, Restore, is_half_restored,
 };
 use farshore_site_recovery_api::{DRBDResource, names};

@@ -1,7 +1,7 @@
 //! What release 0.1.0 has left on a node and on its claims.
 
 use farshore_site_recovery_api::DRBDResource;
-use farshore_site_recovery_api::drbd_options::Origin;
+use farshore_site_recovery_api::drbd_resource::options::Origin;
 
 /// The `.res` file `new` with the activity log of the file `before`, if that has DRBD's default. DRBD refuses to resize the log
 /// of a device that is being written to.

@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use farshore_site_recovery_api::drbd_restore::{
+use farshore_site_recovery_api::drbd_resource::restore::{
     CLONE_FOR, ClonedDisk, Delay, Disk, MARK, Order, Phase, Restore, is_half_restored,
 };
 

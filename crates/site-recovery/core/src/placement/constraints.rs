@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use farshore_common::quantity::millis;
 use farshore_site_recovery_api::DRBDResource;
+pub use farshore_site_recovery_api::drbd_resource::node_constraints::Constraints;
 use farshore_site_recovery_api::meta::annotations;
-pub use farshore_site_recovery_api::node_constraints::Constraints;
 use k8s_openapi::api::core::v1::{
     NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume, PersistentVolumeClaim,
 };

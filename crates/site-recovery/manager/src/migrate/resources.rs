@@ -1,8 +1,6 @@
 //! Writes DRBDResources in [the form that their site reads](farshore_site_recovery_core::migrate::resource), and converts
 //! them when the site is upgraded.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use farshore_common::{Seen, meta, migrate};
@@ -23,13 +21,9 @@ use crate::resources::{self, Listed};
 const REST: Duration = Duration::from_secs(5);
 const LONGEST_REST: Duration = Duration::from_secs(60);
 
-/// The sites that were seen upgraded. There is no downgrade.
-#[derive(Default)]
-pub(crate) struct UpgradedSites(Mutex<BTreeSet<String>>);
-
-/// A site that cannot be read counts as an old one, whose form every release reads.
+/// A site that cannot be read counts as an old one, whose form every release reads. There is no downgrade.
 async fn is_upgraded(hub: &Hub, site: &ClusterClient) -> bool {
-    if lock(&hub.upgraded_sites.0).contains(&site.name) {
+    if lock(&hub.upgraded_sites).contains(&site.name) {
         return true;
     }
     let site = site.unwatched();
@@ -49,7 +43,7 @@ async fn is_upgraded(hub: &Hub, site: &ClusterClient) -> bool {
     if !resource::is_upgraded(&pods.list("").await.unwrap_or_default(), &leases) {
         return false;
     }
-    lock(&hub.upgraded_sites.0).insert(site.name.clone());
+    lock(&hub.upgraded_sites).insert(site.name.clone());
     true
 }
 

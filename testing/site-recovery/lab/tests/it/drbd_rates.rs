@@ -49,6 +49,7 @@ async fn a_sync_of_four_tib_shares_the_link_and_keeps_to_its_settings() {
 
     let mut config = pair.config(WEST).await;
     config.resync_rate.max_kibps = 10 << 10;
+    config.resync_rate.min_kibps = 4 << 10;
     pair.kernel(WEST).adjust(&config).await.unwrap();
     assert_near(sync_rate(&pair).await, 10 * MIB);
 

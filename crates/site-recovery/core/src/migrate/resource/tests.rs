@@ -2,7 +2,7 @@ use jiff::Timestamp;
 
 use super::*;
 use crate::migrate::STEPS;
-use farshore_site_recovery_api::drbd_restore::{Delay, MARK, Phase, Restore};
+use farshore_site_recovery_api::drbd_resource::restore::{Delay, MARK, Phase, Restore};
 
 const OPTIONS: &str = "siterecovery.trilio.io/options";
 const RESTORE: &str = "siterecovery.trilio.io/restore";

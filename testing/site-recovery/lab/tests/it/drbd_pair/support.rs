@@ -262,7 +262,7 @@ impl Pair {
                         "nodeName": NODES[side], "vmRef": {"name": "db01"}, "zone": "metro1",
                         "cluster": cluster, "peerCluster": CLUSTERS[1 - side],
                         "role": if side == EAST { "Primary" } else { "Secondary" }, "roleEpoch": 1,
-                        "initialSource": side == EAST, "options": staged,
+                        "initialSource": side == EAST, "options": staged.unwrap_or(&json!({})),
                         "volumes": [{"index": 0, "name": "root", "pvcName": "db01-root", "storageClass": "lab-block", "sizeBytes": BYTES, "volumeMode": mode, "port": PORT}],
                         "local": endpoint(side), "peer": staged.is_none().then(|| endpoint(1 - side)),
                     },

@@ -1,16 +1,21 @@
 //! DRBDResource: replication of one VM's disks, one object on each workload cluster.
 
+pub mod node_constraints;
+pub mod node_move;
+pub mod options;
+pub mod restore;
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
+use self::node_constraints::Constraints;
+use self::node_move::NodeMove;
+use self::options::Options;
+use self::restore::Restore;
 use crate::drbd::{ConnectionState, DiskState, Protocol, ReplicationState, Role, protocol_c};
-use crate::drbd_options::Options;
-use crate::drbd_restore::Restore;
-use crate::node_constraints::Constraints;
-use crate::node_move::NodeMove;
 use crate::replication_policy::{NetOptions, ResyncRate};
 use crate::restore_request::Retirement;
 use crate::witness::{WitnessOrder, WitnessReport};
