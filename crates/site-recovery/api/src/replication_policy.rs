@@ -11,6 +11,7 @@ use crate::drbd::{Protocol, protocol_c};
 
 /// The DRBD parameters and storage mapping used when a VM is protected. Only the policy with
 /// `isDefault: true` of the request's namespace is consulted.
+#[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "siterecovery.trilio.io",
