@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// Condition of a Cluster with `veleroInstall`: whether the operator installs and upgrades its Velero.
 pub const VELERO_MANAGED: &str = "VeleroManaged";
-/// Condition of a Cluster, only while it is False: its credential lacks something that `charts/testudo-access.yaml` grants.
+/// Condition of a Cluster, only while its credential lacks or may lack something that `charts/testudo-access.yaml` grants.
 pub const PERMISSIONS_COMPLETE: &str = "PermissionsComplete";
 
 /// Registers a workload cluster.

@@ -1,6 +1,6 @@
 //! Whether a registered cluster and its Velero can take backups and restore them.
 
-use farshore_common::conditions::CERTIFICATE_INVALID;
+use farshore_common::conditions::{CERTIFICATE_INVALID, Truth};
 use farshore_common::credential::{self, Credential};
 use farshore_common::hub::{self, COPIED, NOT_COPIED};
 use farshore_common::meta;
@@ -287,7 +287,9 @@ fn report_permissions(report: &mut Report, name: &str, probed: &Probe) {
         return report.warn(PERMISSIONS_COMPLETE, None);
     };
     let reason = credential::INSUFFICIENT_PERMISSIONS;
-    if report.set(PERMISSIONS_COMPLETE, false, reason, &message) {
+    if granted.is_incomplete {
+        report.set(PERMISSIONS_COMPLETE, Truth::Unknown, reason, &message);
+    } else if report.set(PERMISSIONS_COMPLETE, false, reason, &message) {
         report.notes.push(Note::warning(reason, message));
     }
 }

@@ -21,6 +21,8 @@ pub struct Granted {
     pub everywhere: Value,
     /// Those that hold in Velero's.
     pub beside_velero: Value,
+    /// Whether an authorizer other than RBAC may allow more than is listed.
+    pub is_incomplete: bool,
 }
 
 impl Granted {
@@ -69,6 +71,7 @@ mod tests {
         Granted {
             everywhere: rules("ClusterRole"),
             beside_velero: rules("Role"),
+            is_incomplete: false,
         }
     }
 
@@ -96,6 +99,7 @@ mod tests {
         let admin = Granted {
             everywhere: all.clone(),
             beside_velero: all,
+            is_incomplete: false,
         };
         assert!(admin.missing().is_empty());
     }

@@ -20,7 +20,6 @@ mod in_use;
 mod instance;
 mod instance_syncs;
 mod location;
-mod migrate;
 mod operation;
 mod orphans;
 mod points;
@@ -94,7 +93,15 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             Metrics::new(move || read_metrics(asked.clone())),
         );
         let led = Box::pin(leader::lead(&process, LEASE, async {
-            Box::pin(define(&cx)).await;
+            let defined = Box::pin(define(&cx));
+            if process
+                .shutdown
+                .run_until_cancelled(defined)
+                .await
+                .is_none()
+            {
+                return Ok(());
+            }
             runtime_config::load(&cx).await;
             tokio::select! {
                 biased;

@@ -106,6 +106,9 @@ pub(crate) async fn granted(cluster: &ClusterClient) -> Option<Granted> {
     review["spec"]["namespace"] = json!(cluster.namespace);
     let mut beside_velero = reviews.dry_run_admitted(&review).await.ok()??;
     Some(Granted {
+        is_incomplete: [&everywhere, &beside_velero]
+            .iter()
+            .any(|it| it["status"]["incomplete"] == true),
         everywhere: everywhere["status"]["resourceRules"].take(),
         beside_velero: beside_velero["status"]["resourceRules"].take(),
     })

@@ -1,5 +1,6 @@
 //! Reads what decides whether this hub may use a cluster and write its copies.
 
+mod migrate;
 mod place;
 
 use std::collections::BTreeMap;
@@ -14,7 +15,6 @@ use farshore_testudo_api::hub_copy::{self, CLAIM, EPOCH, INDEX};
 use tokio::time::Instant;
 
 pub(crate) use self::place::Place;
-use crate::migrate;
 
 /// How long a cluster is used before its claim is read again: so long a newer hub can go unnoticed.
 const TRUSTED_FOR: Duration = Duration::from_secs(10);

@@ -8,13 +8,13 @@ use farshore_testudo_core::kinds::own::{DATA_SYNC, RESOURCE_SYNC};
 use farshore_testudo_core::migrate::{Runs, wrote_unsigned};
 use kube::api::ObjectMeta;
 
-use crate::hub_access::Place;
+use super::place::Place;
 
 /// How many instances of a copy are read to tell who wrote it.
 const SAMPLE: usize = 8;
 
 /// Whether this hub wrote an index that names no writer.
-pub(crate) async fn wrote(
+pub(super) async fn wrote(
     cx: &Frame,
     place: &Place,
     index: &Stored,
