@@ -1,6 +1,5 @@
 //! Keeps the CRDs current, and keeps reconcilers from acting on a status that a CRD of RamenDR or OLM would not keep.
 
-use std::convert::Infallible;
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use farshore_ramen_api::conditions::CRD_CURRENT;
 use farshore_ramen_api::crds;
 use farshore_ramen_core::crds::{Mismatch, conditions, is_ramendrs};
 use farshore_ramen_core::kinds::{DR_CLUSTER, DR_CLUSTER_CONFIG, DR_POLICY, DRPC, VRG};
+use farshore_runtime::ProcessError;
 use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{self, Controller, Frame, Own, lock};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -24,6 +24,8 @@ use crate::{ReconcileError, Result};
 const RETRY: Duration = Duration::from_secs(2);
 /// The same, if the controllers run meanwhile.
 const RETRY_OTHERS: Duration = Duration::from_secs(30);
+/// After so many failures at the start the process ends. One that only waited would look healthy while no failover works.
+const ATTEMPTS: u32 = 15;
 
 /// The CRDs of a chart.
 pub(crate) struct Chart {
@@ -94,7 +96,12 @@ pub(crate) struct Crds {
 
 impl Crds {
     /// Runs the controllers, once the CRDs have been applied or compared.
-    pub async fn run(&self, frame: &Frame, chart: &Chart, controllers: Vec<Controller>) {
+    pub async fn run(
+        &self,
+        frame: &Frame,
+        chart: &Chart,
+        controllers: Vec<Controller>,
+    ) -> Result<(), ProcessError> {
         let run = async {
             let shutdown = &frame.process().shutdown;
             if shutdown
@@ -107,15 +114,16 @@ impl Crds {
         };
         tokio::select! {
             biased;
-            never = self.follow(frame, chart) => match never {},
-            () = run => {}
+            error = self.follow(frame, chart) => Err(error),
+            () = run => Ok(()),
         }
     }
 
-    /// Applies the CRDs again whenever one of them changes.
-    async fn follow(&self, frame: &Frame, chart: &Chart) -> Infallible {
-        let (mut running, mut stale) = (false, false);
+    /// Applies the CRDs again whenever one of them changes. It returns only if the controllers cannot start.
+    async fn follow(&self, frame: &Frame, chart: &Chart) -> ProcessError {
+        let (mut running, mut stale, mut attempt) = (false, false, 0);
         loop {
+            attempt += u32::from(!running);
             let (following, changed) = frame.following("the CRDs");
             let checked = async {
                 let (found, has_failed) = chart.apply(&following).await?;
@@ -138,6 +146,11 @@ impl Crds {
             match checked.await {
                 Ok(false) => changed.await,
                 Ok(true) => timeout(RETRY_OTHERS, changed).await.unwrap_or_default(),
+                Err(error) if !running && attempt == ATTEMPTS => {
+                    return ProcessError::new(format!(
+                        "cannot start without current CRDs: {error}"
+                    ));
+                }
                 Err(error) => {
                     tracing::error!(%error, "cannot apply the CRDs; retrying in {} s", RETRY.as_secs());
                     sleep(RETRY).await;

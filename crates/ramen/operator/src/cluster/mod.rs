@@ -68,10 +68,9 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;
-                () = cx.state.siblings.run(&cx.frame, new_groups, |_, _, _| Box::pin(async { Ok(()) })) => {}
-                () = cx.crds.run(&cx.frame, &chart, controllers) => {}
+                () = cx.state.siblings.run(&cx.frame, new_groups, |_, _, _| Box::pin(async { Ok(()) })) => Ok(()),
+                ended = cx.crds.run(&cx.frame, &chart, controllers) => ended,
             }
-            Ok(())
         }));
         let metrics = serve::metrics(&cx.frame, Metrics::default());
         frame::with_watches(&cx.frame, beside(metrics, led)).await

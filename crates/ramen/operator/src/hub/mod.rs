@@ -104,10 +104,9 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         let led = Box::pin(leader::lead(&process, NAME, async {
             tokio::select! {
                 biased;
-                () = cx.state.peers.run(&cx.frame, new_groups, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => {}
-                () = cx.crds.run(&cx.frame, &chart, controllers) => {}
+                () = cx.state.peers.run(&cx.frame, new_groups, |frame, name, drpcs| Box::pin(group::show(frame, name, drpcs))) => Ok(()),
+                ended = cx.crds.run(&cx.frame, &chart, controllers) => ended,
             }
-            Ok(())
         }));
         frame::with_watches(&cx.frame, beside(result, led)).await
     })
