@@ -50,7 +50,7 @@ fn mistakes(t: &Terminal) {
         (2, "status --hub nowhere", "config list"),
         (
             2,
-            "config set-hub a --file .farshore/kubeconfig",
+            "config set-hub a --config .farshore/kubeconfig",
             "not a pgctl configuration",
         ),
         (2, "status ../secrets", "a name consists of"),
