@@ -13,11 +13,13 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::ProcessError;
 use crate::frame::compare::contains;
-use crate::frame::{ClusterClient, lock};
+use crate::frame::{ClusterClient, Frame, lock};
 use crate::reconcile::ReconcileError;
 
-/// The first pause between two attempts at the start. It grows to 30 times that.
+/// The attempts at the start, and the pause between two.
+const ATTEMPTS: u32 = 30;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The definitions of one operator. Keep them: deriving schemas from types is expensive.
@@ -108,35 +110,38 @@ impl Definitions {
         lock(&self.current).insert(uid(crd).into(), generation(crd).clone());
     }
 
-    /// Applies the definitions, and returns when the cluster serves them with all their fields. Until then nothing may be
-    /// reconciled, because the API server would drop a part of each status.
-    pub async fn bootstrap(&self, cluster: &ClusterClient) {
-        let mut failures = 0_u32;
-        loop {
-            match self.are_served(cluster).await {
-                Ok(true) => return,
-                Ok(false) => tracing::info!("waiting until the CRDs are served"),
-                Err(error) => {
-                    failures = failures.saturating_add(1);
-                    tracing::error!(%error, "cannot start without current CRDs; retrying");
+    /// Applies the definitions to the process's own cluster, and returns when that serves them with all their fields, or at
+    /// shutdown. An error must end the process: one that only waited would look healthy while no failover works.
+    pub async fn bootstrap(&self, frame: &Frame) -> Result<(), ProcessError> {
+        let mut attempt = 1;
+        while !frame.process().shutdown.is_cancelled() {
+            match self.ensure_served(&frame.home()).await {
+                Ok(()) => break,
+                Err(error) if attempt == ATTEMPTS => {
+                    return Err(ProcessError::new(format!(
+                        "cannot start without current CRDs: {error}"
+                    )));
                 }
+                Err(error) => tracing::info!(%error, "waiting for the CRDs"),
             }
-            tokio::time::sleep(PAUSE * failures.clamp(1, 30)).await;
+            attempt += 1;
+            tokio::time::sleep(PAUSE).await;
         }
+        Ok(())
     }
 
-    async fn are_served(&self, cluster: &ClusterClient) -> Result<bool, ReconcileError> {
-        let outdated = self.apply(cluster).await?.outdated;
-        if !outdated.is_empty() {
-            return Err(ReconcileError::new(outdated.join("; ")));
-        }
+    async fn ensure_served(&self, cluster: &ClusterClient) -> Result<(), ReconcileError> {
+        let mut problems = self.apply(cluster).await?.outdated;
         let live = cluster.live().unwatched().json(DEFINITION, "");
         for wanted in &self.wanted {
             if true_condition(&live.require(name(wanted)).await?, "Established").is_none() {
-                return Ok(false);
+                problems.push(format!("CRD {} is not established", name(wanted)));
             }
         }
-        Ok(true)
+        if !problems.is_empty() {
+            return Err(ReconcileError::new(problems.join("; ")));
+        }
+        Ok(())
     }
 }
 

@@ -81,11 +81,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             serve::webhooks(&process, webhooks::all(&cx.frame)),
         );
         let led = Box::pin(leader::lead(&process, OPERATOR, async {
-            let (definitions, hub) = (Definitions::new(crds()), cx.frame.home());
-            let served = definitions.bootstrap(&hub);
-            if process.shutdown.run_until_cancelled(served).await.is_none() {
-                return Ok(());
-            }
+            Definitions::new(crds()).bootstrap(&cx.frame).await?;
             let plans = Controller::new(&cx, |cx, plan| Box::pin(reconcile_plan(cx, plan)));
             let runs = Controller::new(&cx, |cx, run| Box::pin(reconcile_run(cx, run)));
             frame::run(

@@ -167,11 +167,11 @@ async fn a_crd_that_lacks_the_new_field_loses_no_value_and_readers_still_see_it(
 #[tokio::test(start_paused = true)]
 async fn a_restart_sends_no_crd_that_is_as_wanted() {
     let server = support::server();
-    let cluster = user(&server).home();
-    definitions().bootstrap(&cluster).await;
+    let user = user(&server);
+    definitions().bootstrap(&user).await.unwrap();
     let mark = server.request_log().mark();
     assert_eq!(
-        definitions().apply(&cluster).await.unwrap(),
+        definitions().apply(&user.home()).await.unwrap(),
         Applied::default()
     );
     assert_eq!(support::verbs(&server, mark), ["get"]);
@@ -204,12 +204,13 @@ async fn a_crd_of_a_newer_format_is_refused_by_name_and_left_alone() {
     })
     .await;
     let mark = server.request_log().mark();
-    let refusal = definitions().apply(&user.home()).await.unwrap_err();
+    let refusal = definitions().bootstrap(&user).await.unwrap_err();
     assert!(
         refusal
             .to_string()
             .contains("CRD things.example.com has format 99"),
         "{refusal}"
     );
-    assert_eq!(support::verbs(&server, mark), ["get"]);
+    let verbs = support::verbs(&server, mark);
+    assert!(verbs.iter().all(|verb| verb == "get"), "{verbs:?}");
 }

@@ -48,10 +48,7 @@ async fn body(process: Process) -> Result<(), ProcessError> {
     let metrics = farshore_runtime::serve::metrics(&zones, metrics::metrics(&zones));
     // On the heap: it is large, and moved.
     let led = Box::pin(leader::lead(&process, CONTROLLER_LEASE, async {
-        process
-            .shutdown
-            .run_until_cancelled(zones.state.definitions.bootstrap(&zones.home()))
-            .await;
+        zones.state.definitions.bootstrap(&zones).await?;
         let controller = Controller::new(&zones, |zones, zone| {
             Box::pin(reconcile::reconcile(zones, zone))
         });

@@ -93,15 +93,7 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             Metrics::new(move || read_metrics(asked.clone())),
         );
         let led = Box::pin(leader::lead(&process, LEASE, async {
-            let defined = Box::pin(define(&cx));
-            if process
-                .shutdown
-                .run_until_cancelled(defined)
-                .await
-                .is_none()
-            {
-                return Ok(());
-            }
+            Box::pin(Definitions::new(crds::all()).bootstrap(&cx)).await?;
             runtime_config::load(&cx).await;
             tokio::select! {
                 biased;
@@ -113,12 +105,6 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
         }));
         frame::with_watches(&cx, beside(told, led)).await
     })
-}
-
-/// Applies the CRDs, which Helm does not upgrade.
-async fn define(cx: &Context) {
-    let definitions = Definitions::new(crds::all());
-    definitions.bootstrap(&cx.home()).await;
 }
 
 async fn read_metrics(cx: Context) -> Result<Figures> {
