@@ -5,14 +5,13 @@ use std::sync::Arc;
 use gotmpl::{FuncMap, TemplateError, Value};
 
 /// Their names, and those of Go's own functions that the charts use.
-pub const OFFERED: [&str; 13] = [
+pub const OFFERED: [&str; 12] = [
     "and",
     "default",
     "eq",
     "has",
     "include",
     "nindent",
-    "not",
     "printf",
     "quote",
     "required",
