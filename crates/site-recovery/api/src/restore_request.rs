@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use farshore_common::points::Point;
 use farshore_common::progress::Progress;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};

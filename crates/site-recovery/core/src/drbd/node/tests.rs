@@ -700,7 +700,7 @@ fn a_frozen_guest_is_killed_before_its_demotion_and_only_when_that_is_asked_for(
         ));
     }
     let mut alone = settled(&frozen(r#"{"strict": true}"#), now()).0;
-    alone.resource.metadata.annotations = None;
+    alone.resource.spec.options.strict = false;
     let disk = state(&mut alone);
     (disk.role, disk.out_of_sync_bytes) = (Role::Secondary, 4096);
     let steps = decide(&alone, now()).steps;
