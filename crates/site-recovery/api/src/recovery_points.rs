@@ -133,4 +133,3 @@ pub struct OrphanedPoints {
     #[serde(default)]
     pub vms: Vec<VmRef>,
 }
-

@@ -29,4 +29,3 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         ],
     )
 }
-

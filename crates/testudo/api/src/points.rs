@@ -181,4 +181,3 @@ impl DisasterInstance {
 pub fn restore_spec(instance: &str, point: &str) -> Value {
     json!({"instanceName": instance, "operationType": OperationType::Restore, "point": point})
 }
-

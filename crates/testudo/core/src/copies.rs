@@ -119,4 +119,3 @@ pub(crate) fn clause(progress: Option<&Progress>) -> String {
         _ => String::new(),
     }
 }
-

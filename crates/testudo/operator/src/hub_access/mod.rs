@@ -83,4 +83,3 @@ pub(crate) async fn check(
     };
     Ok(access.check(claimed, index.as_ref(), || wrote_it).err())
 }
-
