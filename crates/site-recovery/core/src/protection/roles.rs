@@ -49,7 +49,7 @@ pub fn may_promote(epoch: i64, target: &Side, is_forced: bool) -> bool {
         Seen::Present(resource) => {
             let asked = resource.spec.role == Role::Secondary && resource.spec.role_epoch == epoch;
             let confirmed = epoch == FIRST_EPOCH || has(resource, Role::Secondary, epoch);
-            asked && (confirmed || is_forced && target.node_lost)
+            asked && (confirmed || is_forced && target.is_node_lost())
         }
         Seen::Absent => epoch == FIRST_EPOCH || target.vmi.is_absent(),
         Seen::Unknown(_) => is_forced,

@@ -54,13 +54,11 @@ pub struct Side {
     pub namespace: Seen<Namespace>,
     /// The Secret of the peers. Its content is never observed.
     pub secret: Seen<()>,
-    /// Whether the node of the DRBDResource does not report; looked at only where an unplanned failover answers
-    /// for the roles.
-    #[serde(default)]
-    pub node_lost: bool,
-    /// Whether that node is out of service, and the VM's group lets it restart on another; looked at on the source.
-    #[serde(default)]
-    pub may_leave_node: bool,
+    /// Whether the node of the DRBDResource does not report; read only while the pair is degraded, or an unplanned
+    /// failover answers for the roles.
+    pub node_lost: Seen<bool>,
+    /// Whether that node is out of service, and the VM's group lets it restart on another; read with `node_lost`.
+    pub may_leave_node: Seen<bool>,
     /// Whether its API server responds much later than the other side's.
     #[serde(default)]
     pub slow: bool,
@@ -80,14 +78,13 @@ pub struct Side {
     /// The other VMs of the namespace that name one of its claims; read on the source while disks are checked.
     pub claim_users: Seen<Vec<ClaimUser>>,
     /// What a dry run showed of giving the VM its own disks back; tried while unprotecting.
-    #[serde(default)]
-    pub restore: DryRun,
+    pub restore: Seen<DryRun>,
     /// Why a dry run of the VM's pod was refused; tried on the target while validating.
-    #[serde(default)]
-    pub pod_refusal: Option<Cause>,
+    /// Absent if it was accepted.
+    pub pod_refusal: Seen<Cause>,
     /// Why a dry run of moving the VM onto its replicated disks was refused; tried on the source before the VM is stopped.
-    #[serde(default)]
-    pub swap_refusal: Option<Cause>,
+    /// Absent if it was accepted.
+    pub swap_refusal: Seen<Cause>,
 }
 
 impl Side {
@@ -113,18 +110,28 @@ impl Side {
             ports: not_read(),
             host_ports: not_read(),
             secret: not_read(),
-            node_lost: false,
-            may_leave_node: false,
+            node_lost: not_read(),
+            may_leave_node: not_read(),
             slow: false,
             mirrored: not_read(),
             needs: BTreeMap::new(),
             services: not_read(),
             revisions: BTreeMap::new(),
             claim_users: not_read(),
-            restore: DryRun::Accepted,
-            pod_refusal: None,
-            swap_refusal: None,
+            restore: not_read(),
+            pod_refusal: not_read(),
+            swap_refusal: not_read(),
         }
+    }
+
+    /// Whether its node is known to be lost. False does not show that the node reports.
+    pub(super) fn is_node_lost(&self) -> bool {
+        self.node_lost == Seen::Present(true)
+    }
+
+    /// Whether its VM is known to be free to restart on another node.
+    pub(super) fn is_free_to_leave_node(&self) -> bool {
+        self.may_leave_node == Seen::Present(true)
     }
 
     /// The ports that are known to be in use.
@@ -239,10 +246,9 @@ pub struct ClaimUser {
 }
 
 /// What a cluster's admission says to a VM as it was before protection.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum DryRun {
     /// It accepts it.
-    #[default]
     Accepted,
     /// It accepts it without its `dataVolumeTemplates`, whose sources KubeVirt before 1.5 checks at every update.
     WithoutTemplates(Cause),

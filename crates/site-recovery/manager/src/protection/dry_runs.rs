@@ -36,7 +36,11 @@ pub async fn pod(seen: &mut Observed, clusters: &Clusters) {
                 .dry_run_create(&probe.pod)
                 .await
                 .err();
-            side.pod_refusal = refusal.filter(|cause| cause.kind == CauseKind::Forbidden);
+            side.pod_refusal = match refusal {
+                None => Seen::Absent,
+                Some(cause) if cause.kind == CauseKind::Forbidden => Seen::Present(cause),
+                Some(cause) => Seen::Unknown(cause),
+            };
         }
     }
 }
@@ -60,18 +64,21 @@ pub async fn restore(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
             continue;
         };
         let machines = client.json(VM, &name.namespace);
-        let Err(cause) = machines.dry_run_merge(&name.name, &whole).await else {
-            continue;
-        };
-        let second = machines.dry_run_merge(&name.name, &without_templates).await;
         let Some(side) = seen.sides.get_mut(cluster) else {
             continue;
         };
+        let Err(cause) = machines.dry_run_merge(&name.name, &whole).await else {
+            side.restore = Seen::Present(DryRun::Accepted);
+            continue;
+        };
+        let second = machines.dry_run_merge(&name.name, &without_templates).await;
         match (cause.kind, second) {
             (CauseKind::Forbidden | CauseKind::Other, Ok(())) if whole != without_templates => {
-                side.restore = DryRun::WithoutTemplates(cause)
+                side.restore = Seen::Present(DryRun::WithoutTemplates(cause))
             }
-            (CauseKind::Forbidden | CauseKind::Other, _) => side.restore = DryRun::Refused(cause),
+            (CauseKind::Forbidden | CauseKind::Other, _) => {
+                side.restore = Seen::Present(DryRun::Refused(cause))
+            }
             _ => *side = Side::unreachable(cause),
         }
     }
@@ -90,6 +97,6 @@ pub async fn swap(hub: &Hub, seen: &mut Observed, clusters: &Clusters) {
         .await
         .err();
     if let Some(side) = seen.sides.get_mut(source) {
-        side.swap_refusal = refusal;
+        side.swap_refusal = refusal.map_or(Seen::Absent, Seen::Present);
     }
 }

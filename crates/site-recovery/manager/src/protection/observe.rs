@@ -494,10 +494,14 @@ async fn side(hub: &Hub, seen: &Observed, needs: &Needs, cluster: &ClusterClient
         .and_then(|r| r.spec.node_name.as_ref());
     if let Some(node) = node.filter(|_| needs.nodes) {
         let found = hub.node(cluster, node).await;
-        side.node_lost = found.is_absent() || found.present().is_some_and(|it| !it.ready);
-        side.may_leave_node = cluster.name == seen.request.spec.source_cluster
-            && found.present().is_some_and(|it| it.is_off())
-            && Box::pin(reads::allows_node_failover(hub, &seen.request)).await;
+        let is_off = cluster.name == seen.request.spec.source_cluster
+            && found.present().is_some_and(|it| it.is_off());
+        let may_leave = is_off && Box::pin(reads::allows_node_failover(hub, &seen.request)).await;
+        (side.node_lost, side.may_leave_node) = match found {
+            Seen::Present(node) => (Seen::Present(!node.ready), Seen::Present(may_leave)),
+            Seen::Absent => (Seen::Present(true), Seen::Present(false)),
+            Seen::Unknown(cause) => (Seen::Unknown(cause.clone()), Seen::Unknown(cause)),
+        };
     }
     // A VM that runs where its role is not has to be stopped, by its group or without one.
     let strays = side.vmi.present().is_some() && cluster.name != seen.request.spec.source_cluster;

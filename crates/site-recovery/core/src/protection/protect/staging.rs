@@ -293,7 +293,7 @@ pub(crate) fn busy(ctx: &RequestContext, vm: &Value) -> Option<Cause> {
 
 /// What keeps the VM from being stopped now, although both sides may be ready.
 pub(crate) fn obstacle(ctx: &RequestContext, machine: &Value) -> Option<Problem> {
-    let refused = ctx.s.swap_refusal.as_ref().map(|cause| {
+    let refused = ctx.s.swap_refusal.present().map(|cause| {
         let cause = format!(
             "cluster {} would refuse the VM with its replicated disks: {cause}",
             ctx.source

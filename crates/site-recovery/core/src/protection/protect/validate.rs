@@ -183,7 +183,7 @@ fn admitted(ctx: &RequestContext) -> Result<(), Verdict> {
         ));
         return wait(condition::TARGET_REFUSES, problem);
     }
-    match &ctx.t.pod_refusal {
+    match ctx.t.pod_refusal.present() {
         None => Ok(()),
         Some(cause) => refuse(
             condition::TARGET_REFUSES,

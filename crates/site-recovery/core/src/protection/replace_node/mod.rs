@@ -66,7 +66,7 @@ pub fn is_due(seen: &Observed) -> bool {
         .values()
         .filter_map(|side| side.resource.present());
     requested(&seen.request).is_some()
-        || seen.sides.values().any(|side| side.may_leave_node)
+        || seen.sides.values().any(Side::is_free_to_leave_node)
         || resources.any(|it| NodeMove::of(it).is_some())
 }
 
@@ -184,7 +184,7 @@ pub(super) fn decide(
 /// annotation, so that a witness sees the move coming. A move that would be refused is not requested.
 fn leave_dead_node(ctx: &RequestContext, decision: &mut Decision, health: &Health, epoch: i64) {
     let should_run = ctx.s.vm.present().is_some_and(|it| !vm::is_halted(it));
-    if !ctx.s.may_leave_node || !should_run {
+    if !ctx.s.is_free_to_leave_node() || !should_run {
         return;
     }
     let Some(node) = health::node(ctx.s) else {
@@ -333,7 +333,7 @@ fn finish(ctx: &RequestContext, decision: &mut Decision, holder: &DRBDResource, 
     let side = ctx.side(&record.cluster);
     let node = health::node(side).unwrap_or_default();
     let replica = format!("The replica of VM {} on {}", ctx.vm, record.cluster);
-    let note = match record.rolls_back || side.node_lost || node == record.from.node {
+    let note = match record.rolls_back || side.is_node_lost() || node == record.from.node {
         true => Note::warning("NodeMoveFailed", format!("{replica} stays on node {node}.")),
         false => Note::normal("NodeMoved", format!("{replica} has moved to node {node}.")),
     };

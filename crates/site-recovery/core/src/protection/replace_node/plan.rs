@@ -91,7 +91,7 @@ pub(super) fn of(
         wanted: super::activity(value),
     };
     // After a split brain, each replica holds what the other lacks.
-    if health.split_brain && !(ctx.t.node_lost && ctx.keeps().as_deref() == Some(ctx.source)) {
+    if health.split_brain && !(ctx.t.is_node_lost() && ctx.keeps().as_deref() == Some(ctx.source)) {
         return replica.refuse(
             "the VM is in split brain",
             "Choose which data to keep first",
@@ -101,7 +101,7 @@ pub(super) fn of(
     let phase = ctx.seen.request.status.as_ref().and_then(|it| it.phase);
     let is_retired = phase == Some(ProtectionPhase::Protected)
         && node(side, named).is_some_and(|it| it.cordoned);
-    if value == named && !side.node_lost && !is_retired {
+    if value == named && !side.is_node_lost() && !is_retired {
         let problem = replica
             .problem("the node is neither reported lost, nor cordoned with its replica in sync")
             .advise("To move it anyway, name its role")
@@ -147,7 +147,7 @@ type Misfits<'a> = Vec<(&'a Node, Misfit)>;
 impl<'a> Replica<'a> {
     fn primary(&self, health: &Health) -> Result<Plan, Obstacle> {
         let ctx = self.ctx;
-        let instead = match self.side.node_lost {
+        let instead = match self.side.is_node_lost() {
             true => format!(
                 "Use an unplanned failover to {}, then replace the node",
                 ctx.target
@@ -201,7 +201,7 @@ impl<'a> Replica<'a> {
             ));
         }
         let attachable = self.choose(&self.topologies(|_| true));
-        if self.side.node_lost {
+        if self.side.is_node_lost() {
             if let Some(other) = self.discard_blocker() {
                 return Err(Obstacle::Wait(
                     self.problem(other.cause()).advise(other.advice()),

@@ -52,7 +52,7 @@ pub(super) fn advance(
     };
     // From here on, such a standby is like any other whose node is lost or drained.
     let is_given_up = !is_primary
-        && (side.node_lost && (has_arrived || !is_off) || has_arrived && record.rolls_back);
+        && (side.is_node_lost() && (has_arrived || !is_off) || has_arrived && record.rolls_back);
     let can_return = !record.rolls_back && node(side, &record.from.node).is_some_and(|it| it.ready);
     if is_written && is_given_up {
         finish(ctx, decision, resource, record);
@@ -73,7 +73,7 @@ pub(super) fn advance(
         finish(ctx, decision, resource, record);
     }
     match node(side, bound) {
-        _ if side.node_lost && !is_off => format!(
+        _ if side.is_node_lost() && !is_off => format!(
             "Node {bound} is not reporting. Bring it back, or power it off and give it the taint {OUT_OF_SERVICE}"
         ),
         Some(found) if has_arrived && found.cordoned => {

@@ -16,7 +16,7 @@ use crate::protection::{Decision, Step, roles};
 pub(super) fn primary_has_the_data(ctx: &RequestContext, epoch: i64) -> bool {
     roles::seen(&ctx.s.resource, Role::Primary, epoch)
         && ctx.s.status().and_then(|it| it.disk_state) == Some(DiskState::UpToDate)
-        && !ctx.s.node_lost
+        && !ctx.s.is_node_lost()
         && !health::is_agent_down(ctx.s)
 }
 
@@ -76,7 +76,7 @@ pub(super) fn discard(
             left.iter()
                 .filter_map(|name| backing::delete(ctx, ctx.target, name)),
         );
-    } else if ctx.t.node_lost {
+    } else if ctx.t.is_node_lost() {
         steps.push(Step::Abandon {
             cluster: ctx.target.into(),
         });

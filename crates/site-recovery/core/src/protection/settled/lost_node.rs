@@ -16,7 +16,7 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
     let named = replace_node::requested(&ctx.seen.request);
     let sides = [(ctx.source, ctx.s), (ctx.target, ctx.t)];
     let lost = sides.into_iter().find_map(|(cluster, side)| {
-        Some((cluster, health::node(side).filter(|_| side.node_lost)?))
+        Some((cluster, health::node(side).filter(|_| side.is_node_lost())?))
     });
     let type_ = condition::NODE_LOST;
     let Some((cluster, node)) = lost else {

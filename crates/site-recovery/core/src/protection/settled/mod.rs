@@ -497,7 +497,7 @@ fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i6
     }
     // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
     let status = ctx.t.status();
-    let lived_on = !ctx.t.node_lost
+    let lived_on = !ctx.t.is_node_lost()
         && status.is_some_and(|s| {
             s.role == Some(Role::Primary) && s.connection_state != Some(ConnectionState::Connected)
         });

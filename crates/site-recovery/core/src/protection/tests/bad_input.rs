@@ -103,7 +103,8 @@ fn bad_input_lands_in_a_condition_that_says_what_to_do() {
                 }]);
         }),
         ("quota on the target", |s| {
-            s.sides.get_mut(WEST).unwrap().pod_refusal = Some("exceeded quota: small".into());
+            s.sides.get_mut(WEST).unwrap().pod_refusal =
+                Seen::Present("exceeded quota: small".into());
         }),
         ("claim is missing", |s| {
             s.sides

@@ -94,7 +94,7 @@ fn abandons(world: &World) -> bool {
 #[test]
 fn a_lost_standby_is_told_with_the_way_to_replace_it_and_is_kept_until_somebody_says_so() {
     let (mut world, node) = settled();
-    world.seen.sides.get_mut(WEST).unwrap().node_lost = true;
+    world.seen.sides.get_mut(WEST).unwrap().node_lost = Seen::Present(true);
     assert!(!abandons(&world));
     world.settle();
     let (status, reason, message) = world.says("NodeLost").unwrap();
@@ -122,7 +122,7 @@ fn a_node_that_reports_and_one_that_is_not_the_standbys_are_not_given_up() {
     assert_eq!(begins(&world), None);
     site(&mut world, WEST).nodes[0].cordoned = true;
     assert_eq!(begins(&world), Some(Stage::Stopping));
-    world.seen.sides.get_mut(WEST).unwrap().node_lost = true;
+    world.seen.sides.get_mut(WEST).unwrap().node_lost = Seen::Present(true);
     replace(&mut world, "another");
     let steps = decide(&world.seen, world.now).steps;
     assert!(
@@ -138,7 +138,7 @@ fn a_node_that_reports_and_one_that_is_not_the_standbys_are_not_given_up() {
 fn the_source_is_never_given_up() {
     let (mut world, _) = settled();
     let source = health::node(&world.seen.sides[EAST]).unwrap().to_owned();
-    world.seen.sides.get_mut(EAST).unwrap().node_lost = true;
+    world.seen.sides.get_mut(EAST).unwrap().node_lost = Seen::Present(true);
     replace(&mut world, &source);
     assert!(!abandons(&world));
     assert_eq!(begins(&world), None);
@@ -151,7 +151,7 @@ fn the_source_is_never_given_up() {
 fn a_copy_that_was_written_alone_is_not_given_up_with_its_node() {
     for lost in [false, true] {
         let (mut world, node) = settled();
-        world.seen.sides.get_mut(WEST).unwrap().node_lost = lost;
+        world.seen.sides.get_mut(WEST).unwrap().node_lost = Seen::Present(lost);
         let Seen::Present(resource) = &mut world.side(WEST).resource else {
             panic!("no DRBDResource")
         };
@@ -356,7 +356,7 @@ fn a_vm_leaves_a_node_that_is_out_of_service_unasked_if_another_can_take_it() {
     let step = Step::RequestMove { value };
     let leaves = |world: &World| decide(&world.seen, world.now).steps.contains(&step);
     assert!(!leaves(&world), "its group has turned that off");
-    world.side(EAST).may_leave_node = true;
+    world.side(EAST).may_leave_node = Seen::Present(true);
     assert!(leaves(&world));
     site(&mut world, EAST).nodes.truncate(1);
     assert!(!leaves(&world));
@@ -375,7 +375,7 @@ fn a_replica_that_may_have_writes_of_its_own_is_replaced_only_when_they_are_disc
         let (mut world, node) = settled();
         world.seen.request.status.as_mut().unwrap().bypassed = is_bypassed;
         let west = world.side(WEST);
-        west.node_lost = true;
+        west.node_lost = Seen::Present(true);
         let (Seen::Present(resource), Some(Seen::Present(claim))) =
             (&mut west.resource, west.pvcs.get_mut("db01-root"))
         else {
@@ -404,7 +404,7 @@ fn a_replica_that_may_have_writes_of_its_own_is_replaced_only_when_they_are_disc
 fn a_standby_on_the_primarys_storage_is_not_discarded_with_its_node() {
     let (mut world, node) = settled();
     super::shared_storage::share(&mut world);
-    world.side(WEST).node_lost = true;
+    world.side(WEST).node_lost = Seen::Present(true);
     replace(&mut world, &node);
     assert!(!abandons(&world));
     assert_eq!(begins(&world), None);

@@ -79,7 +79,7 @@ fn a_vm_whose_copied_disk_gets_no_first_connection_is_rolled_back() {
 fn a_vm_that_has_left_an_unreachable_site_has_not_lost_its_node() {
     let mut world = World::new(observed());
     world.settle();
-    world.side(EAST).node_lost = true;
+    world.side(EAST).node_lost = Seen::Present(true);
     world.reconcile();
     for (source, is_lost) in [(EAST, true), (WEST, false)] {
         world.seen.request.spec.source_cluster = source.into();
@@ -100,7 +100,7 @@ fn the_role_change_needs_no_write_to_the_old_primary_but_its_demotion() {
             (side.namespace, side.resource, side.vm) = (Seen::Absent, Seen::Absent, Seen::Absent);
         }),
         ("the namespace terminates on a lost node", |side| {
-            side.node_lost = true;
+            side.node_lost = Seen::Present(true);
             if let Seen::Present(resource) = &mut side.resource {
                 resource.metadata.deletion_timestamp = Some(Time(jiff::Timestamp::UNIX_EPOCH));
             }
@@ -128,7 +128,7 @@ fn the_role_change_needs_no_write_to_the_old_primary_but_its_demotion() {
                 .position(|step| *step == Step::ShareSecret);
             decision.steps.truncate(refused.unwrap_or(usize::MAX));
             world.act(&decision, usize::MAX);
-            if !world.side(EAST).node_lost {
+            if !world.side(EAST).is_node_lost() {
                 world.agent(EAST);
             }
         }

@@ -227,7 +227,7 @@ fn a_request_that_is_deleted_while_a_site_is_lost_protects_its_vm_until_that_is_
             false => world.look(&[EAST]),
             true => world.seen.clone(),
         };
-        seen.sides.get_mut(EAST).unwrap().node_lost = by_node;
+        seen.sides.get_mut(EAST).unwrap().node_lost = Seen::Present(by_node);
         let decision = decide(&seen, world.now);
         assert_ne!(decision.status.phase, Some(ProtectionPhase::Unprotecting));
         agrees(&decision.status);

@@ -335,7 +335,7 @@ impl World {
             Step::Abandon { cluster } => {
                 let side = self.side(cluster);
                 side.resource = Seen::Absent;
-                side.node_lost = false;
+                side.node_lost = Seen::Present(false);
             }
             Step::Release { cluster } => self.side(cluster).resource = Seen::Absent,
             Step::CreateNamespace { cluster, labels }

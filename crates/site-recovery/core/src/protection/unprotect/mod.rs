@@ -196,7 +196,7 @@ fn end_downtime(
 
 /// What would keep the VM from running on its own disks, and can be known before it is stopped.
 fn obstacle(ctx: &RequestContext) -> Option<(&'static str, Problem)> {
-    if let DryRun::Refused(cause) = &ctx.s.restore {
+    if let Some(DryRun::Refused(cause)) = ctx.s.restore.present() {
         let cause = format!(
             "cluster {} would refuse the VM with its own disks: {cause}",
             ctx.source
@@ -318,7 +318,7 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
     if let Some(other) = ctx.blocker(Activity::Unprotect) {
         return Some(waits_for(ctx, &other));
     }
-    let Some(node) = health::node(ctx.s).filter(|_| ctx.s.node_lost) else {
+    let Some(node) = health::node(ctx.s).filter(|_| ctx.s.is_node_lost()) else {
         let refusal = lost_site::refusal(ctx, has_replica(ctx));
         return obstacle(ctx).or(refusal.map(|why| (condition::CLUSTER_UNREACHABLE, why)));
     };
@@ -608,7 +608,7 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
                 cause,
             ));
         }
-        if let DryRun::WithoutTemplates(cause) = &ctx.s.restore {
+        if let Some(DryRun::WithoutTemplates(cause)) = ctx.s.restore.present() {
             let message = format!(
                 "The VM keeps its DataVolumes, but not their dataVolumeTemplates, which {source} refuses: {cause}"
             );

@@ -13,7 +13,10 @@ use farshore_common::merge_patch::difference;
 
 /// Takes protection out of a cluster's VM.
 pub(crate) fn restore(ctx: &RequestContext, decision: &mut Decision, cluster: &str) {
-    let keeps_templates = !matches!(ctx.side(cluster).restore, DryRun::WithoutTemplates(_));
+    let keeps_templates = !matches!(
+        ctx.side(cluster).restore.present(),
+        Some(DryRun::WithoutTemplates(_))
+    );
     let why = ("restore its own disks", Basis::Everything);
     decision.edit_vm(ctx, cluster, why, |machine| {
         *machine = with_own_disks(ctx, cluster, machine, keeps_templates)
