@@ -39,14 +39,12 @@ pub mod reason {
     pub const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
 }
 
-/// Condition of a sync: its restores wait for Velero's backup sync, because the target's credential lacks a permission.
-pub const BACKUP_IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
 /// Condition of a ResourceSync: Velero's warnings about the application's objects.
 pub const RESTORE_WARNINGS: &str = "RestoreWarnings";
 /// Condition of a DataSync: Velero has uploaded volumes that the standby does not keep.
 pub const VOLUMES_UPLOADED: &str = "VolumesUploaded";
 /// Further keys of `status.differences`, which become conditions of the sync.
-pub const NOTICES: [&str; 3] = [BACKUP_IMPORT_FORBIDDEN, RESTORE_WARNINGS, VOLUMES_UPLOADED];
+pub const NOTICES: [&str; 2] = [RESTORE_WARNINGS, VOLUMES_UPLOADED];
 /// Key of `status.differences`, and condition of a ResourceSync: objects such as HelmReleases are active on the standby,
 /// because Testudo could not release them in a failover.
 pub const AUTOMATION_NOT_HELD: &str = "AutomationNotHeld";

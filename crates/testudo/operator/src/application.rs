@@ -107,7 +107,6 @@ async fn read(
         }
     }
     application.unusable = further.unusable;
-    application.velero_namespace = remote.namespace;
     Ok(application)
 }
 
@@ -216,9 +215,6 @@ pub(crate) async fn further_kinds(
         let listed = match cluster.json(DEFINITION, "").look(resource).await {
             Seen::Present(definition) => ListedKind::of(entry, &definition, intern),
             Seen::Absent => Err(Unusable::NotDefined(resource.clone())),
-            Seen::Unknown(why) if why.kind == CauseKind::Forbidden => {
-                Err(Unusable::DefinitionForbidden(resource.clone()))
-            }
             Seen::Unknown(why) => return Err(why.into()),
         };
         match listed {
@@ -229,7 +225,8 @@ pub(crate) async fn further_kinds(
     Ok(found)
 }
 
-/// The objects of the usable kinds in a namespace. A kind that is not served or may not be read is no longer usable.
+/// The objects of the usable kinds in a namespace. A kind that is not served is no longer usable. Nor is one of
+/// `holdKinds` whose permission you have not granted.
 async fn further_workloads(
     cluster: &ClusterClient,
     kinds: &mut FurtherKinds,
@@ -242,13 +239,14 @@ async fn further_workloads(
     };
     let looks = Vec::from_iter(kinds.usable.drain(..).map(look));
     for (kind, seen) in join_all(looks).await {
+        let is_listed = matches!(kind, WorkloadKind::Listed(_));
         match seen {
             Seen::Present(objects) => {
                 all.extend(objects.into_iter().map(|object| (kind, object)));
                 kinds.usable.push(kind);
             }
             Seen::Absent => {}
-            Seen::Unknown(why) if why.kind == CauseKind::Forbidden => {
+            Seen::Unknown(why) if is_listed && why.kind == CauseKind::Forbidden => {
                 kinds.unusable.push(Unusable::Forbidden(kind));
             }
             Seen::Unknown(why) => return Err(why.into()),

@@ -571,12 +571,9 @@ impl<'a> Binding<'a> {
             }
             return Ok(());
         };
-        let mut why = format!(
+        let why = format!(
             "{why}. Reserve a PV whose files may be erased, with spec.claimRef {{namespace: {there}, name: {claim}}} and no uid. Or map the PVC to another StorageClass"
         );
-        if self.target.volume_list_forbidden {
-            why.push_str(". To let Testudo find a reserved PV, apply charts/testudo-access.yaml");
-        }
         Err(self.fault(reason::TARGET_PVC_NOT_READY, &why))
     }
 }

@@ -122,15 +122,13 @@ impl<'a> Held<'a> {
     }
 
     /// Why workloads of the backup are not held on this cluster, if any are not.
-    pub fn not_held(&self, cluster: &str, velero_namespace: &str) -> Option<String> {
+    pub fn not_held(&self, cluster: &str) -> Option<String> {
         let in_backup = |unusable: &&Unusable| match unusable {
             Unusable::Forbidden(kind) => self.of(*kind).next().is_some(),
             _ => !self.contents.resource(&unusable.resource()).is_empty(),
         };
         let found = self.kinds.unusable.iter().filter(in_backup);
-        let sentences: Vec<_> = found
-            .map(|unusable| unusable.on(cluster, velero_namespace))
-            .collect();
+        let sentences: Vec<_> = found.map(|unusable| unusable.on(cluster)).collect();
         (!sentences.is_empty()).then(|| sentences.join("\n"))
     }
 }
@@ -164,7 +162,7 @@ mod tests {
         (
             json!(template),
             held.replicas().into_keys().collect(),
-            held.not_held("west", "velero"),
+            held.not_held("west"),
         )
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use farshore_common::object::{annotation, is_deleted, items, label, name, phase, text};
 use farshore_common::words;
-use farshore_testudo_api::app_restore::{BACKUP_IMPORT_FORBIDDEN, IMPORTED_VOLUMES, reason};
+use farshore_testudo_api::app_restore::{IMPORTED_VOLUMES, reason};
 use farshore_testudo_api::{names, velero};
 use farshore_velero::stored::{STORAGE_LOCATION, import, portable};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use super::{Pass, Step, Target};
 use crate::kinds;
 use crate::readiness::Fault;
-use crate::velero_install::grant;
 
 const BACKUP_UID: &str = "velero.io/backup-uid";
 /// After this time PodVolumeBackups are not late but lost.
@@ -108,7 +107,7 @@ impl Pass<'_> {
         {
             self.out.status.last_progress_time = Some(Time(self.now));
             self.out.steps.push(Step::ForgetBackup);
-        } else if !target.import_forbidden && !target.backup.as_ref().is_some_and(is_deleted) {
+        } else if !target.backup.as_ref().is_some_and(is_deleted) {
             self.out.steps.push(Step::Import(Box::new(Import {
                 volume_backups: missing.iter().copied().cloned().collect(),
                 ..stored.clone()
@@ -122,19 +121,5 @@ impl Pass<'_> {
             ),
         };
         Err(Fault::new(reason::BACKUP_SYNC_TIMEOUT, why))
-    }
-
-    /// Reports a credential with which restores wait for Velero's sync.
-    pub(super) fn note_permission(&mut self, target: &Target) {
-        let (cluster, namespace) = (self.cluster(), &self.observed.velero_namespace);
-        let differences = &mut self.out.status.differences;
-        differences.remove(BACKUP_IMPORT_FORBIDDEN);
-        if target.import_forbidden {
-            let message = format!(
-                "Each restore waits up to a minute for Velero's backup sync: the credential of cluster {cluster} may not create PodVolumeBackups and patch Backups. Run: {}",
-                grant("testudo-access.yaml", cluster, namespace)
-            );
-            differences.insert(BACKUP_IMPORT_FORBIDDEN.into(), message);
-        }
     }
 }

@@ -107,8 +107,6 @@ pub struct Target {
     pub backup: Option<Value>,
     /// The backup in the object store. Read only before the Velero Restore exists.
     pub stored: Option<import::Import>,
-    /// Whether the credential lacks a permission for importing it.
-    pub import_forbidden: bool,
     /// The PodVolumeBackups that Velero here knows of the backup.
     pub volume_backups: Vec<Value>,
     /// Those of the namespaces that are restored into that exist.
@@ -138,8 +136,6 @@ pub struct Target {
     /// All PersistentVolumes if [`binding::needs_all_volumes`], else those of [`binding::volumes_to_read`] and
     /// [`placement::volumes_to_read`].
     pub volumes: Vec<Volume>,
-    /// Whether the credential may not list them. Only a restore that needs a reserved PV then fails.
-    pub volume_list_forbidden: bool,
     /// Services and Ingresses there. Read only before a restore of a standby's resources.
     pub routes: Vec<(Kind, Value)>,
     /// Whether the labels of PVCs follow the backup's. Read only before a DataSync's restore.

@@ -52,11 +52,6 @@ impl Pass<'_> {
             };
             self.wait(fault, self.since(), limit);
         }
-        if let Ok(target) = &self.observed.target
-            && target.stored.is_some()
-        {
-            self.note_permission(target);
-        }
     }
 
     fn start(&mut self) -> Result<(), Fault> {
@@ -177,7 +172,7 @@ impl Pass<'_> {
         self.out.steps.extend(marks);
         self.compare(plan, target);
         self.label_claims(plan, target);
-        let not_held = |held: &Held| held.not_held(self.cluster(), &observed.velero_namespace);
+        let not_held = |held: &Held| held.not_held(self.cluster());
         for (key, message) in [
             (
                 condition::WORKLOADS_NOT_HELD,

@@ -577,9 +577,6 @@ fn an_import_is_completed_whoever_began_it() {
     assert_eq!(imports(&mut env), 1);
     env.target().volume_backups[0]["metadata"]["ownerReferences"] = json!([{"uid": "deleted"}]);
     assert_eq!(imports(&mut env), 2);
-    env.target().import_forbidden = true;
-    assert_eq!(env.at(0), []);
-    assert!(env.status().differences["BackupImportForbidden"].contains("testudo-access.yaml"));
     assert_eq!(env.at(90), [Step::ForgetBackup]);
 }
 

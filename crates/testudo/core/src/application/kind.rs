@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use super::fields::HoldFields;
 use crate::kinds::{self, Kind, group_resource};
 use crate::served::grant_resource;
-use crate::velero_install::grant;
 
 /// The kinds that are stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub enum WorkloadKind {
 }
 
 impl WorkloadKind {
-    /// Those that every cluster serves and every credential may hold.
+    /// Those that every cluster serves.
     pub const BASIC: [Self; 5] = [
         Self::Deployment,
         Self::StatefulSet,
@@ -36,7 +35,7 @@ impl WorkloadKind {
         Self::CronJob,
         Self::Job,
     ];
-    /// Those that a cluster may lack. One that cannot be read matters only if the application has its pods.
+    /// Those that a cluster may lack.
     pub const OPTIONAL: [Self; 4] = [
         Self::ReplicaSet,
         Self::ReplicationController,
@@ -214,10 +213,8 @@ impl FurtherKinds {
 /// Why a kind is not held on a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unusable {
-    /// The credential may not list this kind.
+    /// The credential may not list this kind of `holdKinds`.
     Forbidden(WorkloadKind),
-    /// The credential may not read the definition of this resource.
-    DefinitionForbidden(String),
     /// The cluster serves no namespaced resource of this name.
     NotDefined(String),
     /// This resource has no scale subresource, and no path is stated.
@@ -231,30 +228,21 @@ impl Unusable {
     pub fn resource(&self) -> String {
         match self {
             Self::Forbidden(kind) => group_resource(kind.api()),
-            Self::DefinitionForbidden(name)
-            | Self::NotDefined(name)
-            | Self::NoScale(name)
-            | Self::NoStoppingField(name) => name.clone(),
+            Self::NotDefined(name) | Self::NoScale(name) | Self::NoStoppingField(name) => {
+                name.clone()
+            }
         }
     }
 
     /// What is wrong on this cluster, and the remedy.
-    pub fn on(&self, cluster: &str, velero_namespace: &str) -> String {
+    pub fn on(&self, cluster: &str) -> String {
         let (resource, context) = (self.resource(), shell(cluster));
         let kubectl = format!("kubectl --context {context}");
-        let upgrade = format!(
-            "Run: {}",
-            grant("testudo-access.yaml", cluster, velero_namespace)
-        );
         let why = match self {
-            Self::Forbidden(WorkloadKind::Listed(_)) => {
+            Self::Forbidden(_) => {
                 let role = format!("testudo-{resource}");
                 let command = grant_resource(cluster, &role, "list,patch", &resource);
                 format!("Testudo may not list them. Run: {command}")
-            }
-            Self::Forbidden(_) => format!("Testudo may not list them. {upgrade}"),
-            Self::DefinitionForbidden(_) => {
-                format!("Testudo may not read their CustomResourceDefinition. {upgrade}")
             }
             Self::NotDefined(_) => format!(
                 "it has no namespaced custom resource of this name. Install the CRD, or correct spec.holdKinds. Run: {kubectl} api-resources --namespaced"

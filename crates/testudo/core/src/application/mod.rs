@@ -70,8 +70,6 @@ pub struct Application {
     pub unusable: Vec<Unusable>,
     /// Objects of a listed kind that state no replicas, each with the JSON pointer at which it should.
     uncounted: Vec<(String, &'static str)>,
-    /// For the command that grants a missing permission.
-    pub velero_namespace: String,
     /// Pods of a restore.
     pub trafficless_pods: Vec<TrafficlessPod>,
     /// The bound PVCs of its namespaces, as `PVC <namespace>/<name>`.

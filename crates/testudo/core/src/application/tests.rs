@@ -216,20 +216,13 @@ fn what_scales_up_from_zero_is_named_and_a_plain_autoscaler_is_not() {
 }
 
 #[test]
-fn a_missing_permission_is_named_only_where_it_leaves_a_pod_running() {
-    let said = |pods: &[Value]| {
-        let mut application = read(&[(Deployment, scaled("web", None))], pods);
-        application.velero_namespace = "velero".into();
-        application.unusable = WorkloadKind::OPTIONAL.map(Unusable::Forbidden).into();
-        application.unheld("east").join(" ")
-    };
-    assert_eq!(said(&[pod("a", "web", Some(("ReplicaSet", "web-1")))]), "");
-    let said = said(&[pod("b", "mailer", Some(("ReplicaSet", "mailer")))]);
-    assert!(said.contains("the pods of ReplicaSet n/mailer"), "{said}");
-    assert!(
-        said.ends_with("apply -f charts/testudo-access.yaml") && !said.contains("rollouts"),
-        "{said}"
-    );
+fn a_listed_kind_without_its_permission_is_named() {
+    let kind = listed(Some(".spec.replicas"), Value::Null).unwrap();
+    let mut application = read(&[(Deployment, scaled("web", None))], &[]);
+    application.unusable.push(Unusable::Forbidden(kind));
+    let said = application.unheld("east").join(" ");
+    assert!(said.contains("may not list them. Run: "), "{said}");
+    assert_eq!(application.cannot_hold(kind, "east"), Some(said));
 }
 
 #[test]

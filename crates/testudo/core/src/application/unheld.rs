@@ -8,7 +8,7 @@ use farshore_common::words;
 use serde_json::Value;
 
 use super::Application;
-use super::kind::{Unusable, WorkloadKind};
+use super::kind::WorkloadKind;
 use crate::kinds::group_resource;
 
 const REMEDY: &str = "Give a bare pod a workload; list an operator's kind in spec.holdKinds, with fields if it cannot scale to zero.";
@@ -182,24 +182,12 @@ impl Application {
     pub fn cannot_hold(&self, kind: WorkloadKind, cluster: &str) -> Option<String> {
         let resource = group_resource(kind.api());
         let unusable = self.unusable.iter().find(|it| it.resource() == resource)?;
-        Some(unusable.on(cluster, &self.velero_namespace))
+        Some(unusable.on(cluster))
     }
 
-    /// The kinds that cannot be held, as sentences. A built-in one is named only if a pod may be of it: a server forbids
-    /// even a kind that it does not serve.
+    /// The kinds that cannot be held, as sentences.
     pub fn unusable_kinds(&self, cluster: &str) -> Vec<String> {
-        let has_pod_of = |kind: WorkloadKind| {
-            let mut controllers = self.unheld_pods.iter().flat_map(|pod| &pod.controller);
-            controllers.any(|(of, _)| of == kind.api().kind)
-        };
-        let matters = |unusable: &&Unusable| match unusable {
-            Unusable::Forbidden(kind) if WorkloadKind::OPTIONAL.contains(kind) => has_pod_of(*kind),
-            _ => true,
-        };
-        let found = self.unusable.iter().filter(matters);
-        found
-            .map(|unusable| unusable.on(cluster, &self.velero_namespace))
-            .collect()
+        Vec::from_iter(self.unusable.iter().map(|unusable| unusable.on(cluster)))
     }
 }
 

@@ -59,4 +59,14 @@ pub const STEPS: &[Step] = &[
         marks: &[objects::STALE_MARKS],
         apply: objects::move_stale_marks,
     },
+    Step {
+        kind: "DataSync",
+        marks: &[objects::IMPORT_FORBIDDEN],
+        apply: objects::drop_retired_conditions,
+    },
+    Step {
+        kind: "ResourceSync",
+        marks: &[objects::IMPORT_FORBIDDEN],
+        apply: objects::drop_retired_conditions,
+    },
 ];

@@ -13,8 +13,11 @@ pub(super) const FROZEN_PODS: &str = "testudo.softcdata.com/pods-may-be-frozen";
 /// The name of an instance follows.
 pub(super) const STALE_MARKS: &str = "stale-marks.testudo.softcdata.com/";
 
-/// Conditions of an instance that nothing else would remove.
-pub(super) const RETIRED_CONDITIONS: [&str; 2] = ["LiveCopy", "UnmountedVolumesSkipped"];
+/// Conditions of an instance or a sync that nothing else would remove.
+pub(super) const RETIRED_CONDITIONS: [&str; 3] =
+    ["LiveCopy", "UnmountedVolumesSkipped", IMPORT_FORBIDDEN];
+/// The only one of a sync.
+pub(super) const IMPORT_FORBIDDEN: &str = "BackupImportForbidden";
 
 /// In release 0.1.0 `veleroInstall` installed nothing. Later ones set their condition in every status of a Cluster with that
 /// field, so a status of the current spec without the condition is that release's. They kept the finding in its reason.
@@ -61,8 +64,8 @@ pub(super) fn drop_final_sync(operation: &mut Value) {
     status["steps"] = steps.into();
 }
 
-pub(super) fn drop_retired_conditions(instance: &mut Value) {
-    if let Some(Value::Array(all)) = instance.pointer_mut("/status/conditions") {
+pub(super) fn drop_retired_conditions(object: &mut Value) {
+    if let Some(Value::Array(all)) = object.pointer_mut("/status/conditions") {
         all.retain(|it| !RETIRED_CONDITIONS.contains(&text(&it["type"])));
     }
 }
@@ -220,6 +223,18 @@ mod tests {
             opened["status"]["conditions"],
             json!([{"type": "Protected"}])
         );
+    }
+
+    #[test]
+    fn a_sync_loses_its_retired_condition() {
+        let stored = json!({"status": {"conditions": [{"type": IMPORT_FORBIDDEN}, {"type": "StaleObjects"}]}});
+        for kind in ["DataSync", "ResourceSync"] {
+            let opened = opened(kind, &stored).unwrap();
+            assert_eq!(
+                opened["status"]["conditions"],
+                json!([{"type": "StaleObjects"}])
+            );
+        }
     }
 
     #[test]

@@ -8,9 +8,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::inventory::Resource;
 use farshore_common::{conditions, digest};
-use farshore_testudo_api::app_restore::{
-    AppRestore, BACKUP_IMPORT_FORBIDDEN, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part,
-};
+use farshore_testudo_api::app_restore::{AppRestore, OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, Part};
 use farshore_testudo_api::sync::condition::{OBJECTS_OUTDATED, STALE_OBJECTS};
 use farshore_testudo_api::sync::{Run, RunResult};
 use serde_json::Value;
@@ -23,12 +21,7 @@ use crate::kinds::{AUTOSCALER, group_resource};
 use crate::served::Table;
 
 /// The findings of a restore that no second one changes.
-const LASTING: [&str; 4] = [
-    BACKUP_IMPORT_FORBIDDEN,
-    OBJECTS_LEFT_OUT,
-    OBJECTS_REDIRECTED,
-    STALE_OBJECTS,
-];
+const LASTING: [&str; 3] = [OBJECTS_LEFT_OUT, OBJECTS_REDIRECTED, STALE_OBJECTS];
 
 /// What the API server changes along with an object's other fields.
 const COUNTERS: [&str; 4] = [

@@ -4,23 +4,9 @@ use farshore_common::object::name;
 use farshore_testudo_api::{names, velero};
 use farshore_testudo_core::app_restore::import::{self, Import};
 use farshore_testudo_core::kinds;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::{ClusterClient, Result, Velero, served};
-
-/// Whether the credential allows a whole import. Half of one would hide the backup from Velero's own sync.
-pub(super) async fn is_allowed(cluster: &ClusterClient) -> Result<bool> {
-    for (verb, of) in [
-        ("create", kinds::POD_VOLUME_BACKUP),
-        ("patch", kinds::BACKUP),
-    ] {
-        let attributes = json!({"group": "velero.io", "resource": of.plural, "verb": verb, "namespace": cluster.namespace});
-        if !served::may(cluster, attributes).await? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
+use crate::{ClusterClient, Result, Velero};
 
 /// Creates the Backup and the PodVolumeBackups, unless Velero's sync is first.
 pub(super) async fn create(cluster: &ClusterClient, import: &Import) -> Result<()> {
@@ -44,9 +30,9 @@ pub(super) async fn release(cluster: &ClusterClient, backup: &str) -> Result<()>
         return Ok(());
     };
     match import::release(&held, volume_backups(cluster, backup).await?.len()) {
-        Some(patch) if is_allowed(cluster).await? => backups.merge(backup, &patch).await,
+        Some(patch) => backups.merge(backup, &patch).await,
         // Velero's sync creates it again.
-        _ => backups.delete(backup).await,
+        None => backups.delete(backup).await,
     }
 }
 

@@ -18,7 +18,7 @@ use farshore_testudo_core::app_restore::{
     has_warnings, is_active, is_overdue, placement, queue, recreate, vm_routes, wants_to_start,
 };
 use farshore_testudo_core::other_engines::vm_kind;
-use farshore_testudo_core::readiness::{Fault, unavailable};
+use farshore_testudo_core::readiness::Fault;
 use farshore_testudo_core::sync::last;
 use farshore_testudo_core::{kinds, location};
 use jiff::Timestamp;
@@ -413,14 +413,7 @@ async fn read_plan(
         source: source.into(),
         backup: &spec.backup_source,
     };
-    // This ends a run on cached reads, so the archive is downloaded once.
-    let allowed = import::is_allowed(cluster).await.map_err(|why| {
-        Fault::new(
-            reason::CLUSTER_UNREACHABLE,
-            unavailable(&spec.cluster, &why.0),
-        )
-    })?;
-    (target.stored, target.import_forbidden) = (Some(stored.import().await?), !allowed);
+    target.stored = Some(stored.import().await?);
     match target.backup {
         Some(_) => clones::plan(spec, stored.contents().await?).map(Some),
         None => Ok(None),
@@ -488,10 +481,7 @@ async fn read_volumes(
         target.storage_classes = cluster.json(kinds::STORAGE_CLASS, "").list("").await?;
     }
     if lists_all {
-        match volumes.list("").await {
-            Err(why) if why.0.kind == CauseKind::Forbidden => target.volume_list_forbidden = true,
-            all => target.volumes = all?,
-        }
+        target.volumes = volumes.list("").await?;
     }
     let mut wanted = binding::volumes_to_read(spec, plan, target);
     let placed = placement::volumes_to_read(spec, plan, target);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use farshore_common::object::{name, namespace, uid};
 use farshore_common::snapshot::{SNAPSHOT, SNAPSHOT_CLASS};
 use farshore_common::storage::Snapshot;
-use farshore_common::{Cause, CauseKind, Note};
+use farshore_common::{Cause, Note};
 use farshore_testudo_api::snapshots::SNAPSHOT_OF;
 use farshore_testudo_api::{Cluster, DisasterInstance};
 use farshore_testudo_core::kinds;
@@ -136,18 +136,10 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
         return Err(Cause::of(cluster_ref(cluster), "is not Ready"));
     }
     let (remote, own) = (cx.cluster(cluster).await, labelled(SNAPSHOT_OF, instance));
-    let settings = cx.hub::<DisasterInstance>().get(instance).await?;
-    let had_clones = settings.is_some_and(|it| it.spec.sync_from_snapshots == Some(true));
     let mut left = Vec::new();
     // In all namespaces: those of the instance may have changed.
     for kind in clean_up::KINDS {
-        let mut found = match remote.json(kind, "").list_if_served(&own).await {
-            // A credential for live files alone has created none.
-            Err(why) if kind == SNAPSHOT && why.0.kind == CauseKind::Forbidden && !had_clones => {
-                Vec::new()
-            }
-            found => found?,
-        };
+        let mut found = remote.json(kind, "").list_if_served(&own).await?;
         found.retain(|object| clean_up::is_own(kind, object, instance));
         left.extend(found.into_iter().map(|object| (kind, object)));
     }
@@ -160,10 +152,7 @@ async fn delete_on(cx: &Context, cluster: &str, instance: &str) -> Result<bool, 
     if left.is_empty() || stuck.is_some() {
         let volumes = remote.json(kinds::PERSISTENT_VOLUME, "");
         let retained = |it: Value| clean_up::is_retained_clone(&it, instance).then_some(it);
-        let found = match volumes.filter_map("", retained).await {
-            Err(why) if why.0.kind == CauseKind::Forbidden && !had_clones => Vec::new(),
-            found => found?,
-        };
+        let found = volumes.filter_map("", retained).await?;
         for volume in found {
             let patch = json!({
                 "metadata": {"resourceVersion": volume["metadata"]["resourceVersion"]},

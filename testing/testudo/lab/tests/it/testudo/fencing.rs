@@ -43,31 +43,6 @@ fn fence(status: &Value) -> Value {
     condition(&json!({"status": status}), "SourceFenced").clone()
 }
 
-/// Takes away what a credential of release 0.1.0 lacks for holding workloads.
-async fn deny_newer_kinds(user: &User, sites: &[&str]) -> Result<()> {
-    user.testudo.allow_forbidden(true);
-    let newer = [
-        "replicasets",
-        "replicationcontrollers",
-        "rollouts",
-        "deploymentconfigs",
-        "horizontalpodautoscalers",
-    ];
-    for site in sites {
-        let roles = user.objects(site, "ClusterRole", "");
-        let mut rules = roles.get("testudo").await?["rules"].take();
-        for rule in rules.as_array_mut().unwrap() {
-            for resource in rule["resources"].as_array_mut().unwrap() {
-                if newer.contains(&text(resource)) {
-                    *resource = json!("others");
-                }
-            }
-        }
-        roles.patch("testudo", json!({"rules": rules})).await?;
-    }
-    Ok(())
-}
-
 /// Waits until the condition Recoverable names all of these.
 async fn is_named(user: &User, names: &[&str]) -> Result<()> {
     let names_all = |instance: &Value| {
@@ -146,10 +121,8 @@ async fn sets_rollouts_and_deployment_configs_are_held_moved_and_given_back() ->
     Ok(())
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_listed_kind_is_held_through_its_scale_subresource_and_a_mistyped_one_is_named()
--> Result<()> {
-    let user = lab().await?;
+/// Installs the kind Database with its permission on both sites, and one such object on east.
+async fn install_database(user: &User) -> Result<()> {
     for site in SITES {
         database::install(&user.lab.cluster(site).sim).await?;
         let role = json!({"metadata": {"name": "databases"}, "rules": [
@@ -169,6 +142,14 @@ async fn a_listed_kind_is_held_through_its_scale_subresource_and_a_mistyped_one_
     user.install("east", &App::new("shop").with(database))
         .await?;
     pass(5).await;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listed_kind_is_held_through_its_scale_subresource_and_a_mistyped_one_is_named()
+-> Result<()> {
+    let user = lab().await?;
+    install_database(&user).await?;
     let kinds = json!([{"resource": "databases.lab.farshore.io"}, {"resource": "database.lab.farshore.io"}]);
     user.create_instance("shop", json!({"holdKinds": kinds}))
         .await?;
@@ -283,46 +264,26 @@ async fn production_runs_on_while_a_pod_or_an_autoscaler_could_write_after_the_s
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_credential_that_may_not_list_sets_fails_over_and_names_what_it_leaves() -> Result<()> {
-    let user = lab().await?;
-    deny_newer_kinds(&user, &SITES).await?;
-    let app = App::new("shop")
-        .deployment("web")
-        .with(stateless("apps/v1", "ReplicaSet", "mailer"));
-    user.protect(&app, json!({})).await?;
-    is_named(
-        &user,
-        &[
-            "ReplicaSet shop/mailer",
-            "apply -f charts/testudo-access.yaml",
-        ],
-    )
-    .await?;
-    assert!(get(&user, "west", "ReplicaSet", "mailer").await?.is_null());
-
-    let status = user.operate("shop", "failover", json!({})).await?;
-    has(
-        &fence(&status),
-        json!({"status": "False", "reason": "UnheldPodsRunning"}),
-    );
-    let message = text(&status["message"]);
-    for named in ["ReplicaSet shop/mailer", "replicasets.apps on cluster west"] {
-        assert!(message.contains(named), "{message}");
-    }
-    assert_eq!(user.places("shop"), ["west"]);
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_workload_that_the_target_may_not_start_is_not_stopped() -> Result<()> {
     let user = lab().await?;
-    deny_newer_kinds(&user, &["west"]).await?;
-    let app = App::new("shop").with(stateless("apps/v1", "ReplicaSet", "mailer"));
-    user.protect(&app.deployment("web"), json!({})).await?;
+    install_database(&user).await?;
+    let kinds = json!([{"resource": "databases.lab.farshore.io"}]);
+    user.create_instance("shop", json!({"holdKinds": kinds}))
+        .await?;
+    user.in_state("DisasterInstance", "shop", "Protected")
+        .await?;
+    user.testudo.allow_forbidden(true);
+    user.objects("west", "ClusterRoleBinding", "")
+        .delete("databases")
+        .await?;
     let failover = user.begin("shop", "failover", json!({})).await?;
     let status = user.ended(&failover).await?;
     has(&status, json!({"autoCancelTriggerStep": "PreCheck"}));
-    says(&status, "StandbyIncomplete", "ReplicaSet shop/mailer");
+    says(
+        &status,
+        "StandbyIncomplete",
+        "databases.lab.farshore.io on cluster west",
+    );
     Ok(())
 }
 

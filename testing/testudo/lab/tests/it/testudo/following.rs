@@ -266,7 +266,8 @@ async fn what_is_deleted_after_a_failover_leaves_the_former_primary_in_one_sync(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_credential_of_the_first_release_syncs_and_names_what_it_may_not_follow() -> Result<()> {
+async fn a_credential_that_lacks_permissions_syncs_and_names_what_it_may_not_follow() -> Result<()>
+{
     let user = lab().await?;
     let app = App::new("shop").stateful_set("db", 1).with(settings("old"));
     user.protect(&app, json!({})).await?;

@@ -448,7 +448,7 @@ async fn what_would_fail_the_last_sync_is_refused_before_anything_stops() -> Res
     refused("failover", lossless(), "PodSecurity").await?;
     namespaces.patch("shop", level(Value::Null)).await?;
 
-    // As with a credential of release 0.1.0.
+    // A credential that may not create pods.
     user.testudo.allow_forbidden(true);
     let roles = user.objects("east", "ClusterRole", "");
     let mut rules = roles.get("testudo").await?["rules"].clone();

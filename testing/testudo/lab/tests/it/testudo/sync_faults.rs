@@ -152,22 +152,6 @@ async fn each_failure_of_velero_is_named_and_tears_the_standby_only_if_it_wrote(
     arrives(&user).await;
 }
 
-/// Takes from the credential of west what release 0.1.0 did not grant for importing backups.
-async fn forbid_import(user: &User) {
-    let roles = user.objects("west", "Role", "velero");
-    let role = roles.get("testudo").await.unwrap();
-    let kept: Vec<&Value> = items(&role["rules"])
-        .filter(|rule| {
-            rule["resources"] != json!(["podvolumebackups"])
-                && rule["resources"] != json!(["backups"])
-        })
-        .collect();
-    roles
-        .patch("testudo", json!({"rules": kept}))
-        .await
-        .unwrap();
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_sync_imports_its_backup_and_leaves_it_to_velero_afterwards() {
     let user = paused(&App::shop()).await.unwrap();
@@ -207,35 +191,17 @@ async fn a_sync_imports_its_backup_and_leaves_it_to_velero_afterwards() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_the_permission_a_restore_waits_for_velero_and_has_lost_volume_backups_synced_again()
- {
+async fn volume_backups_that_velero_syncs_late_or_never_are_imported() {
     let user = paused(&App::shop()).await.unwrap();
-    forbid_import(&user).await;
     switch(&user, "west", |s| {
         s.sync_volume_delay = Duration::from_secs(5)
     });
-    let status = arrives(&user).await;
-    let condition = items(&status["conditions"]).find(|c| c["type"] == "BackupImportForbidden");
-    says(
-        condition.unwrap(),
-        "BackupImportForbidden",
-        "apply -f charts/testudo-access.yaml",
-    );
+    arrives(&user).await;
     mend(&user, "west");
     switch(&user, "west", |s| {
         _ = s.sync_loses_volumes.insert("web".into())
     });
-    futures::join!(arrives(&user), async {
-        let status = user
-            .until("DataSync", DATA, |s| s["run"]["restoreName"].is_string())
-            .await
-            .unwrap();
-        let lacks = |s: &Value| text(&s["message"]).contains("lacks PodVolumeBackup");
-        user.until("AppRestore", text(&status["lastRestoreName"]), lacks)
-            .await
-            .unwrap();
-        mend(&user, "west");
-    });
+    arrives(&user).await;
 }
 
 #[tokio::test(start_paused = true)]
