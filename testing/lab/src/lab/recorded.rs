@@ -16,6 +16,8 @@ const DEFINITION: &str = "CustomResourceDefinition";
 const ONLY_EMBEDDED: &str = "only embedded API servers can be recorded and resumed";
 /// Differs from the seed of every recorded lab, so that no uid is issued twice.
 const SEED: u64 = 1000;
+/// If this variable is set, the operators of every resumed lab die after each write of a migration.
+const CRASH: &str = "FARSHORE_CRASH_MIGRATIONS";
 
 impl LabOptions {
     /// Options of a lab that starts in the state of a recording, in virtual time.
@@ -100,6 +102,9 @@ pub(super) fn restore(recording: &Recording, server: &Server, sim: &Sim) -> Resu
             sim.addresses.reserve(uid_of(pod), address);
         }
         sim.processes.keep_idle(uid_of(pod));
+    }
+    if std::env::var_os(CRASH).is_some() {
+        sim.processes.migration_crashes().turn_on();
     }
     let apps = recording.below(&format!("{name}/apps"));
     sim.apps.as_ref().map_or(Ok(()), |own| own.load(&apps))
