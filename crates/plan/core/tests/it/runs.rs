@@ -737,7 +737,7 @@ fn an_earlier_testudo_gets_only_an_unplanned_failover() {
         world.put(INSTANCE, json!({ "status": status }));
         world.put(
             INSTANCE,
-            json!({ "status": { "operatorVersion": "0.3.0" } }),
+            json!({ "status": { "operatorVersion": "0.0.0" } }),
         );
         world.start(mode);
         world.pass(60);

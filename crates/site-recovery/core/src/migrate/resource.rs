@@ -4,7 +4,7 @@
 //! the fields, and those processes read and write only the annotations: to an old agent, a missing `options` means not strict, no
 //! TLS and not staged. So a resource is in one of two forms.
 //!
-//! - *Annotated*: the annotations hold the truth. [`open`] derives the fields for every reader, and [`for_site`] turns every
+//! - *Annotated*: the annotations hold the truth. A step derives the fields for every reader, and [`for_site`] turns every
 //!   change of a field into a change of its annotation.
 //! - *Converted*: only the fields exist. The zone manager alone [converts](conversion) a resource, because only it can tell that
 //!   [all processes of the site](is_upgraded) have this release, and it then has it too.
