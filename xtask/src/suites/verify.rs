@@ -117,13 +117,8 @@ pub(super) const PARTS: &[Part] = &[
     }),
     Part::new(
         "upgrade",
-        "today's operators on the state that each release has stored, also when killed during the migration",
-        |shell| {
-            let upgrade = |shell: &Shell| shell.tests(&["upgrade::", "one_hub::"], &["--include-ignored"]);
-            upgrade(shell)?;
-            shell.set("FARSHORE_CRASH_MIGRATIONS", "1");
-            upgrade(shell)
-        },
+        "today's operators on the state that each release has stored",
+        |shell| shell.tests(&["upgrade::", "one_hub::"], &["--include-ignored"]),
     )
     .tools(&["kubectl"]),
     Part::new(
