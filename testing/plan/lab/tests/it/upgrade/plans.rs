@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use farshore_common::migrate;
 use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{condition, is_deleting, items, name_of, namespace_of, text, uid_of};
@@ -162,7 +162,7 @@ async fn works(lab: &CombinedLab, before: &Recording) -> Result<BTreeSet<String>
     let consent = json!({"metadata": {"annotations": {"farshore.io/accept": "LiveCopy"}}});
     let instances = lab.lab.objects(hub, "DisasterInstance", "disaster-system");
     instances.patch(SHOP, consent).await?;
-    sleep(OBSERVATION).await;
+    until_migrated(lab).await?;
     let standby = peer_of(primary);
     ready_for(&planner, standby).await?;
     ensure_data(lab, primary).await?;
@@ -186,6 +186,19 @@ async fn works(lab: &CombinedLab, before: &Recording) -> Result<BTreeSet<String>
     let mut pods = lab.lab.operator_pods(&after, hub);
     pods.retain(|pod| namespace_of(pod) == NAMESPACE);
     metrics::scrape_pods(&lab.lab, &[(hub, pods)]).await
+}
+
+/// An operator that is killed after each write of its migration is down for most of it, and a planned failover is refused.
+async fn until_migrated(lab: &CombinedLab) -> Result<()> {
+    let mut before = migration_writes(&lab.lab).len();
+    for _ in 0..20 {
+        sleep(OBSERVATION).await;
+        let now = migration_writes(&lab.lab).len();
+        if std::mem::replace(&mut before, now) == now {
+            return Ok(());
+        }
+    }
+    bail!("the migration goes on: {:#?}", migration_writes(&lab.lab))
 }
 
 fn ensure_no_restart(

@@ -84,7 +84,8 @@ async fn no_vm_restarts_replication_ends_encrypted_and_failovers_end_and_work() 
                 .await
                 .context(file.clone())?;
             served.extend(metrics::scrape(&lab, &upgraded).await?);
-            Box::pin(goes_on(&user, &state)).await.context(file)?;
+            let next = Box::pin(goes_on(&user, &state, &upgraded));
+            served.extend(next.await.context(file)?);
             if number == 0 {
                 nodes.push((release.clone(), upgraded));
             }
@@ -298,17 +299,24 @@ fn ensure_new_defaults(after: &Recording) -> Result<()> {
 }
 
 /// The next failover works, and so does unprotecting, which needs what was stored about the VMs' own disks.
-async fn goes_on(user: &User<'_>, before: &Recording) -> Result<()> {
+/// Returns the metrics after that failover: a process counts only the failovers that it has seen end.
+async fn goes_on(
+    user: &User<'_>,
+    before: &Recording,
+    upgraded: &Recording,
+) -> Result<BTreeSet<String>> {
     let [_, target] = sites(before);
     user.fail_over("next", "shop", target).await?;
     ensure_data(user, target).await?;
+    let served = metrics::scrape(user.lab, upgraded).await?;
     user.api::<farshore_site_recovery_api::ProtectionGroup>()
         .delete("shop", &Default::default())
         .await?;
     for vm in shop() {
         user.unprotect(&vm).await?;
     }
-    ensure_data(user, target).await
+    ensure_data(user, target).await?;
+    Ok(served)
 }
 
 /// The VMs run on a site and only there, with every acknowledged write since before the upgrade.
