@@ -1,4 +1,4 @@
-// The alerts above every page: lost sites, split brains, operators that are down, and data that the console cannot read.
+// The alerts above every page: lost sites, VMs that run twice, split brains, operators that are down, and unreadable data.
 
 import { Alert, type AlertProps, Button, Form } from "@patternfly/react-core";
 import { type ReactNode, useState } from "react";
@@ -41,6 +41,7 @@ export function Alarms({ namespaces }: { namespaces: string[] }) {
       {board?.outages.map((outage) => (
         <Outage key={outage.id} outage={outage} />
       ))}
+      <RunningTwice />
       <SplitBrains />
       {board?.components
         .filter((component) => component.verdict.health === "critical")
@@ -83,6 +84,17 @@ function Outage({ outage }: { outage: Schema["Outage"] }) {
         </div>
         <SiteFailoverButton outage={outage} />
       </div>
+    </Alarm>
+  );
+}
+
+function RunningTwice() {
+  const vms = useBoard().vms.filter((vm) => vm.runsOnBothClusters);
+  const [first] = vms;
+  if (!first) return null;
+  return (
+    <Alarm variant="danger" title={`Running on both clusters: ${few(vms.map(({ vm }) => vm))}`}>
+      <Message text={first.verdict.message} />
     </Alarm>
   );
 }

@@ -56,6 +56,13 @@ spec:
             summary: {{`"ProtectionGroup {{ $labels.name }} cannot be recovered in full"`}}
             description: {{`"Run: kubectl dr explain pg/{{ $labels.namespace }}/{{ $labels.name }}"`}}
             runbook_url: "{{ $docs }}/operations/kubectl-dr.md#check-a-workload"
+        - alert: SiteRecoveryVMRunsTwice
+          expr: siterecovery_vms_on_both_clusters > 0
+          labels: { severity: critical }
+          annotations:
+            summary: {{`"A VM of ProtectionZone {{ $labels.zone }} runs on both clusters"`}}
+            description: {{`"Clients may write to either instance. Run: kubectl dr status --zone {{ $labels.zone }}"`}}
+            runbook_url: "{{ $docs }}/operations/monitoring.md#site-recovery"
         - alert: SiteRecoveryFailoverStuck
           expr: siterecovery_failover_budget_left_seconds < 0
           labels: { severity: critical }

@@ -89,7 +89,7 @@ fn check(
     let flag = match (has(Kind::ProtectionGroup), has(Kind::RecoveryPlan)) {
         (true, _) => None,
         (_, true) => start
-            .site_recovery_flag()
+            .group_flag()
             .or(start.skip_preview.then_some("--skip-preview")),
         _ => start
             .site_recovery_flag()
@@ -152,7 +152,7 @@ impl Failover {
             None => Vec::new(),
         };
         // A run takes a reason, whatever its workloads are.
-        if runs.is_empty() || start.site_recovery_flag().is_some() {
+        if runs.is_empty() || start.group_flag().is_some() {
             check(&cx.hub, &inventory, &selected, start)?;
         }
         plans::warn_of_bypassed(&inventory, &objects, mode);
@@ -293,6 +293,7 @@ impl Request<'_> {
             to: to.map(Into::into),
             before: None,
             skip_undo_point: false,
+            force: self.start.options.force,
             reason: self.start.options.reason.clone(),
             dry_run: self.dry_run,
             confirmation: self.start.confirmation,

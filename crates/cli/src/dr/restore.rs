@@ -136,12 +136,11 @@ impl Restore {
 
     async fn run_plan(self, hub: &Hub, plan: &Object) -> anyhow::Result<()> {
         if self.kind != FailoverType::Planned
-            || self.force
             || !self.vms.is_empty()
             || self.copy.is_some()
             || self.skip_preview
         {
-            return Err(Exit::Usage.because("--type unplanned, --force, --vm, --as and --skip-preview apply only to the restore of one workload"));
+            return Err(Exit::Usage.because("--type unplanned, --vm, --as and --skip-preview apply only to the restore of one workload"));
         }
         let start = run::Start {
             plan: plan.name.clone(),
@@ -149,6 +148,7 @@ impl Restore {
             to: None,
             before: self.selection.for_plan()?,
             skip_undo_point: self.skip_undo_point,
+            force: self.force,
             reason: self.reason,
             dry_run: self.dry_run,
             confirmation: self.confirmation,

@@ -1,6 +1,7 @@
 //! kubectl's flags that say where to look.
 
 use farshore_site_recovery_api::names;
+use farshore_workloads::fleet::check_selector;
 
 use super::object::Object;
 use crate::cluster::{Access, name};
@@ -34,16 +35,17 @@ pub struct Scope {
 #[derive(Clone, Default, clap::Args)]
 pub struct Selector {
     /// Select by the labels of the objects on the hub, such as tier=1
-    #[arg(short = 'l', long, value_name = "SELECTOR", value_parser = not_empty)]
+    #[arg(short = 'l', long, value_name = "SELECTOR", value_parser = selector)]
     pub selector: Option<String>,
 }
 
 /// An unset variable in a script must not select everything.
-fn not_empty(text: &str) -> Result<String, &'static str> {
-    match text.trim() {
-        "" => Err("the selector is empty"),
-        _ => Ok(text.into()),
+fn selector(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() {
+        return Err("the selector is empty".into());
     }
+    check_selector(text)?;
+    Ok(text.into())
 }
 
 impl Scope {
@@ -78,6 +80,19 @@ impl Scope {
             access: access.clone(),
             config: None,
             is_dr: true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_selector_that_is_empty_or_too_long_for_a_request_is_bad_input() {
+        assert!(selector(&"a".repeat(4096)).is_ok());
+        for text in [" ".into(), "a".repeat(4097)] {
+            assert!(selector(&text).is_err());
         }
     }
 }

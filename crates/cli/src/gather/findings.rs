@@ -45,6 +45,10 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
     );
     let operation = |note: &str| format!("is {state}{note} (created {made}): {message}");
     Some(match (text(&object["kind"]), state) {
+        ("ProtectionRequest", _) if holds(request::RUNS_ON_BOTH_CLUSTERS) => {
+            let report = told(request::RUNS_ON_BOTH_CLUSTERS);
+            (Topic::SplitBrain, format!("runs on both clusters {report}"))
+        }
         ("ProtectionRequest", _) if holds(request::SPLIT_BRAIN) => {
             (Topic::SplitBrain, told(request::SPLIT_BRAIN))
         }
@@ -57,11 +61,7 @@ fn trouble(object: &Value, now: Timestamp) -> Option<(Topic, String)> {
             )
         }
         ("ProtectionRequest", "Protected") => {
-            let flaws = [
-                request::RUNS_ON_BOTH_CLUSTERS,
-                request::UNREPLICATED_VOLUME,
-                request::DEPENDENCIES_MISSING,
-            ];
+            let flaws = [request::UNREPLICATED_VOLUME, request::DEPENDENCIES_MISSING];
             let flaw = flaws.into_iter().find(|flaw| holds(flaw))?;
             (Topic::Unprotected, format!("has {flaw} {}", told(flaw)))
         }

@@ -72,7 +72,7 @@ pub struct FailoverOptions {
     pub kind: FailoverType,
     /// Override the safety check; if unplanned, also accept outdated or inconsistent disks
     #[arg(long)]
-    force: bool,
+    pub force: bool,
     /// If another group blocks this one, wait for it instead of ending as Blocked
     #[arg(long)]
     pub queue: bool,
@@ -278,9 +278,16 @@ impl StartOptions {
 
     /// The first flag that was given and that only Site Recovery has.
     pub fn site_recovery_flag(&self) -> Option<&'static str> {
+        self.options
+            .force
+            .then_some("--force")
+            .or(self.group_flag())
+    }
+
+    /// The first of those that the run of a plan does not have either.
+    pub fn group_flag(&self) -> Option<&'static str> {
         let options = &self.options;
         let flags = [
-            ("--force", options.force),
             ("--queue", options.queue),
             ("--budget", options.budget.is_some()),
         ];

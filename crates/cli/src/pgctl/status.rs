@@ -17,6 +17,7 @@ use farshore_site_recovery_api::replication_group_status::{
 use farshore_site_recovery_api::{
     ProtectionGroup, ProtectionRequest, ProtectionZone, ReplicationGroupStatus,
 };
+use farshore_site_recovery_core::explain::symptom::runs_on_both_clusters;
 use farshore_workloads::board::Work;
 use farshore_workloads::board::is_in;
 use jiff::Timestamp;
@@ -188,6 +189,9 @@ impl Group {
             && met(&status.conditions, FAILOVER_IN_PROGRESS).is_none()
             && replication.rpo_status == Some(RpoStatus::Compliant)
             && unreachable(&replication).is_none()
+            && !requests
+                .iter()
+                .any(|it| runs_on_both_clusters(it).is_some() && is_in(group, it))
             && vms
                 .iter()
                 .all(|vm| vm.protection == ProtectionPhase::Protected);

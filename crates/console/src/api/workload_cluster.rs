@@ -11,6 +11,7 @@ use farshore_common::conditions;
 use farshore_common::text::is_name;
 use farshore_site_recovery_api::conditions::zone::CLUSTERS_VALIDATED;
 use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_workloads::fleet::check_selector;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Client;
 use serde_json::Value;
@@ -80,6 +81,8 @@ impl Site {
         if !is_name(namespace) {
             return Err(ApiError::invalid("The name of a namespace is invalid."));
         }
+        check_selector(selector.unwrap_or_default())
+            .map_err(|why| ApiError::invalid(format!("selector: {why}.")))?;
         self.read(listed, &format!("/namespaces/{namespace}"), selector)
             .await
     }

@@ -151,6 +151,8 @@ response_types! {
         pub sync_percent: Option<i32>,
         pub disks: Vec<Disk>,
         pub split_brain: Option<SplitBrain>,
+        /// Whether an instance of it runs on each cluster. Its verdict has the details.
+        pub runs_on_both_clusters: bool,
     }
 
     /// One replicated disk.

@@ -41,9 +41,6 @@ use super::{
     unmet,
 };
 
-/// Conditions of a ProtectionRequest under which data is being damaged.
-const HARMS: [&str; 2] = [RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN];
-
 /// A zone, with what all of its rows need.
 struct ZoneView<'a> {
     objects: &'a HubObjects,
@@ -303,7 +300,8 @@ impl<'a> ZoneView<'a> {
         let (status, active) = (request.status.as_ref(), Some(&*request.spec.source_cluster));
         let phase = status.and_then(|status| status.phase).unwrap_or(Pending);
         let conditions = status.map_or(&[][..], |status| &status.conditions);
-        let harm = met(conditions, &HARMS);
+        // Under these conditions, data is being damaged.
+        let harm = met(conditions, &[RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN]);
         let harm = harm.map(|c| Health::Critical.is(&c.type_).by(c));
         let lost_node =
             || met(conditions, &[NODE_LOST]).map(|c| Health::Warning.is(NODE_LOST).by(c));
@@ -354,6 +352,7 @@ impl<'a> ZoneView<'a> {
             sync_percent: status.and_then(|status| status.sync_percent),
             disks,
             split_brain: split_brain::of(request),
+            runs_on_both_clusters: symptom::runs_on_both_clusters(request).is_some(),
         }
     }
 
@@ -415,7 +414,7 @@ impl<'a> ZoneView<'a> {
                 vm.subject.exposure = Exposure::Since { time };
             }
             exposure = greater(exposure, vm.subject.exposure.clone());
-            if HARMS.contains(&&*vm.subject.verdict.state) {
+            if vm.runs_on_both_clusters || (harm.is_none() && vm.split_brain.is_some()) {
                 harm = Some(vm.subject.verdict.clone());
             }
             let own = &vm.subject.verdict;
@@ -491,6 +490,9 @@ fn own_problem(
     group: &ProtectionGroup,
     monitor: Option<&ReplicationGroupStatus>,
 ) -> Option<Verdict> {
+    if let Some(why) = symptom::interrupted(group) {
+        return Some(Health::Critical.is("Stopped").by(why));
+    }
     let state = group
         .status
         .as_ref()

@@ -17,6 +17,19 @@ use serde_json::{Value, json};
 
 pub use self::preview::AT_A_TIME;
 
+/// As long as a rule's selector may be. Clients and proxies refuse a much longer URL, which would look like a lost cluster.
+const LONGEST_SELECTOR: usize = 4096;
+
+/// Refuses a label selector that cannot be sent. The API server judges its syntax.
+pub fn check_selector(text: &str) -> Result<(), String> {
+    if text.len() > LONGEST_SELECTOR {
+        return Err(format!(
+            "the selector is longer than {LONGEST_SELECTOR} characters"
+        ));
+    }
+    Ok(())
+}
+
 /// How many more VMs a command may begin beside these. None if no more should be: a cause that has failed several VMs, perhaps
 /// after their stop, would fail the others too.
 pub fn free_slots(begun: &[Stage]) -> Option<usize> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use farshore_common::points::{Point, newest_before};
+use farshore_common::points::{Point, PointReason, newest_before};
 use farshore_common::retention::RECOVERY_POINTS_LIMITED;
 use farshore_common::{conditions, meta, spelling, words};
 use farshore_site_recovery_api::VmRef;
@@ -178,10 +178,12 @@ fn of_group(own: &Group) -> RecoveryPoints {
     points.dedup_by(|one, other| one.name == other.name);
     let former = own.all_details().flat_map(|it| &it.former_members);
     let former = BTreeSet::from_iter(former.chain(own.orphaned.iter().flat_map(|it| &it.vms)));
-    let on_demand = own.all_details().filter(|it| it.on_demand);
+    let on_demand = points
+        .iter()
+        .filter(|it| it.reason == PointReason::Requested);
     let mut found = RecoveryPoints {
+        on_demand: on_demand.map(|it| it.name.clone()).collect(),
         points,
-        on_demand: on_demand.flat_map(|it| it.points.clone()).collect(),
         former_vms: former.into_iter().map(ToString::to_string).collect(),
         ..RecoveryPoints::default()
     };

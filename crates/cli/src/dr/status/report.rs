@@ -246,6 +246,16 @@ fn problems(
 ) -> Vec<Problem> {
     let (board, lost) = (&inventory.board, inventory.lost_sites());
     let mut all = Vec::new();
+    // Neither a lost site nor a run explains this, and it comes before every other problem.
+    let is_shown = |vm: &&Object| {
+        let mut shown = workloads.iter();
+        shown.any(|it| it.id == vm.id || vm.parent.as_ref() == Some(&it.id))
+    };
+    let twice = board.vms.iter().filter(|vm| vm.runs_on_both_clusters);
+    let twice = twice.filter_map(|vm| inventory.by_id(&vm.subject.id));
+    for vm in twice.filter(is_shown) {
+        add(&mut all, &vm.reference, &vm.verdict);
+    }
     let down = Vec::from_iter(
         board
             .components
@@ -396,6 +406,7 @@ fn add(all: &mut Vec<Problem>, object: &str, verdict: &Verdict) {
     let message = verdict.message.as_ref().unwrap_or(&verdict.state);
     let objects = (!object.is_empty()).then(|| object.to_owned());
     match all.iter_mut().find(|problem| problem.message == *message) {
+        Some(same) if same.objects.iter().any(|it| it == object) => {}
         Some(same) => same.objects.extend(objects),
         None => all.push(Problem {
             health: verdict.health,
@@ -456,6 +467,37 @@ pub mod tests {
         );
         assert_eq!(report.workloads[1].verdict.state, "Site unreachable");
         assert!(report.problems.is_empty());
+    }
+
+    #[test]
+    fn a_vm_that_runs_on_both_clusters_is_the_first_problem_also_while_a_site_is_lost() {
+        let mut all = group("shop", 2);
+        all[4]["status"]["phase"] = json!("Failed");
+        all[4]["status"]["conditions"] =
+            json!([condition("RunsOnBothClusters", "True", "Any", "Twice.")]);
+        for is_reachable in [true, false] {
+            all[0]["status"]["clusters"][1]["reachable"] = json!(is_reachable);
+            let report = report(&all);
+            let first = &report.problems[0];
+            assert_eq!(
+                (first.health, &*first.message),
+                (Health::Critical, "Twice.")
+            );
+            assert_eq!(first.objects[0], "vm/shop/vm-1");
+        }
+    }
+
+    #[test]
+    fn a_group_that_an_interrupted_restore_keeps_stopped_is_not_healthy() {
+        let mut all = group("shop", 1);
+        all[1]["spec"]["desiredState"] = json!("stopped");
+        all[1]["status"]["currentState"] = json!("stopped");
+        assert!(report(&all).healthy);
+        all[1]["metadata"]["annotations"] =
+            json!({ "siterecovery.trilio.io/interrupted": "restore" });
+        let report = report(&all);
+        assert_eq!(report.workloads[0].verdict.state, "Stopped");
+        assert!(report.problems[0].message.contains("restore them again"));
     }
 
     #[test]

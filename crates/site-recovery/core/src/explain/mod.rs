@@ -105,6 +105,7 @@ pub fn explain(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Explanation
     let Some(part) = world.find(kind, name) else {
         return Explanation::NotFound;
     };
+    let twice = part.running_twice(world);
     let from = match part.trouble(world) {
         Some(_) => vec![part],
         None => part.may_hide(world),
@@ -113,6 +114,7 @@ pub fn explain(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Explanation
     for part in &from {
         descend(world, part, None, &mut Vec::new(), &mut found);
     }
+    found.extend(twice.iter().map(|link| vec![link.clone()]));
     if let Some(since) = world.manager_down_since {
         found.insert(0, vec![manager_down(world, since)]);
     }
@@ -127,7 +129,10 @@ pub fn explain(world: &ZoneObjects, kind: ObjectKind, name: &str) -> Explanation
             None => causes.push((1, chain)),
         }
     }
-    causes.sort_by_key(|(times, _)| std::cmp::Reverse(*times));
+    causes.sort_by_key(|(times, chain)| {
+        let is_twice = chain.last().is_some_and(|root| twice.contains(root));
+        std::cmp::Reverse((is_twice, *times))
+    });
     Explanation::Unhealthy(causes.into_iter().map(|(_, chain)| chain).collect())
 }
 

@@ -116,6 +116,20 @@ impl<'a> Part<'a> {
         }
     }
 
+    /// The VMs of a group or a zone that run on both clusters. No condition of the group or zone leads to them.
+    pub fn running_twice(&self, world: &'a ZoneObjects) -> Vec<Link> {
+        let vms = match self {
+            Self::Zone(_) => world.requests.iter().map(Self::Request).collect(),
+            Self::Group(_) => self.parts(world),
+            _ => vec![],
+        };
+        let link = |vm: &Self| match vm {
+            Self::Request(o) => Some(vm.link(world, symptom::runs_on_both_clusters(o)?)),
+            _ => None,
+        };
+        vms.iter().filter_map(link).collect()
+    }
+
     /// The members of a group, or the two sides of a VM.
     fn parts(&self, world: &'a ZoneObjects) -> Vec<Self> {
         match self {

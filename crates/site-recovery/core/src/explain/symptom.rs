@@ -1,11 +1,13 @@
 //! What is wrong with an object, according to its own status.
 
-use farshore_common::{Seen, conditions};
+use farshore_common::{Seen, conditions, meta};
 use farshore_site_recovery_api::conditions::{
     failover, group, replication, request, resource, test, zone,
 };
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
+use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{
@@ -98,7 +100,36 @@ pub fn group(o: &ProtectionGroup) -> Option<Symptom> {
             since: None,
         })
     };
-    first(&status.conditions, &[group::READY]).or_else(idle)
+    first(&status.conditions, &[group::READY])
+        .or_else(|| interrupted(o))
+        .or_else(idle)
+}
+
+/// Why a group is stopped although its owner has not stopped it.
+pub fn interrupted(o: &ProtectionGroup) -> Option<Symptom> {
+    if o.spec.desired_state != DesiredState::Stopped {
+        return None;
+    }
+    let (namespace, name) = meta::namespace_and_name(&o.metadata);
+    let what = match meta::annotation(&o.metadata, INTERRUPTED) {
+        "" => return None,
+        "restore" => format!(
+            "A restore was interrupted, so the VMs stay stopped until you restore them again. Run: kubectl dr points pg/{namespace}/{name}"
+        ),
+        _ => format!(
+            "A failover was interrupted, so the VMs stay stopped until you start them. Run: kubectl dr group start {name} -n {namespace} --wait"
+        ),
+    };
+    Some(Symptom {
+        what,
+        ..Symptom::default()
+    })
+}
+
+/// The report that a VM runs on both clusters. It comes before all else, in every phase.
+pub fn runs_on_both_clusters(o: &ProtectionRequest) -> Option<Symptom> {
+    let status = o.status.as_ref()?;
+    said(&status.conditions, request::RUNS_ON_BOTH_CLUSTERS)
 }
 
 /// What is wrong with a VM's protection, if anything.
@@ -108,10 +139,8 @@ pub fn request(o: &ProtectionRequest) -> Option<Symptom> {
     };
     let all = &status.conditions;
     match status.phase {
+        _ if let Some(twice) = runs_on_both_clusters(o) => Some(twice),
         _ if o.metadata.deletion_timestamp.is_some() => first(all, &[request::UNPROTECTED]),
-        _ if said(all, request::RUNS_ON_BOTH_CLUSTERS).is_some() => {
-            said(all, request::RUNS_ON_BOTH_CLUSTERS)
-        }
         // Its roles change, which takes a moment; what takes longer has another reason.
         Some(phase @ ProtectionPhase::FailingOver) => {
             first(all, &[request::PROTECTED]).filter(|t| t.reason != phase.as_str())

@@ -348,3 +348,20 @@ fn a_test_that_is_not_to_be_isolated_says_why_its_copies_do_not_start() {
     let told = explain(&world, ObjectKind::TestFailover, "t").to_string();
     assert!(told.contains("Started is False"), "{told}");
 }
+
+#[test]
+fn a_vm_that_runs_on_both_clusters_is_the_first_cause_whatever_else_is_wrong() {
+    let mut world = world();
+    let group = world.groups[0].status.as_mut().unwrap();
+    say(&mut group.conditions, "Ready", "False", "NameTooLong");
+    world.requests[1].metadata.deletion_timestamp = Some(read(json!(THEN)));
+    let vm = world.requests[1].status.as_mut().unwrap();
+    say(&mut vm.conditions, "RunsOnBothClusters", "True", "Twice");
+    for (kind, name) in [
+        (ObjectKind::ProtectionGroup, "shop"),
+        (ObjectKind::ProtectionZone, "m"),
+        (ObjectKind::ProtectionRequest, "b"),
+    ] {
+        assert_eq!(causes(&world, kind, name)[0], "ProtectionRequest dr-m/b");
+    }
+}

@@ -13,6 +13,7 @@ use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{
     ProtectionGroup, ReplicationGroupStatus, TestFailover, names, witness,
 };
+use farshore_site_recovery_core::explain::symptom::runs_on_both_clusters;
 use farshore_site_recovery_core::failover::lock;
 use farshore_site_recovery_core::surroundings::ADVISORY;
 use jiff::Timestamp;
@@ -122,6 +123,12 @@ fn protection(figures: &mut Figures, seen: &Seen) {
             .map(|(phase, count)| (labels([("zone", &zone), ("phase", phase)]), count)),
     );
     let of_zone = || labels([("zone", &zone)]);
+    let twice = seen.requests.iter().filter_map(runs_on_both_clusters);
+    figures.gauge(
+        "siterecovery_vms_on_both_clusters",
+        "VMs that run on both clusters at once",
+        [(of_zone(), twice.count() as i64)],
+    );
     let in_use = seen.zone.status.as_ref().and_then(|s| s.ports_in_use);
     figures.gauge(
         "siterecovery_ports_in_use",
