@@ -80,7 +80,8 @@ pub struct FailoverRequestSpec {
     /// The recovery point to restore, in place of the present data. The annotation `siterecovery.trilio.io/point` does the same.
     #[schemars(length(min = 1, max = 253))]
     pub point: Option<String>,
-    /// With a point: the VMs to restore. The other members keep their data. By default all are restored.
+    /// The members to fail over; the others keep running where they are. With a point: the members to restore; the
+    /// others keep their data. By default, all.
     #[schemars(length(min = 1, max = 1000))]
     pub vms: Option<Vec<VmRef>>,
     /// With a point: releases the replaced disks, so that the restore cannot be undone.
@@ -146,9 +147,15 @@ pub struct FailoverRequestStatus {
     pub source_cluster: Option<String>,
     /// Progress of the failover, or its problem with the cause and the next command.
     pub message: Option<String>,
-    /// Progress of each VM.
+    /// Progress of each VM that takes part.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_statuses: Vec<FailoverVmStatus>,
+    /// The members that an unplanned failover cannot start. It starts the others, and ends as Failed with the reason VMsLeft.
+    #[serde(default, rename = "leftVMs", skip_serializing_if = "Vec::is_empty")]
+    pub left_vms: Vec<LeftVm>,
+    /// The members that an unplanned failover starts only because of `force`.
+    #[serde(default, rename = "forcedVMs", skip_serializing_if = "Vec::is_empty")]
+    pub forced_vms: Vec<VmRef>,
     /// The Lease that locks the group.
     pub lock: Option<LockStatus>,
     /// When the lock was acquired. The timeout runs from here.
@@ -234,6 +241,21 @@ pub struct FailoverVmStatus {
     pub start_time: Option<Time>,
     /// When it was seen running and Ready on the target.
     pub end_time: Option<Time>,
+}
+
+/// A member that an unplanned failover cannot start.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LeftVm {
+    /// The VM.
+    pub vm: VmRef,
+    /// The reason with which a failover of this VM alone would fail, such as TargetInconsistent.
+    pub reason: String,
+    /// The cause, and what to do about it.
+    pub message: String,
+    /// Whether a request with `force` would start it.
+    #[serde(default)]
+    pub needs_force: bool,
 }
 
 /// The Lease that locks the group.

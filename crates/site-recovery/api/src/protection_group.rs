@@ -43,6 +43,10 @@ pub struct ProtectionGroupSpec {
     /// Whether the VMs should run on the active cluster. A VM that its owner keeps powered off stays off in a running group.
     #[serde(default = "running")]
     pub desired_state: DesiredState,
+    /// The members that stay stopped on this cluster while the others run (mirror only). They are on the other cluster,
+    /// or a failover has stopped them.
+    #[serde(default, rename = "stoppedVMs", skip_serializing_if = "Vec::is_empty")]
+    pub stopped_vms: Vec<VmRef>,
     /// Service level of the group.
     #[serde(default)]
     pub sla: Sla,
@@ -173,7 +177,7 @@ fn two_minutes() -> i32 {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProtectionGroupStatus {
-    /// State of the VMs: on the active cluster for the hub's group, on its own cluster for a mirror.
+    /// State of the VMs: where each is active for the hub's group, on its own cluster for a mirror.
     pub current_state: Option<CurrentState>,
     /// The generation of the spec that was last observed.
     pub observed_generation: Option<i64>,
@@ -183,8 +187,11 @@ pub struct ProtectionGroupStatus {
     /// State on each cluster (hub only).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<GroupClusterStatus>,
-    /// The cluster that runs the group (hub only).
+    /// The cluster that runs the group (hub only). It changes when all members have failed over.
     pub active_cluster: Option<String>,
+    /// The members that have failed over without the others, and so are not on activeCluster (hub only).
+    #[serde(default, rename = "awayVMs", skip_serializing_if = "Vec::is_empty")]
+    pub away_vms: Vec<VmRef>,
     /// Number of running VMs.
     #[serde(rename = "readyVMs")]
     pub ready_vms: Option<i32>,
@@ -292,6 +299,11 @@ pub struct GroupClusterStatus {
 }
 
 impl ProtectionGroup {
+    /// Whether a mirror tells this member to run.
+    pub fn runs(&self, vm: &VmRef) -> bool {
+        self.spec.desired_state == DesiredState::Running && !self.spec.stopped_vms.contains(vm)
+    }
+
     /// Whether a member has this `vmRef`, which is how a mirror names its members.
     pub fn lists(&self, vm: &VmRef) -> bool {
         let mut members = self.spec.members.iter();

@@ -46,6 +46,10 @@ pub const CHANGE_IGNORED: &str = "ChangeIgnored";
 pub const VM_STOP_TIMEOUT: &str = "VMStopTimeout";
 /// A member has no ProtectionRequest that is Protected.
 pub const MEMBERS_NOT_PROTECTED: &str = "MembersNotProtected";
+/// An unplanned failover has started the members that can start. `status.leftVMs` names the others.
+pub const VMS_LEFT: &str = "VMsLeft";
+/// `spec.vms` names a VM that is no member of the group.
+pub const VM_NOT_IN_GROUP: &str = "VMNotInGroup";
 /// A workload cluster has no mirror of the group, or an old one.
 pub const MIRROR_NOT_READY: &str = "MirrorNotReady";
 /// A member has no VirtualMachine, or no bound DRBDResource, on the target.

@@ -117,6 +117,7 @@ pub fn adopt(
     }
     // Only the hub sets these. A rule, for one, would reach the VMs of other namespaces.
     let adopted = ProtectionGroupSpec {
+        stopped_vms: Vec::new(),
         recovery_points: None,
         rule: None,
         witness: None,

@@ -97,6 +97,7 @@ impl<'a> Hub<'a> {
         let spec = &self.seen.group.spec;
         ProtectionGroupSpec {
             desired_state: state,
+            stopped_vms: Vec::new(),
             sla: spec.sla.clone(),
             members: members.to_vec(),
             // The hub alone runs hooks.

@@ -106,6 +106,7 @@ impl Case {
         let mut group = ProtectionGroup::new(
             "shop",
             farshore_site_recovery_api::protection_group::ProtectionGroupSpec {
+                stopped_vms: Vec::new(),
                 desired_state: self.desired,
                 recovery_points: None,
                 rule: None,
