@@ -4,7 +4,7 @@ use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::meta::finalizers;
 use farshore_site_recovery_core::drbd::model::VerifyStep;
-use farshore_site_recovery_core::drbd::node::{Applied, Failure, StateCopy, Step};
+use farshore_site_recovery_core::drbd::node::{Applied, Failure, StateCopy, Step, kernel_name};
 use farshore_site_recovery_core::migrate::resource::for_site;
 use jiff::Timestamp;
 use serde_json::json;
@@ -39,6 +39,20 @@ impl From<ReconcileError> for Stopped {
     }
 }
 
+/// Disconnects these resources at one moment, and remembers it if they are all disks of the VM.
+async fn stop_together(
+    agent: &Agent,
+    resource: &DRBDResource,
+    names: &[String],
+) -> Result<(), KernelError> {
+    agent.kernel.disconnect_together(names).await?;
+    let mut volumes = resource.spec.volumes.iter();
+    if volumes.all(|volume| names.contains(&kernel_name(resource, volume))) {
+        agent.memory.set_stopped_together(resource, true);
+    }
+    Ok(())
+}
+
 /// Runs the steps in order; stops at the first that fails. Each can be repeated.
 pub(crate) async fn act(
     agent: &Agent,
@@ -52,6 +66,12 @@ pub(crate) async fn act(
     let volume = |index: i32| resource.spec.all_volumes().find(|v| v.index == index);
     let whose = |name: &str| owner(resource, name);
     for step in steps {
+        if matches!(
+            step,
+            Step::Adjust(_) | Step::AdjustNetwork(_) | Step::Connect { .. } | Step::Primary { .. }
+        ) {
+            memory.set_stopped_together(resource, false);
+        }
         match step {
             Step::AddFinalizer => {
                 resources
@@ -114,9 +134,14 @@ pub(crate) async fn act(
             Step::Disconnect(resource) => kernel.disconnect(resource).await?,
             Step::StandAlone(resource) => kernel.stand_alone(resource).await?,
             Step::DropConnections(resources) => kernel.drop_connections(resources).await?,
-            Step::ForceDisconnect(resources) => kernel.disconnect_together(resources).await?,
+            Step::ForceDisconnect(resources) => stop_together(agent, resource, resources).await?,
+            Step::StopTogether(resources) => {
+                if let Err(error) = stop_together(agent, resource, resources).await {
+                    tracing::warn!(%error, "cannot stop the disks of {namespace}/{name} at one moment. Until they are in sync again, an unplanned failover needs force");
+                }
+            }
             Step::StandStill { resources, until } => {
-                kernel.disconnect_together(resources).await?;
+                stop_together(agent, resource, resources).await?;
                 memory.holds(&(namespace.clone(), name.clone()), until);
             }
             Step::Connect {

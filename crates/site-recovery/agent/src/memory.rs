@@ -197,6 +197,13 @@ impl Memory {
         entry.1.record()
     }
 
+    /// Tells the watch of a resource that all its disks were stopped together, or that one is about to change.
+    pub(crate) fn set_stopped_together(&self, resource: &DRBDResource, stopped: bool) {
+        if let Some((_, watch)) = self.lock().watches.get_mut(&key(resource)) {
+            watch.set_stopped_together(stopped);
+        }
+    }
+
     /// Shows the kernel's state to all watches. A reconcile may come too late for that: it waits for the API server.
     pub(crate) fn watch(&self, states: Option<&[ResourceState]>, now: Timestamp) {
         for (_, watch) in self.lock().watches.values_mut() {

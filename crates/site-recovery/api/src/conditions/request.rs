@@ -99,6 +99,7 @@ pub const DISKS_SKEWED: &str = "DisksSkewed";
 pub const REPLICATED_SEPARATELY: &str = "ReplicatedSeparately";
 pub const DISCONNECTING: &str = "Disconnecting";
 pub const PROTOCOL_A: &str = "ProtocolA";
+pub const STOP_UNCONFIRMED: &str = "StopUnconfirmed";
 /// There while the policy asks for strict mode: whether it is in force.
 pub const STRICT: &str = "Strict";
 /// Reason of `Strict=False`: the annotation `allow-single-site` is set, and was not needed yet.

@@ -5,6 +5,9 @@
 //! one was written after the connection of another had ended. The times of the disconnects do not show that: after the loss
 //! of a site each connection times out by itself, seconds apart, and nothing is written meanwhile.
 //!
+//! A standby that leaves in order is different: its primary writes on at once. Its disks, which are then Outdated, show one
+//! moment only if the agent has stopped them together ([`Alignment::StoppedTogether`]).
+//!
 //! The node agents record what they see ([`Interruption`]), and the failover, the ProtectionRequest and the agent that promotes
 //! all decide by those records ([`of`]).
 
@@ -28,6 +31,8 @@ pub enum Skew {
     Disconnecting,
     /// No write waits for its replica, so each disk is behind by another amount.
     ProtocolA,
+    /// Disks have left a running primary, and nothing shows that all did so together.
+    Unconfirmed,
 }
 
 impl Skew {
@@ -37,6 +42,7 @@ impl Skew {
             Self::ReplicatedSeparately => condition::REPLICATED_SEPARATELY,
             Self::Disconnecting => condition::DISCONNECTING,
             Self::ProtocolA => condition::PROTOCOL_A,
+            Self::Unconfirmed => condition::STOP_UNCONFIRMED,
         }
     }
 
@@ -46,6 +52,7 @@ impl Skew {
             Alignment::Skewed => Some(Self::ReplicatedSeparately),
             Alignment::Disconnecting => Some(Self::Disconnecting),
             Alignment::Aligned | Alignment::Unobserved => None,
+            Alignment::StoppedTogether => None,
         }
     }
 
@@ -57,6 +64,7 @@ impl Skew {
             Self::ReplicatedSeparately,
             Self::Disconnecting,
             Self::ProtocolA,
+            Self::Unconfirmed,
         ]
         .into_iter()
         .find(|skew| skew.reason() == reason)
@@ -69,17 +77,23 @@ impl std::fmt::Display for Skew {
             Self::ReplicatedSeparately => "one disk was replicated while another was not",
             Self::Disconnecting => "only some of the disks are connected",
             Self::ProtocolA => "protocol A does not keep the order of writes across disks",
+            Self::Unconfirmed => "the disks are not known to have stopped together",
         })
     }
 }
 
-/// Whether an unplanned failover starts a VM from a replica in this state.
-pub fn is_usable(disk: DiskState, force: bool) -> bool {
-    match disk {
-        DiskState::UpToDate | DiskState::Consistent => true,
-        DiskState::Outdated | DiskState::Inconsistent => force,
-        _ => false,
-    }
+/// Whether a replica in this state holds its disk as it was at some moment.
+pub fn is_consistent(disk: DiskState) -> bool {
+    matches!(
+        disk,
+        DiskState::UpToDate | DiskState::Consistent | DiskState::Outdated
+    )
+}
+
+/// Whether a disk of this side has left its primary in order, and lacks what was written since.
+pub fn is_outdated(resource: &DRBDResource) -> bool {
+    let mut volumes = resource.status.iter().flat_map(|s| &s.volumes);
+    volumes.any(|v| v.disk_state == DiskState::Outdated)
 }
 
 /// Why the standby's disks may be from different moments if the primary is lost now. A side that cannot be read is `None`.
@@ -114,7 +128,12 @@ pub fn of(
         Some(_) => Some(Skew::ReplicatedSeparately),
         None => by_standby,
     };
-    found.or((request.spec.replication_protocol == Protocol::A).then_some(Skew::ProtocolA))
+    let is_unconfirmed = standby.is_some_and(|r| {
+        is_outdated(r) && alignment(r, Role::Secondary) != Some(Alignment::StoppedTogether)
+    });
+    found
+        .or(is_unconfirmed.then_some(Skew::Unconfirmed))
+        .or((request.spec.replication_protocol == Protocol::A).then_some(Skew::ProtocolA))
 }
 
 /// What a side has recorded in this role. Of an agent that keeps no record, only its present connections are known.
@@ -140,6 +159,9 @@ pub enum Alignment {
     Disconnecting,
     /// All stopped at one moment.
     Aligned,
+    /// The agent has stopped all at one moment, and none was connected since. That needs no watching: DRBD's metadata
+    /// keeps them Outdated until a resync begins.
+    StoppedTogether,
     /// One was replicated while another was not.
     Skewed,
     /// All have stopped, and no agent has watched them all the time.
@@ -159,6 +181,11 @@ impl Alignment {
                 Truth::True,
                 "Aligned",
                 "Replication to all disks stopped at one moment.",
+            ),
+            Self::StoppedTogether => (
+                Truth::True,
+                "StoppedTogether",
+                "The node agent stopped replication to all disks at one moment.",
             ),
             Self::Skewed => (
                 Truth::False,
@@ -188,13 +215,13 @@ pub struct Interruption {
 impl Interruption {
     /// The record in the status of a resource.
     pub fn of(resource: &DRBDResource) -> Option<Self> {
-        use Alignment::{Aligned, Disconnecting, Skewed, Unobserved};
+        use Alignment::{Aligned, Disconnecting, Skewed, StoppedTogether, Unobserved};
         let all = &resource.status.as_ref()?.conditions;
         [Role::Secondary, Role::Primary]
             .into_iter()
             .find_map(|role| {
                 let stored = conditions::get(all, Self::condition(role))?;
-                let mut known = [Aligned, Disconnecting, Unobserved].into_iter();
+                let mut known = [Aligned, StoppedTogether, Disconnecting, Unobserved].into_iter();
                 let disks = known.find(|known| known.finding().1 == stored.reason);
                 Some(Self {
                     since: stored.last_transition_time.0,

@@ -233,27 +233,30 @@ fn current_status<'a>(side: &'a Side, vm: &VmRef) -> Option<&'a DRBDResourceStat
 
 /// The VMs whose disks on the target are not promoted yet, and may be from different moments.
 pub fn skewed(seen: &Observed) -> Vec<(VmRef, Skew)> {
+    let members = seen.members.iter();
+    Vec::from_iter(members.filter_map(|m| Some((m.vm(), skew_of(seen, m)?))))
+}
+
+/// Why that is so for one member.
+pub(super) fn skew_of(seen: &Observed, member: &ProtectionRequest) -> Option<Skew> {
     // Under quorum, no write is acknowledged unless every earlier one is on the standby.
     if super::witness::is_armed(seen) {
-        return Vec::new();
+        return None;
     }
-    let of = |member: &ProtectionRequest| {
-        let vm = member.vm();
-        let [primary, standby] =
-            [&seen.source, &seen.target].map(|side| side.resource(&vm).present().copied());
-        if seen.flipped(member) {
-            // An earlier failover has changed the role, and the agent has not promoted the disks.
-            let record = Interruption::of(standby?).filter(|r| r.role != Role::Primary)?;
-            return Some((vm, Skew::recorded(record.disks)?));
-        }
-        let skew = skew::of(member, primary, standby, standby.is_some_and(is_stale))?;
-        // A source that is alive stops the VM first, and then sends the rest.
-        let catches_up = skew == Skew::ProtocolA
-            && is_in_sync(seen, &vm)
-            && seen.source.node(&vm).is_none_or(|(_, reports)| reports);
-        (!catches_up).then_some((vm, skew))
-    };
-    seen.members.iter().filter_map(|m| of(m)).collect()
+    let vm = member.vm();
+    let [primary, standby] =
+        [&seen.source, &seen.target].map(|side| side.resource(&vm).present().copied());
+    if seen.flipped(member) {
+        // An earlier failover has changed the role, and the agent has not promoted the disks.
+        let record = Interruption::of(standby?).filter(|r| r.role != Role::Primary)?;
+        return Skew::recorded(record.disks);
+    }
+    let skew = skew::of(member, primary, standby, standby.is_some_and(is_stale))?;
+    // A source that is alive stops the VM first, and then sends the rest.
+    let catches_up = skew == Skew::ProtocolA
+        && is_in_sync(seen, &vm)
+        && seen.source.node(&vm).is_none_or(|(_, reports)| reports);
+    (!catches_up).then_some(skew)
 }
 
 /// The members whose disks on the target are half restored.

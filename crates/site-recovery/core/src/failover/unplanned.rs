@@ -1,7 +1,7 @@
 //! How an unplanned failover differs: the source is lost or unreachable.
 //!
-//! - Only the target is asked before it begins. Its disks need not equal the source's, but each must hold a
-//!   whole state of its VM, and all of one VM the same moment; `force` takes also disks that are old, half copied or skewed.
+//! - Only the target is asked before it begins. Its disks need not equal the source's, but each must be
+//!   consistent, and all of one VM from the same moment; `force` takes also disks that are half copied or skewed.
 //! - The source is told to stop if it answers. One that is silent is not waited for longer than
 //!   [`UNREACHABLE_TIMEOUT`], and is told as soon as it answers again. One that answers and goes on running is no lost
 //!   site: the failover turns back.
@@ -30,6 +30,7 @@ use super::evidence::{
 };
 use super::journal::Journal;
 use super::observed::{Observed, Side};
+use crate::drbd::skew::is_outdated;
 use crate::protection::roles;
 use crate::zone::access;
 use crate::{message, refs};
@@ -171,6 +172,8 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         Some(_) => Default::default(),
         None => data_at_risk(seen),
     };
+    let (behind, unknown): (Vec<VmRef>, Vec<VmRef>) =
+        unknown.into_iter().partition(|vm| is_behind(seen, vm));
     let (mut truth, mut why, mut sentence) = if !missing.is_empty() {
         (
             Truth::True,
@@ -221,6 +224,15 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         let vms = list_all(&Vec::from_iter(unknown.iter().map(VmRef::to_string)));
         sentence += &format!(" Data loss is unknown for VM {vms}.");
     }
+    if let Some(loss) = loss_of_behind(seen, &behind) {
+        if truth == Truth::False {
+            sentence.clear();
+        }
+        if truth != Truth::True {
+            (truth, why) = (Truth::True, "ReplicationStopped");
+        }
+        sentence = format!("{loss} {sentence}").trim_end().to_owned();
+    }
     let lost: Vec<String> = unreplicated(seen);
     if !lost.is_empty() {
         (truth, why) = (Truth::True, condition::UNREPLICATED_VOLUME);
@@ -254,6 +266,25 @@ pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
         journal.note(Note::warning(reason::DATA_AT_RISK, &sentence));
     }
     journal.fact(reason::DATA_AT_RISK, truth, why, &sentence);
+}
+
+/// Whether replication to a VM's disks on the target was stopped in order while its primary went on.
+pub(super) fn is_behind(seen: &Observed, vm: &VmRef) -> bool {
+    let resource = seen.target.resource(vm);
+    resource.present().is_some_and(|it| is_outdated(it))
+}
+
+/// What these VMs lose, which are behind by an amount that no site has counted.
+pub(super) fn loss_of_behind(seen: &Observed, vms: &[VmRef]) -> Option<String> {
+    if vms.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "Data loss: every write of VM {} since its replication was stopped{}. The data is still on the disks of {}.",
+        list_all(&Vec::from_iter(vms.iter().map(VmRef::to_string))),
+        last_in_sync(seen, vms),
+        seen.source.cluster
+    ))
 }
 
 /// What `force` accepts of [`skewed`] disks.

@@ -7,7 +7,7 @@ use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::names;
 
 use super::super::model::{ResourceState, Series};
-use super::{Finding, Observed, Plan, Step, node};
+use super::{Finding, Observed, Plan, Step, node, together};
 
 /// Whether no pod keeps all volumes attached.
 pub(super) fn is_gone(seen: &Observed) -> bool {
@@ -38,7 +38,9 @@ pub(super) fn take_down_standby(seen: &Observed, plan: &mut Plan) -> bool {
                 && s.peer_role == Role::Primary
         });
         let held = Vec::from_iter(held.map(|s| s.name.clone()));
-        if !held.is_empty() {
+        if held.is_empty() {
+            plan.steps.extend(together::stop(seen));
+        } else {
             plan.steps.push(Step::ForceDisconnect(held));
         }
         plan.steps
@@ -55,7 +57,7 @@ pub(super) fn release_primary(seen: &Observed, plan: &mut Plan) -> bool {
         return false;
     };
     if seen.kernel.values().all(|s| !s.open) {
-        // All are demoted first: a peer that a Primary leaves is Outdated, and a failover to it would need force.
+        // All are demoted first: a peer that a Primary leaves is Outdated, although it has every write.
         let names = || seen.kernel.keys().cloned();
         plan.steps.extend(names().map(Step::Secondary));
         plan.steps.extend(names().map(Step::Down));

@@ -26,6 +26,7 @@ pub mod taint;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod together;
 mod verify;
 mod volume;
 mod watch;
@@ -144,6 +145,8 @@ pub enum Step {
         /// The `spec.heldUntil` that asks for it.
         until: Time,
     },
+    /// The same before these resources are disconnected or taken down. If it fails, the next steps still follow.
+    StopTogether(Vec<String>),
     /// Connect again after a split brain.
     Connect {
         /// The kernel's resource.
@@ -391,6 +394,9 @@ fn bring_up(seen: &Observed, now: Timestamp, plan: &mut Plan) {
     if point_wait::waits(seen, now, plan) {
         return;
     }
+    if spec.paused {
+        plan.steps.extend(together::stop(seen));
+    }
     for volume in &spec.volumes {
         set_up(seen, volume, now, plan);
     }
@@ -451,6 +457,18 @@ fn tear_down(seen: &Observed, plan: &mut Plan) {
     let resource = &seen.resource;
     if !has_finalizer(resource) {
         return;
+    }
+    // Only the status tells the next node of a standby that its disks are from one moment.
+    if resource.metadata.deletion_timestamp.is_none() {
+        if let Some(step) = together::stop(seen) {
+            plan.steps.push(step);
+            return plan
+                .steps
+                .extend(seen.kernel.keys().cloned().map(Step::Down));
+        }
+        if together::is_unreported(seen) {
+            return plan.again(Duration::from_millis(1));
+        }
     }
     plan.steps.extend(roles::hand_over(seen));
     // A guest that is frozen would never let go of the device.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use farshore_common::conditions::Truth;
 use farshore_common::meta;
 use farshore_common::points::PointReason::{self, BeforeDiscard, BeforeResync};
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use jiff::{SignedDuration, Timestamp};
 
@@ -16,7 +16,7 @@ use crate::drbd::model::ResourceState;
 use crate::drbd::options::Blocks;
 use crate::drbd::point_due::{ANSWER, Due};
 use crate::drbd::restore::is_half_restored;
-use crate::drbd::skew::{Alignment, is_usable};
+use crate::drbd::skew::{Alignment, is_consistent};
 
 /// How long a resync waits for its point. Data is never discarded without one.
 const LIMIT: SignedDuration = SignedDuration::from_secs(60);
@@ -85,8 +85,7 @@ fn of(seen: &Observed, now: Timestamp) -> Wait {
     let is_skewed = seen
         .interruption
         .is_some_and(|it| it.role != Role::Primary && it.disks == Alignment::Skewed);
-    let is_torn =
-        |s: &ResourceState| s.disk_state != DiskState::Outdated && !is_usable(s.disk_state, false);
+    let is_torn = |s: &ResourceState| !is_consistent(s.disk_state);
     if connected > 0 || is_skewed || count(is_torn) > 0 || is_half_restored(resource) {
         return Wait::None;
     }

@@ -5,12 +5,12 @@
 //! all of them show one moment. So all volumes stop at once or none does, the status says it only after, and it is
 //! taken back before replication goes on. A process that finds a hold that it did not carry out itself ends it.
 
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, ReplicationState, Role};
+use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::super::model::ResourceState;
-use super::{Observed, kernel_name};
+use super::{Observed, kernel_name, together};
 
 /// What a hold comes to now.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,11 +52,7 @@ pub(super) fn of(seen: &Observed, now: Timestamp) -> SnapshotHold {
     {
         return SnapshotHold::End;
     }
-    let whole = all(|s| {
-        s.connection_state == ConnectionState::Connected
-            && s.replication_state == ReplicationState::Established
-            && s.disk_state == DiskState::UpToDate
-    });
+    let whole = all(together::is_in_sync);
     match asked {
         // The witness releases the primary first.
         Some(asked) if whole && seen.term().is_none() => SnapshotHold::Begin(asked.clone()),

@@ -22,6 +22,8 @@ pub struct Watch {
     continuous: bool,
     /// Bytes written to the disks of a standby, at the last look.
     written: Option<i64>,
+    /// Whether this process has stopped all disks together, and has let none connect since.
+    stopped_together: bool,
     record: Option<Interruption>,
 }
 
@@ -46,6 +48,11 @@ impl Watch {
         let seconds =
             2 * i64::from(net.ping_interval_seconds) + i64::from(net.ping_timeout_tenths) / 10 + 2;
         self.window = SignedDuration::from_secs(seconds);
+    }
+
+    /// Learns that the agent has stopped all disks together, or is about to connect or promote one.
+    pub fn set_stopped_together(&mut self, stopped: bool) {
+        self.stopped_together = stopped;
     }
 
     /// What goes into the status.
@@ -86,7 +93,15 @@ impl Watch {
         let is_leaving = record.disks == Alignment::Disconnecting
             && receiving < disks
             && now.duration_since(record.since) <= self.window;
+        // A disk that is down or being attached has not changed. One that has begun a resync is no longer Outdated.
+        let has_changed = |s: &ResourceState| {
+            s.disk_state >= DiskState::Inconsistent && s.disk_state != DiskState::Outdated
+        };
+        let stands_still = role != Role::Primary
+            && (self.stopped_together || record.disks == Alignment::StoppedTogether)
+            && count(&has_changed) == 0;
         record.disks = match receiving {
+            0 if stands_still => Alignment::StoppedTogether,
             _ if record.disks == Alignment::Skewed || was_written => Alignment::Skewed,
             0 if self.continuous => Alignment::Aligned,
             0 => Alignment::Unobserved,

@@ -57,7 +57,7 @@ fn source_gone(target: &str, t: &Side) -> String {
         )
     } else if disk.is_some_and(|d| d >= DiskState::Outdated) {
         format!(
-            "It is never recreated automatically. An unplanned failover to {target} starts the group from the replica; force: true accepts one that is Outdated"
+            "It is never recreated automatically. An unplanned failover to {target} starts the group from the replica"
         )
     } else {
         format!(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use farshore_site_recovery_api::drbd::Role;
+use farshore_site_recovery_api::drbd::{ConnectionState, Role};
 use farshore_site_recovery_api::drbd_resource::{DRBDResourceSpec, DRBDVolumeSpec};
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
@@ -241,7 +241,8 @@ pub(crate) fn follow_side(
             spec.peer = Some(local);
         }
         follow_disks(ctx, spec, which, live.spec.options.staged);
-        spec.paused = is_paused(ctx);
+        let waits = which == Which::Source && !live.spec.paused && standby_leaves_first(ctx);
+        spec.paused = is_paused(ctx) && !waits;
         if let Some(policy) = ctx.policy {
             spec.net = algorithms::next(&policy.spec.net, live, peer);
             spec.resync_rate = resync_rate(ctx, policy, spec.resync_rate.max_kibps);
@@ -343,6 +344,14 @@ fn annotate(resource: &mut DRBDResource, key: &str, value: Option<String>) {
 fn is_paused(ctx: &RequestContext) -> bool {
     let has_begun = ctx.resources().any(|it| it.spec.paused);
     ctx.seen.request.spec.paused && (has_begun || ctx.blocker(Activity::Pause).is_none())
+}
+
+/// Whether the primary's pause waits for the standby's, because only a standby can stop several disks at one moment.
+fn standby_leaves_first(ctx: &RequestContext) -> bool {
+    let is_connected = ctx.t.status().is_some_and(|it| {
+        it.volumes.len() > 1 && it.connection_state == Some(ConnectionState::Connected)
+    });
+    is_connected && !ctx.t.is_node_lost() && !health::is_agent_down(ctx.t)
 }
 
 /// The next step that removes a side's DRBDResource, once its VM no longer uses it. An agent that is down is not waited for:
