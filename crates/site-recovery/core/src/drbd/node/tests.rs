@@ -651,6 +651,55 @@ fn a_skew_is_a_write_or_a_live_peer_after_the_first_disconnect() {
     }
 }
 
+#[test]
+fn disks_that_were_stopped_together_stay_so_until_one_changes() {
+    use DiskState::{Consistent, Outdated};
+    let mut stored = standby("cc", 0).resource;
+    let disks = |states: &[DiskState]| {
+        let all = standby("--", 0).kernel.into_values().zip(states);
+        Vec::from_iter(all.map(|(state, disk)| ResourceState {
+            disk_state: *disk,
+            ..state
+        }))
+    };
+    let mut watch = Watch::new(&stored);
+    watch.follow(&stored);
+    watch.set_stopped_together(true);
+    watch.look(Some(&disks(&[Outdated, Outdated])), now());
+    // Each look is that of a new process: the node has rebooted.
+    for (states, expected) in [
+        (&[][..], Alignment::StoppedTogether),
+        (&[Outdated, Outdated], Alignment::StoppedTogether),
+        (&[Consistent, Outdated], Alignment::Unobserved),
+        (&[Outdated, Outdated], Alignment::Unobserved),
+    ] {
+        let all = &mut stored.status.as_mut().unwrap().conditions;
+        Interruption::store(watch.record(), all, None);
+        watch = Watch::new(&stored);
+        watch.follow(&stored);
+        watch.look(Some(&disks(states)), now());
+        assert_eq!(
+            watch.record().map(|r| r.disks),
+            Some(expected),
+            "{states:?}"
+        );
+    }
+}
+
+#[test]
+fn a_standby_stops_its_disks_together_before_a_pause_or_a_drain() {
+    let (mut paused, mut drained) = (standby("cc", 0), standby("cc", 0));
+    paused.resource.spec.paused = true;
+    drained.anchor = None;
+    for seen in [paused, drained] {
+        let steps = decide(&seen, now()).steps;
+        assert!(
+            matches!(&steps[..], [Step::StopTogether(names), _, _, ..] if names.len() == 2),
+            "{steps:?}"
+        );
+    }
+}
+
 /// The lost site has returned after the failover's checks.
 #[test]
 fn disks_that_were_skewed_after_the_role_change_are_promoted_by_force_alone() {

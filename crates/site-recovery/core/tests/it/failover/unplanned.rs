@@ -14,14 +14,14 @@ use farshore_site_recovery_core::failover::{Side, Step, unplanned};
 use super::world::{World, told};
 
 /// A request for west while east runs the group.
-fn unplanned() -> World {
+pub(super) fn unplanned() -> World {
     let mut world = World::new();
     world.seen.request.spec.failover_type = FailoverType::Unplanned;
     world
 }
 
 /// East is lost with everything in it.
-fn lost() -> World {
+pub(super) fn lost() -> World {
     let mut world = unplanned();
     world.seen.source = Side::unknown("east", "connection refused");
     alone(&mut world, DiskState::Consistent);
@@ -29,7 +29,7 @@ fn lost() -> World {
 }
 
 /// West has lost its peer, and its disks are like this.
-fn alone(world: &mut World, disk: DiskState) {
+pub(super) fn alone(world: &mut World, disk: DiskState) {
     for resource in World::each_resource(&mut world.seen.target) {
         let status = resource.status.as_mut().unwrap();
         status.connection_state = Some(ConnectionState::Connecting);
@@ -201,18 +201,17 @@ fn a_source_that_answers_and_does_not_stop_keeps_the_group() {
 
 #[test]
 fn disks_that_hold_no_whole_state_are_taken_by_force_alone() {
-    for disk in [DiskState::Inconsistent, DiskState::Outdated] {
-        let mut world = lost();
-        alone(&mut world, disk);
-        assert_eq!(world.run(), Failed, "{disk}");
-        assert_eq!(reason(&world, "Failed"), said("True", "TargetInconsistent"));
-        assert!(flips(&world).is_empty());
+    let mut world = lost();
+    alone(&mut world, DiskState::Inconsistent);
+    assert_eq!(world.run(), Failed);
+    assert_eq!(reason(&world, "Failed"), said("True", "TargetInconsistent"));
+    assert!(flips(&world).is_empty());
 
-        let mut world = lost();
-        alone(&mut world, disk);
-        world.seen.request.spec.force = true;
-        assert_eq!(world.run(), Completed, "{disk}");
-    }
+    let mut world = lost();
+    alone(&mut world, DiskState::Inconsistent);
+    world.seen.request.spec.force = true;
+    assert_eq!(world.run(), Completed);
+
     let mut world = lost();
     alone(&mut world, DiskState::Diskless);
     world.seen.request.spec.force = true;
@@ -416,7 +415,7 @@ fn a_plan_tells_both_ends_while_drbd_has_not_noticed_a_loss() {
 }
 
 /// Each VM has two disks, and the first so many of them are connected on this side.
-fn two_disks(side: &mut Side, connected: usize, record: Option<(Role, Alignment)>) {
+pub(super) fn two_disks(side: &mut Side, connected: usize, record: Option<(Role, Alignment)>) {
     for resource in World::each_resource(side) {
         resource.spec.volumes.push(resource.spec.volumes[0].clone());
         let status = resource.status.as_mut().unwrap();

@@ -24,6 +24,7 @@ mod evidence;
 mod explain;
 mod failover;
 mod gather;
+mod held;
 mod interruption;
 mod life;
 mod link_check;
