@@ -25,6 +25,9 @@ pub struct Unprotect {
     /// Keep the replica of a VM on the other cluster, for a later `protect --reuse-standby`
     #[arg(long)]
     keep_standby: bool,
+    /// For VMs that you are going to delete: remove them from their groups, and leave them stopped with their disks
+    #[arg(long)]
+    retire: bool,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -53,6 +56,7 @@ impl Unprotect {
                     .map(|(namespace, name)| format!("{namespace}/{name}"))
                     .collect(),
                 keep_standby: self.keep_standby,
+                retire: self.retire,
                 confirmation,
                 waiting,
             };
@@ -72,6 +76,7 @@ impl Unprotect {
                 _ if self.keep_standby => {
                     return usage("--keep-standby applies only to VMs".into());
                 }
+                _ if self.retire => return usage("--retire applies only to VMs".into()),
                 Kind::DisasterInstance => (
                     same(inventory.resource::<DisasterInstance>(object)?, Value::Null),
                     "Delete the instance. The application, its standby and its backups stay.",

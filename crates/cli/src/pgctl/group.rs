@@ -157,6 +157,22 @@ fn put(members: &mut Vec<GroupMember>, request: &ProtectionRequest, order: Optio
     }
 }
 
+/// The member that stands for a VM whose request is gone. Requests are named `NAME`, or `NAMESPACE-NAME` if that is taken.
+fn without_request(
+    members: &[GroupMember],
+    requests: &[ProtectionRequest],
+    vm: &str,
+) -> Option<usize> {
+    let name = vm.split_once('/').map_or(vm, |(_, name)| name);
+    [vm, vm.replace('/', "-").as_str(), name]
+        .into_iter()
+        .find_map(|spelling| {
+            members.iter().position(|member| {
+                written(member) == spelling && !requests.iter().any(|it| is_member(member, it))
+            })
+        })
+}
+
 impl Verb {
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         match self {
@@ -183,8 +199,7 @@ impl Verb {
                         Err(ambiguous) if Exit::of(&ambiguous) == Exit::Usage => {
                             return Err(ambiguous);
                         }
-                        // A member whose request is gone has to be taken out too.
-                        Err(_) => all.iter().position(|member| written(member) == vm),
+                        Err(_) => without_request(all, &requests, vm),
                     };
                     let hint = spelling::hint(vm, all.iter().map(written));
                     let why = format!("{vm} is not in group {group}{hint}");
@@ -309,32 +324,14 @@ impl Members {
         self.change(session, add).await
     }
 
-    /// Patches the member list at the resourceVersion that was read, and retries on a conflict.
     async fn change(
         &self,
         session: &Session,
         each: impl Fn(&mut Vec<GroupMember>, &str) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let mut tries = 0..5;
-        loop {
-            let mut group: ProtectionGroup = session.get(&self.group).await?;
-            self.vms
-                .iter()
-                .try_for_each(|vm| each(&mut group.spec.members, vm))?;
-            if group.spec.members.is_empty() {
-                let why = "a group needs at least one VM. Delete the group instead";
-                let next = format!("group delete {}", self.group);
-                return Err(session.error(Exit::Refused, why, &next));
-            }
-            let change = json!({ "metadata": { "resourceVersion": group.resource_version() }, "spec": { "members": group.spec.members } });
-            match session.patch(&group, change).await {
-                Err(kube::Error::Api(status)) if status.is_conflict() && tries.next().is_some() => {
-                }
-                changed => {
-                    return wait_for(session, changed?, self.waiting, is_ready, "changed").await;
-                }
-            }
-        }
+        let edit = |all: &mut Vec<GroupMember>| self.vms.iter().try_for_each(|vm| each(all, vm));
+        let group = protect::edit_members(session, &self.group, edit).await?;
+        wait_for(session, group, self.waiting, is_ready, "changed").await
     }
 }
 
@@ -356,5 +353,30 @@ impl PowerOptions {
         let what = format!("{} {desired}", self.waiting.outcome("is", "set to"));
         let asked = |g: &ProtectionGroup| has_desired_state(g) && g.spec.desired_state == desired;
         wait_for(session, group, self.waiting, asked, &what).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_whose_request_is_gone_is_found_by_namespace_and_name() {
+        let member = |name: &str| GroupMember {
+            protection_request_ref: Some(name.into()),
+            ..GroupMember::default()
+        };
+        let members = ["db", "web", "erp-web"].map(member);
+        let spec = json!({"vmName": "db", "vmNamespace": "shop", "sourceCluster": "east"});
+        let db = json!({"metadata": {"name": "db"}, "spec": spec});
+        let requests: [ProtectionRequest; 1] = [serde_json::from_value(db).unwrap()];
+        for (vm, expected) in [
+            ("web", Some(1)),
+            ("shop/web", Some(1)),
+            ("erp/web", Some(2)),
+            ("erp/db", None),
+        ] {
+            assert_eq!(without_request(&members, &requests, vm), expected, "{vm}");
+        }
     }
 }

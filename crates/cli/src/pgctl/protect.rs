@@ -5,9 +5,11 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use farshore_client::dependents;
 use farshore_common::{conditions, spelling, words};
 use farshore_site_recovery_api::conditions::request::{
-    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, SPLIT_BRAIN, UNPROTECTED, VALIDATED,
+    DEPENDENCIES_MISSING, NODE_LOST, PROTECTED, RECOVERABLE, RUNS_ON_BOTH_CLUSTERS, SPLIT_BRAIN,
+    UNPROTECTED, VALIDATED,
 };
 use farshore_site_recovery_api::meta::{ZONE_NAMESPACE_PREFIX, annotations};
+use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
 use farshore_site_recovery_api::{
@@ -17,17 +19,19 @@ use farshore_site_recovery_core::drbd::link_test;
 use farshore_site_recovery_core::drbd::sync::{self, Link};
 use farshore_site_recovery_core::protection::policy;
 use farshore_site_recovery_core::rule::request::naming;
-use farshore_workloads::board::is_in;
+use farshore_workloads::board::{is_in, is_member};
+use farshore_workloads::git;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use serde_json::json;
+use kube::api::DeleteParams;
+use serde_json::{Value, json};
 
 use super::options::{GlobalOptions, WaitOptions};
 use super::protect_plan::{self, Plan};
 use super::session::{Session, age, draft, title, unreadable};
 use super::zone;
 use crate::cluster::name;
-use crate::exit::Exit;
+use crate::exit::{Exit, advise};
 use crate::lookup::Lookup;
 use crate::output::{self, Confirmation};
 use crate::rest;
@@ -90,6 +94,9 @@ pub struct Unprotect {
     /// Keep the replica on the other cluster, for a later `protect --reuse-standby`
     #[arg(long)]
     pub keep_standby: bool,
+    /// For VMs that you are going to delete: remove them from their groups, and leave them stopped with their disks
+    #[arg(long)]
+    pub retire: bool,
     #[command(flatten)]
     pub confirmation: Confirmation,
     #[command(flatten)]
@@ -140,6 +147,7 @@ pub fn phase(request: &ProtectionRequest) -> ProtectionPhase {
 pub fn problem(request: &ProtectionRequest) -> Option<&Condition> {
     let all = &request.status.as_ref()?.conditions;
     let bad_if = [
+        (RUNS_ON_BOTH_CLUSTERS, true),
         (UNPROTECTED, false),
         (SPLIT_BRAIN, true),
         (NODE_LOST, true),
@@ -538,52 +546,137 @@ fn plans_text(plans: &[Plan]) -> String {
     Vec::from_iter(plans.iter().map(Plan::text)).join("\n")
 }
 
+/// Patches a group's members at the resourceVersion that was read, and retries on a conflict.
+pub async fn edit_members(
+    session: &Session,
+    name: &str,
+    edit: impl Fn(&mut Vec<GroupMember>) -> anyhow::Result<()>,
+) -> anyhow::Result<ProtectionGroup> {
+    let mut tries = 0..5;
+    loop {
+        let mut group: ProtectionGroup = session.get(name).await?;
+        edit(&mut group.spec.members)?;
+        let change = json!({ "metadata": { "resourceVersion": group.resource_version() }, "spec": { "members": group.spec.members } });
+        match session.patch(&group, change).await {
+            Err(kube::Error::Api(status)) if status.is_conflict() && tries.next().is_some() => {}
+            Err(error) if group.spec.members.is_empty() => {
+                let command = session.command(&format!("group delete {name}"));
+                let advice = format!("To remove the last VM, delete the group. Run: {command}");
+                return Err(advise(&session.failed(error.into()), &advice));
+            }
+            changed => return Ok(changed?),
+        }
+    }
+}
+
+/// Fails if the hub refuses a dry run of the request's deletion.
+async fn check_deletion(session: &Session, request: &ProtectionRequest) -> anyhow::Result<()> {
+    let path = rest::collection::<ProtectionRequest>(&session.namespace);
+    let dry_run = DeleteParams::default().dry_run();
+    let deletion = kube::core::Request::new(path).delete(&request.name_any(), &dry_run)?;
+    let answer = session.cluster.client.request::<Value>(deletion).await;
+    answer
+        .map(drop)
+        .map_err(|error| session.failed(error.into()))
+}
+
 impl Unprotect {
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
-        let (all, groups) = futures::try_join!(session.list(), session.list::<ProtectionGroup>())?;
+        let all: Vec<ProtectionRequest> = session.list().await?;
         let mut requests = Vec::new();
         for vm in &self.vms {
             let request = find(session, &all, vm)?;
-            if let Some(group) = groups
-                .iter()
-                .find(|g| g.metadata.deletion_timestamp.is_none() && is_in(g, request))
-            {
-                let name = group.name_any();
-                let way = if group.spec.members.len() == 1 {
-                    format!("group delete {name}")
-                } else {
-                    format!("group remove {name} --vm {vm}")
-                };
-                return Err(Exit::Refused.because(format!(
-                    "{vm} is in group {name}, which cannot fail over with an unprotected VM. Run: {}",
-                    session.command(&way)
-                )));
-            }
             if !requests.contains(request) {
                 requests.push(request.clone());
+            }
+        }
+        let groups = self.groups_to_leave(session, &requests).await?;
+        for request in &requests {
+            if !groups.iter().any(|group| is_in(group, request)) {
+                check_deletion(session, request).await?;
             }
         }
         let named = Vec::from_iter(requests.iter().map(ProtectionRequest::vm));
         let warnings =
             dependents::of_vms(&session.cluster.client, &session.namespace, &named).await;
         session.warn(&warnings);
-        let copy = if self.keep_standby {
+        session.ask(&self.confirmation, &self.question(&named))?;
+        for group in &groups {
+            let leave = |members: &mut Vec<GroupMember>| {
+                members.retain(|member| !requests.iter().any(|it| is_member(member, it)));
+                Ok(())
+            };
+            let changed = edit_members(session, &group.name_any(), leave).await?;
+            output::note(&format!("{} changed", title(&changed)));
+        }
+        for request in &requests {
+            self.annotate(session, request).await?;
+        }
+        session
+            .delete(&requests, self.waiting, "vm list -o wide", trouble)
+            .await?;
+        if self.retire {
+            for request in &requests {
+                let (vm, cluster) = (request.vm(), &request.spec.source_cluster);
+                output::note(&format!(
+                    "VM {vm} and its disks stay on {cluster}. To delete the VM once its request is gone, run: kubectl --context {cluster} -n {} delete vm {}",
+                    vm.namespace, vm.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The groups that retiring edits. A rule removes its members itself, a deployment tool would undo the edit, and a group
+    /// cannot be empty: in those cases admission answers.
+    async fn groups_to_leave(
+        &self,
+        session: &Session,
+        requests: &[ProtectionRequest],
+    ) -> anyhow::Result<Vec<ProtectionGroup>> {
+        if !self.retire {
+            return Ok(Vec::new());
+        }
+        let is_retired = |member: &GroupMember| requests.iter().any(|it| is_member(member, it));
+        let mut groups: Vec<ProtectionGroup> = session.list().await?;
+        groups.retain(|group| {
+            let members = &group.spec.members;
+            group.metadata.deletion_timestamp.is_none()
+                && group.spec.rule.is_none()
+                && git::manager(&group.metadata).is_none()
+                && members.iter().any(is_retired)
+                && !members.iter().all(is_retired)
+        });
+        Ok(groups)
+    }
+
+    fn question(&self, vms: &[VmRef]) -> String {
+        let vms = words::list_by(vms, VmRef::to_string);
+        let replica = if self.keep_standby {
             "is no longer updated"
         } else {
             "is deleted"
         };
-        let vms = words::list_by(&requests, |r| r.vm().to_string());
-        session.ask(
-            &self.confirmation,
-            &format!("Stop protecting {vms}? Each VM restarts, and its replica {copy}."),
-        )?;
-        for request in requests.iter().filter(|_| self.keep_standby) {
+        if self.retire {
+            return format!(
+                "Retire {vms}? Each VM leaves its group and stays stopped, and its replica {replica}."
+            );
+        }
+        format!("Stop protecting {vms}? Each VM restarts, and its replica {replica}.")
+    }
+
+    async fn annotate(&self, session: &Session, request: &ProtectionRequest) -> kube::Result<()> {
+        if self.keep_standby {
             session
                 .annotate(request, annotations::KEEP_STANDBY, "true")
                 .await?;
         }
-        session
-            .delete(&requests, self.waiting, "vm list -o wide", trouble)
-            .await
+        // One that an earlier attempt has left would keep down a VM whose restart was just confirmed.
+        if self.retire || request.annotations().contains_key(annotations::RETIRE) {
+            let value = self.retire.then_some("true");
+            let change = json!({ "metadata": { "annotations": { annotations::RETIRE: value } } });
+            session.patch(request, change).await?;
+        }
+        Ok(())
     }
 }

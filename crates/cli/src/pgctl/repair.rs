@@ -1,15 +1,16 @@
 //! `pgctl vm replace-node` and `split-brain resolve`: the two commands that can discard a replica.
 
+use farshore_common::problem::split_command;
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::conditions::request::SPLIT_BRAIN;
 use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
+use farshore_site_recovery_core::admission::split_brain;
 use kube::ResourceExt;
 
 use super::node_move::{Replica, node_of};
 use super::options::WaitOptions;
 use super::protect;
-use super::session::{Session, met};
+use super::session::Session;
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
 
@@ -86,18 +87,15 @@ impl ReplaceNode {
 impl Resolve {
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let (keep, loser) = (&self.keep, session.peer_of(&self.keep)?);
-        // A choice that is left on a healthy VM could decide a later split brain.
         let split = async || {
             let request = protect::find(session, &session.list().await?, &self.vm)?.clone();
-            if request
-                .status
-                .as_ref()
-                .is_some_and(|s| s.bypassed || met(&s.conditions, SPLIT_BRAIN).is_some())
-            {
+            let Some(why) = split_brain::refusal(&request, keep) else {
                 return Ok(request);
-            }
-            let why = format!("{} is not in split brain", request.vm());
-            Err(session.error(Exit::Refused, &why, &format!("explain vm/{}", request.vm())))
+            };
+            let explain = session.command(&format!("explain vm/{}", request.vm()));
+            let (why, next) = split_command(&why);
+            let (why, next) = (why.trim_end_matches(['.', ' ']), next.unwrap_or(&explain));
+            Err(Exit::Refused.because(session.in_context(&format!("{why}. Run: {next}"))))
         };
         let request = split().await?;
         output::note(&session.in_context(&protect::progress(&request).to_string()));

@@ -4,7 +4,6 @@ use farshore_client::dependents;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::protection_request::SyncMode;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, names};
-use farshore_workloads::board::is_in;
 use farshore_workloads::board::objects::id_of;
 use http::StatusCode;
 use kube::ResourceExt;
@@ -122,18 +121,6 @@ pub async fn dependents_of_vm(call: Call) -> Result<Vec<String>> {
 }
 
 pub async fn unprotect(call: Call) -> Result<Written> {
-    let (request, namespace) = (call.get::<ProtectionRequest>().await?, call.namespace());
-    let groups: Vec<ProtectionGroup> = call.hub().list(Some(&namespace), "").await?;
-    let has_it =
-        |it: &&ProtectionGroup| it.metadata.deletion_timestamp.is_none() && is_in(it, &request);
-    if let Some(group) = groups.iter().find(has_it) {
-        let message = format!(
-            "VM {} is in group {}, which cannot fail over with an unprotected VM. Remove the VM from the group first.",
-            request.vm(),
-            group.name_any()
-        );
-        return Err(ApiError::conflict(message));
-    }
     call.delete::<ProtectionRequest>().await
 }
 

@@ -3,6 +3,7 @@
 use farshore_common::object::{items, name, namespace};
 use farshore_site_recovery_api::meta::annotations::RESOLVE_SPLIT_BRAIN;
 use farshore_site_recovery_api::{ProtectionRequest, ProtectionZone};
+use farshore_site_recovery_core::admission;
 use futures::future::join_all;
 use http::StatusCode;
 use kube::ResourceExt;
@@ -81,18 +82,12 @@ pub async fn resolve(call: Call, asked: Resolution) -> Result<Batch> {
 }
 
 /// The patch applies only to the version that was checked: a choice that is left on a healthy VM could decide a later split brain.
-async fn choose(call: &Call, name: &str, keep: &String) -> Result<Written> {
+async fn choose(call: &Call, name: &str, keep: &str) -> Result<Written> {
     let (hub, namespace) = (call.hub(), call.namespace());
     for _ in 0..3 {
         let request: ProtectionRequest = hub.get(&namespace, name).await?;
-        let vm = request.vm();
-        let split = split_brain::of(&request)
-            .ok_or_else(|| ApiError::conflict(format!("VM {vm} is not in split brain.")))?;
-        if !split.choices.contains(keep) {
-            return Err(ApiError::conflict(format!(
-                "The data of that cluster cannot be kept. {}",
-                split.message
-            )));
+        if let Some(why) = admission::split_brain::refusal(&request, keep) {
+            return Err(ApiError::conflict(why));
         }
         let metadata = json!({"resourceVersion": request.resource_version(), "annotations": {RESOLVE_SPLIT_BRAIN: keep}});
         let patch = json!({ "metadata": metadata });

@@ -70,6 +70,8 @@ pub mod annotations {
     pub const CREATED_BY: &str = "siterecovery.trilio.io/created-by";
     /// "true" on a ProtectionRequest: unprotect keeps the standby VM and its volumes.
     pub const KEEP_STANDBY: &str = "siterecovery.trilio.io/keep-standby";
+    /// "true" on a ProtectionRequest: the VM is to be deleted, so unprotect does not start it again.
+    pub const RETIRE: &str = "siterecovery.trilio.io/retire";
     /// "true" on a ProtectionRequest: the halted VM and the volumes that stand on the other side under the names of this
     /// VM are an old copy of it, which becomes the standby. What they hold is overwritten; DRBD sends the blocks that differ.
     pub const REUSE_STANDBY: &str = "siterecovery.trilio.io/reuse-standby";

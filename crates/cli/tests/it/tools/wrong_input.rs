@@ -109,7 +109,7 @@ fn mistakes(t: &Terminal) {
         (
             4,
             "unprotect db01 --yes --context hub",
-            "pgctl --context hub group delete shop",
+            "kubectl dr --context hub group delete shop",
         ),
         (2, "group stop shop", "--yes"),
         (1, "status --context east --zone metro", "with --context"),

@@ -8,6 +8,7 @@
 //! | FR-4 | the spec stays, but for `abort` |
 //! | FR-5 | a second request for a group is accepted and waits for its turn |
 //! | FR-6 | a recovery point exists on the target, where the group may be already, and the restore's annotations stay |
+//! | FR-7 | the VMs of a failover are members of the group |
 //!
 //! A request comes in a disaster, so only what is surely wrong is refused. A zone that is not validated
 //! does not count: its source may be what was lost. "There already" is said only of a group at rest there
@@ -29,7 +30,7 @@ use super::{Asked, Change, Denial, Verdict, any_zone, beside, known, known_all, 
 use crate::failover::resolve_members;
 
 /// What the answers depend on. Creation: zone and group; the failover and the requests where the group is
-/// on the target. The rest needs none.
+/// on the target, and the requests for `spec.vms`. The rest needs none.
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The zone of the namespace.
@@ -80,7 +81,28 @@ fn create(new: &FailoverRequest, facts: &Facts) -> Result<(), Denial> {
     if at_rest_on(target, group, facts)? {
         return Err(already_active(target, group));
     }
-    Ok(())
+    are_members(new, group, facts)
+}
+
+/// FR-7.
+fn are_members(
+    new: &FailoverRequest,
+    group: &ProtectionGroup,
+    facts: &Facts,
+) -> Result<(), Denial> {
+    let Some(vms) = &new.spec.vms else {
+        return Ok(());
+    };
+    let what = beside(&group.metadata, "ProtectionRequests");
+    let (members, _) = resolve_members(group, known_all(&facts.requests, &what)?);
+    let members = Vec::from_iter(members.iter().map(ProtectionRequest::vm));
+    let Some(stranger) = vms.iter().find(|vm| !members.contains(vm)) else {
+        return Ok(());
+    };
+    let (group, namespace) = (name(&group.metadata), namespace(&group.metadata));
+    let message = format!("VM {stranger} is not a protected member of ProtectionGroup {group}");
+    Err(Denial::invalid("spec.vms", message)
+        .help(format!("Run: kubectl dr group show {group} -n {namespace}")))
 }
 
 fn annotation_field(key: &str) -> String {
@@ -147,10 +169,10 @@ fn restore_options(new: &FailoverRequest) -> Result<(), Denial> {
     }
     let spec = &new.spec;
     one_point(spec.point.as_deref(), &new.metadata)?;
-    if new.point().is_none() && (spec.vms.is_some() || spec.skip_undo_point == Some(true)) {
+    if new.point().is_none() && spec.skip_undo_point == Some(true) {
         return Err(Denial::invalid(
             "spec.point",
-            "spec.vms and spec.skipUndoPoint need spec.point",
+            "spec.skipUndoPoint needs spec.point",
         ));
     }
     if spec.vms.is_some() && spec.vms != new.restored_vms().ok() {

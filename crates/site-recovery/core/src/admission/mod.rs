@@ -43,6 +43,7 @@ pub mod rpo_event;
 pub mod rule;
 pub mod snapshot;
 mod source_cluster;
+pub mod split_brain;
 mod standby;
 pub mod strict;
 pub mod test_failover;

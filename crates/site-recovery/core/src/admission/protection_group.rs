@@ -7,7 +7,8 @@
 //! | PG-2 | a request is in one group at most |
 //! | PG-3 | the name is a DNS-1123 label: it is a label's value and part of names |
 //! | PG-4 | members and SLA stay while a failover runs |
-//! | PG-5 | all members have one source cluster |
+//! | PG-5 | all members have one source cluster, unless a failover of some has left the group on both |
+//! | PG-6 | only a mirror has `stoppedVMs` |
 //!
 //! PG-2 and PG-5 look at the members that a change adds: to take one out is how a person mends what these
 //! rules are about. Deletion needs no rule, since the finalizer waits for a failover. Ranges and that a
@@ -69,12 +70,16 @@ fn create(new: &ProtectionGroup, facts: &Facts) -> Result<(), Denial> {
             "Use at most 63 lower-case letters, digits and -, with a letter or digit at both ends.",
         ));
     }
+    no_stopped_vms(new)?;
     open_zone(&facts.zone, namespace(&new.metadata))?;
     let all = new.spec.members.iter().enumerate();
     joining(new, all, facts)
 }
 
 fn update(old: &ProtectionGroup, new: &ProtectionGroup, facts: &Facts) -> Result<(), Denial> {
+    if old.spec.stopped_vms != new.spec.stopped_vms {
+        no_stopped_vms(new)?;
+    }
     let members = old.spec.members != new.spec.members;
     if members || old.spec.sla != new.spec.sla {
         let field = if members { "spec.members" } else { "spec.sla" };
@@ -86,6 +91,15 @@ fn update(old: &ProtectionGroup, new: &ProtectionGroup, facts: &Facts) -> Result
     let was_there = |m: &GroupMember| old.spec.members.iter().any(|o| same(o, m));
     let all = new.spec.members.iter().enumerate();
     joining(new, all.filter(|(_, m)| !was_there(m)), facts)
+}
+
+/// PG-6.
+fn no_stopped_vms(new: &ProtectionGroup) -> Result<(), Denial> {
+    if new.spec.stopped_vms.is_empty() {
+        return Ok(());
+    }
+    let message = "spec.stoppedVMs is only for a group's mirrors. To stop one VM, use virtctl stop";
+    Err(Denial::invalid("spec.stoppedVMs", message))
 }
 
 /// Whether two entries name one member in the same way.
@@ -154,6 +168,14 @@ fn joining<'a>(
             };
             return Err(Denial::forbidden(&format!("spec.members[{index}]"), message).help(help));
         }
+    }
+    // An update carries the stored status, and a creation none.
+    if new
+        .status
+        .as_ref()
+        .is_some_and(|it| !it.away_vms.is_empty())
+    {
+        return Ok(());
     }
     one_source(new, requests)
 }

@@ -11,24 +11,29 @@
 //! | PR-7 | what was chosen at creation stays |
 //! | PR-8 | only a failover changes `sourceCluster`: see `source_cluster` |
 //! | PR-9 | no deletion during a failover |
+//! | PR-10 | no deletion of a replicated member, unless its group has a rule, which then removes it |
+//! | PR-11 | a side is kept only when there is a choice: see `split_brain` |
 //!
 //! PR-7 is also in the CRD for the name of the VM, the protocol and `syncMode`, and is said here again for
 //! API servers that do not know such rules (before Kubernetes 1.25). The length of names, the enumerations
 //! and `rpo` below 0 are the schema's alone. Whether the VM exists is told in phase Validating;
 //! here it is a warning.
 
+use farshore_common::meta;
 use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::protection_request::{ProtectionPhase, ProtectionRequestStatus};
-use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use jiff::Timestamp;
 
+use super::drbd_resource::BREAK_GLASS;
 pub use super::request_facts::Facts;
 use super::{
-    Asked, Change, Denial, Verdict, beside, blocking_failover, fixed, known, known_all, name,
-    namespace, open_zone, source_cluster,
+    Asked, Change, Denial, Reviewed, Verdict, beside, blocking_failover, fixed, known, known_all,
+    name, namespace, open_zone, source_cluster, split_brain,
 };
 use crate::MOST_DISKS;
 use crate::activity::Activity;
+use crate::group::hub::contains;
 use crate::protection::manifest::disks;
 use crate::protection::{SIDE_EFFECTS, policy};
 use crate::vm::Source;
@@ -36,6 +41,11 @@ use crate::{ignored, surroundings};
 
 /// Answers.
 pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
+    if let Change::Update { old, new } = &asked.change
+        && let Err(denial) = split_brain::check(old, new)
+    {
+        return super::verdict(Err(denial), Vec::new());
+    }
     if asked.passes() {
         return Verdict::default();
     }
@@ -53,7 +63,12 @@ pub fn judge(asked: &Asked<ProtectionRequest>, facts: &Facts) -> Verdict {
             let by_hand = !facts.ours.manager.has(&asked.by);
             super::verdict(rules, source_cluster::warnings(old, new, by_hand))
         }
-        Change::Delete { old } => super::verdict(delete(old, facts), Vec::new()),
+        Change::Delete { old } => {
+            match delete(old, facts).and_then(|()| leaves_group(old, facts)) {
+                Ok(warning) => super::verdict(Ok(()), Vec::from_iter(warning)),
+                Err(denial) => super::verdict(Err(denial), Vec::new()),
+            }
+        }
     }
 }
 
@@ -209,4 +224,38 @@ fn delete(old: &ProtectionRequest, facts: &Facts) -> Result<(), Denial> {
             )))
         }
     }
+}
+
+/// PR-10. Returns the warning for a deletion that is allowed although the group keeps the name. The command is part of the
+/// message, because not every client shows the warnings of a refusal.
+fn leaves_group(old: &ProtectionRequest, facts: &Facts) -> Result<Option<String>, Denial> {
+    if facts.zone.present().is_some_and(|zone| zone.is_leaving()) {
+        return Ok(None);
+    }
+    let groups = known_all(&facts.groups, &beside(&old.metadata, "ProtectionGroups"))?;
+    let keeps_it = |group: &&ProtectionGroup| {
+        !group.is_leaving() && group.spec.rule.is_none() && contains(group, old)
+    };
+    let Some(group) = groups.iter().find(keeps_it) else {
+        return Ok(None);
+    };
+    let (request, namespace) = (name(&old.metadata), namespace(&old.metadata));
+    let (vm, group_name) = (old.vm(), name(&group.metadata));
+    // A request that has failed is corrected by recreating it, and its group cannot fail that VM over in any case.
+    if !crate::is_replicated(old) || meta::annotation(&old.metadata, BREAK_GLASS) == "true" {
+        return Ok(Some(format!(
+            "ProtectionGroup {group_name} still lists this request: recreate it, or remove it from the group"
+        )));
+    }
+    let way = if group.spec.members.len() == 1 {
+        format!("Delete the group first. Run: kubectl dr group delete {group_name} -n {namespace}")
+    } else {
+        format!(
+            "First remove it from spec.members, or delete the group. Run: kubectl dr group remove {group_name} --vm {vm} -n {namespace}"
+        )
+    };
+    let message = format!("VM {vm} is a member of ProtectionGroup {group_name}. {way}");
+    Err(Denial::forbidden("", message).help(format!(
+        "To recreate the request in its group, annotate it first. Run: kubectl -n {namespace} annotate pr {request} {BREAK_GLASS}=true"
+    )))
 }

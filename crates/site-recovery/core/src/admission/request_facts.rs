@@ -10,7 +10,7 @@ use super::OwnIdentities;
 
 /// What the answers depend on. Creation: zone, requests, VM, and policies for a warning. A changed
 /// `sourceCluster`: zone, failover, and for the members of a group in need also requests and groups.
-/// Deletion: failover.
+/// Deletion: zone, groups, failover.
 #[derive(Clone, Debug)]
 pub struct Facts {
     /// The product on the hub.

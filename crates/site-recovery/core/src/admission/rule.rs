@@ -25,6 +25,27 @@ pub fn emptied(asked: &Asked<ProtectionGroup>) -> Option<&ProtectionGroup> {
     (stays && new.spec.members.is_empty() && !old.spec.members.is_empty()).then_some(old)
 }
 
+/// A group with members protects the VMs of its active cluster, so a change to another would have no effect. The value that
+/// stands there may differ, as after a failover.
+fn check_source(old: &ProtectionGroup, rule: &Rule) -> Result<(), Denial> {
+    let active = old
+        .status
+        .as_ref()
+        .and_then(|it| it.active_cluster.as_ref());
+    if let (Some(before), Some(source), Some(active)) =
+        (&old.spec.rule, &rule.source_cluster, active)
+        && before.source_cluster != rule.source_cluster
+        && source != active
+        && !old.spec.members.is_empty()
+    {
+        let message = format!(
+            "the group is active on {active}, so its rule protects the VMs there. Fail it over, or use another group for {source}"
+        );
+        return Err(Denial::invalid("spec.rule.sourceCluster", message));
+    }
+    Ok(())
+}
+
 /// The verdict on both. Without the zone, the reconciler reports a wrong cluster. Only [`emptied`] needs the requests.
 pub fn judge(
     asked: &Asked<ProtectionGroup>,
@@ -43,6 +64,11 @@ pub fn judge(
     let Some(rule) = changed(asked) else {
         return Verdict::default();
     };
+    if let Change::Update { old, .. } = &asked.change
+        && let Err(denial) = check_source(old, rule)
+    {
+        return super::verdict(Err(denial), Vec::new());
+    }
     let parsed = Settings::parse(rule, zone).map(drop);
     let mut warnings = Vec::new();
     let had_rule = matches!(&asked.change, Change::Update { old, .. } if old.spec.rule.is_some());

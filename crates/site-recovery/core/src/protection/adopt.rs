@@ -22,8 +22,9 @@ use super::{Decision, Side, Step, is_half_adopted};
 use crate::drbd::node::was_up_to_date;
 use farshore_common::Seen;
 
-/// Choices that discard data. Each was made for a situation that the backup has outlived.
-pub(crate) const ONE_TIME: [&str; 6] = [
+/// Choices that discard data or stop the VM. Each was made for a situation that the backup has outlived.
+pub(crate) const ONE_TIME: [&str; 7] = [
+    annotations::RETIRE,
     annotations::ABANDON_STANDBY,
     annotations::RESYNC_FROM,
     annotations::RESOLVE_SPLIT_BRAIN,

@@ -219,6 +219,11 @@ impl<'a> RequestContext<'a> {
         self.is_told(annotations::KEEP_STANDBY)
     }
 
+    /// Whether deletion leaves the VM stopped, because its owner is going to delete it.
+    pub fn retires(&self) -> bool {
+        self.is_told(annotations::RETIRE)
+    }
+
     /// Whether what stands on the standby side is an old copy of the VM, which becomes the standby.
     pub fn reuses_standby(&self) -> bool {
         self.is_told(annotations::REUSE_STANDBY)

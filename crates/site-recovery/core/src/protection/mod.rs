@@ -29,6 +29,7 @@ mod side;
 mod standby;
 #[cfg(test)]
 mod tests;
+mod two_instances;
 pub mod unprotect;
 
 use std::collections::BTreeMap;
@@ -116,6 +117,10 @@ pub struct Observed {
     pub other_syncs: Seen<Vec<i64>>,
     /// The name of its group; read only when the source has no VM.
     pub group: Seen<String>,
+    /// Whether a group with a rule lists it; read only while the request is being deleted. The rule recognizes its member by
+    /// the request, so that must stay until the rule has removed the member.
+    #[serde(default)]
+    pub is_listed_by_rule: bool,
     /// What was last found of the VM's surroundings on the standby site.
     #[serde(skip)]
     pub checks: Checks,
@@ -406,7 +411,9 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             seen.request.metadata.generation,
             now,
         );
-        decision.steps.push(Step::RemoveFinalizer);
+        if !seen.is_listed_by_rule {
+            decision.steps.push(Step::RemoveFinalizer);
+        }
     } else if let Some(phase) = old.phase {
         match RequestContext::new(seen, now) {
             Ok(ctx) if deleting => {
@@ -416,12 +423,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
                     in_phase(&ctx, phase, &mut decision);
                 }
                 unprotect::decide(&ctx, &mut decision);
+                two_instances::report(&ctx, &mut decision);
             }
             Ok(ctx) => {
                 policy::report(&seen.request, ctx.policy, &mut decision.status, now);
                 if !restored::decide(&ctx, &mut decision) {
                     in_phase(&ctx, phase, &mut decision);
                 }
+                two_instances::report(&ctx, &mut decision);
             }
             Err(wait) => wait.report(&mut decision, phase, seen, now),
         }

@@ -4,8 +4,8 @@
 //! which a stopped VM does not need. When the first sync has ended, the rule adds the VM to `spec.members`. Until then the
 //! group knows nothing of the VM, so it holds up no failover, test or recovery point.
 //!
-//! The rule never unprotects a VM or removes a member. It also creates and adds each only once: its status records the
-//! VMs that have had a request or been members, so it fights neither a user nor a GitOps tool.
+//! The rule never unprotects a VM, and removes a member only when you unprotect that. It also creates and adds each only
+//! once: its status records the VMs that have had a request or been members, so it fights neither a user nor a GitOps tool.
 
 pub mod machine;
 pub mod pace;
@@ -34,6 +34,7 @@ use self::machine::Machine;
 use self::pace::{Load, MOST_FAILURES, PERMIT, Stage};
 use self::settings::Settings;
 use self::survey::{Entry, Standing, Survey};
+use crate::by_member::ByMember;
 use crate::protection::protect::permit;
 
 /// Pause while a permit or a preparation can expire. All else is watched.
@@ -153,6 +154,14 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
             (status, state)
         }
     };
+    // Also while the rule is paused. New members join in the next round.
+    if let Some(members) = without_unprotected(seen) {
+        decision
+            .steps
+            .retain(|it| !matches!(it, Step::SetMembers(_)));
+        decision.steps.push(Step::SetMembers(members));
+        decision.requeue = decision.requeue.min(Some(MOVING));
+    }
     status.observed_generation = seen.group.metadata.generation;
     // The sites keep a rule with the group's mirrors, and a group without members has none.
     let risk = match seen.group.spec.members.is_empty() && reason != reasons::INVALID {
@@ -163,6 +172,25 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     decision.notes = report::notes(&old, &status);
     decision.status = Some(status);
     decision
+}
+
+/// The members that stay, if the unprotection of any has begun. Until then a deleted request still fails over with the group.
+/// A member without a request stays too, because a hub that is being rebuilt may not have that yet.
+fn without_unprotected(seen: &Observed) -> Option<Vec<GroupMember>> {
+    if seen.locked_by.is_some() {
+        return None;
+    }
+    let (members, requests) = (&seen.group.spec.members, ByMember::new(&seen.requests));
+    let mut staying = Vec::new();
+    for member in members {
+        let leaves = requests.get(member).is_some_and(|request| {
+            request.metadata.deletion_timestamp.is_some() && !crate::is_replicated(request)
+        });
+        if !leaves {
+            staying.push(member.clone());
+        }
+    }
+    (staying.len() < members.len()).then_some(staying)
 }
 
 /// Ends the unused permits that the rule would not give now. The time stays, because the VM may just have been stopped.

@@ -294,6 +294,26 @@ fn what_you_have_removed_or_unprotected_stays_so_until_you_protect_it_again() {
 }
 
 #[test]
+fn a_member_leaves_when_its_unprotection_begins_and_not_for_a_missing_request() {
+    let mut seen = settled();
+    let deleted = Some(typed(json!(NOON)));
+    put_request(&mut seen, "b", "Protected")
+        .metadata
+        .deletion_timestamp
+        .clone_from(&deleted);
+    assert_eq!(round(&mut seen), "", "it still fails over");
+    put_request(&mut seen, "b", "Unprotecting")
+        .metadata
+        .deletion_timestamp = deleted;
+    add_vms(&mut seen, "c");
+    put_request(&mut seen, "c", "Protected");
+    assert_eq!(round(&mut seen), "members a");
+    assert_eq!(round(&mut seen), "members a, c");
+    seen.requests.clear();
+    assert_eq!(round(&mut seen), "");
+}
+
+#[test]
 fn replicas_are_no_vms_and_those_of_others_are_left_alone() {
     let mut seen = at_once();
     add_vms(&mut seen, "listed ruled denied");

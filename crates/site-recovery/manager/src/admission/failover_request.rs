@@ -66,7 +66,7 @@ async fn facts(look: &Look, asked: &Asked<FailoverRequest>) -> Facts {
         Some(*active == new.spec.target_cluster)
     };
     if let Seen::Present(group) = &facts.group
-        && on_target(group) == Some(true)
+        && (on_target(group) == Some(true) || new.spec.vms.is_some())
     {
         facts.requests = look.all().await;
     }

@@ -108,7 +108,7 @@ async fn facts(look: &Look, asked: &Asked<ProtectionRequest>) -> Facts {
         }
         Change::Update { .. } => {}
         Change::Delete { old } => {
-            facts.groups = look.all().await;
+            (facts.zone, facts.groups) = futures::future::join(look.zone(), look.all()).await;
             facts.failover = look.failover_of(old, &facts.groups).await;
         }
     }

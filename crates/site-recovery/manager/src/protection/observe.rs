@@ -241,7 +241,11 @@ pub async fn observe(
         not_read()
     };
 
+    // Rules are followed only in a zone.
+    let is_listed_by_rule = needs.deleting && zone.is_some() && has_rule(hub, &request).await?;
+
     let mut seen = Observed {
+        is_listed_by_rule,
         has_witness: reads::has_witness(hub, &request).await?,
         others_at_work: not_read(),
         sync_budget: sync_budget(hub, &request, budget_kibps).await?,
@@ -320,6 +324,15 @@ pub async fn observe(
     // Last, so that a failover which has begun during the other reads counts.
     seen.lock = Box::pin(group_lock(hub, &seen)).await?;
     Ok((seen, clusters))
+}
+
+/// Whether a group that stays, and has a rule, lists the request.
+async fn has_rule(hub: &Hub, request: &ProtectionRequest) -> Result<bool, ReconcileError> {
+    let groups = reads::groups_of(&hub.with(Frame::cached), request).await?;
+    let mut staying = groups
+        .iter()
+        .filter(|it| it.metadata.deletion_timestamp.is_none());
+    Ok(staying.any(|it| it.spec.rule.is_some()))
 }
 
 /// Whether the zone's namespace or the CRD of requests is being deleted, which deletes every request.

@@ -241,9 +241,23 @@ impl<'a> User<'a> {
         })
     }
 
+    /// Deletes a request. If its group is in the way, this breaks the glass, so the group keeps the member's name.
+    pub async fn delete_request(&self, name: &str) -> kube::Result<()> {
+        let requests = self.hub("ProtectionRequest");
+        match requests.delete(name).await {
+            Err(kube::Error::Api(status)) if status.message.contains("is a member of") => {}
+            deleted => return deleted,
+        }
+        let annotations = json!({ "siterecovery.trilio.io/break-glass": "true" });
+        requests
+            .patch(name, json!({ "metadata": { "annotations": annotations } }))
+            .await?;
+        requests.delete(name).await
+    }
+
     /// Deletes the request of a VM, and waits until it is gone.
     pub async fn unprotect(&self, vm: &Vm) -> anyhow::Result<()> {
-        self.hub("ProtectionRequest").delete(&vm.name).await?;
+        self.delete_request(&vm.name).await?;
         self.until("ProtectionRequest", &vm.name, &Value::is_null)
             .await
             .map(drop)

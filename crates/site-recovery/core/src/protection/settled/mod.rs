@@ -8,11 +8,11 @@ pub(super) mod strict;
 pub(super) mod verify;
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::object::{has_finished, is_deleted};
+use farshore_common::object::is_deleted;
 use farshore_common::words::{self};
-use farshore_common::{Cause, Note, Problem, Seen};
+use farshore_common::{Note, Problem, Seen};
 use farshore_site_recovery_api::conditions::request as condition;
-use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
+use farshore_site_recovery_api::drbd::{DiskState, Role};
 use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -28,12 +28,12 @@ use super::pair::{report, shared_storage};
 use super::protect::validate;
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{
-    Basis, Decision, MOVING, Observed, Side, Step, WAITING, downtime, replace_node, roles, standby,
+    Basis, Decision, MOVING, Observed, Step, WAITING, replace_node, roles, standby, two_instances,
 };
 use crate::activity::Activity;
 use crate::drbd::restore::{Phase, Restore, STANDBY_PREDATES_RESTORE};
 use crate::placement::BYPASS_CLEARED;
-use crate::{binding, refs, run_state};
+use crate::{binding, run_state};
 use farshore_site_recovery_api::conditions::resource::BYPASSED;
 use kube::ResourceExt;
 
@@ -156,7 +156,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         }
         mark_again(ctx, decision);
         report::unreplicated_volumes(ctx, decision);
-        report_two_instances(ctx, decision, epoch);
+        two_instances::stop_stray(ctx, decision);
     }
     let before = conditions::get(&decision.status.conditions, condition::SPLIT_BRAIN).cloned();
     report::progress(ctx, decision, &health);
@@ -478,59 +478,4 @@ fn report_enlarged_standby(ctx: &RequestContext, decision: &mut Decision, health
         farshore_common::quantity::text(bytes)
     );
     ctx.set(decision, type_, Truth::True, "EnlargedOnStandby", message);
-}
-
-/// Says that the VM runs on both clusters: after an unplanned failover, on a site that was cut off and not lost.
-fn report_two_instances(ctx: &RequestContext, decision: &mut Decision, epoch: i64) {
-    let type_ = condition::RUNS_ON_BOTH_CLUSTERS;
-    let runs = |side: &Side| side.vmi.present().is_some_and(|vmi| !has_finished(vmi));
-    let sides = [ctx.s, ctx.t];
-    if !sides.into_iter().all(runs) {
-        // What is not known is not over.
-        if sides.iter().all(|side| side.vmi.unknown().is_none()) {
-            conditions::remove(&mut decision.status.conditions, type_);
-        }
-        return;
-    }
-    if ctx.t.mirrored.present() == Some(&false) {
-        downtime::halt_standby(ctx, decision);
-    }
-    // A site that lost its power returns with the objects of its last moment. One that lived on has seen its peer go.
-    let status = ctx.t.status();
-    let lived_on = !ctx.t.is_node_lost()
-        && status.is_some_and(|s| {
-            s.role == Some(Role::Primary) && s.connection_state != Some(ConnectionState::Connected)
-        });
-
-    let beside = ctx
-        .t
-        .vmi
-        .present()
-        .is_some_and(|i| disks::runs_beside(i, &decision.status.volumes));
-    // Kubernetes lists a paused guest as running.
-    let was_taken_over = crate::drbd::term::term_of(&ctx.seen.request.metadata).is_some();
-    if roles::is_forced(&ctx.seen.request, epoch) && (!lived_on || was_taken_over) && !beside {
-        let cause = Cause::from(match lived_on {
-            true => "an instance is still listed there. The witness has suspended its disks, and its node pauses it",
-            false => "an instance is still listed there, possibly from before the site was lost",
-        })
-        .about(refs::instance(ctx.target, &ctx.vm));
-        let told = Problem::new(
-            format!("Cannot confirm that the VM has stopped on {}", ctx.target),
-            cause,
-        )
-        .advise("If it is running, it is stopped automatically");
-        return ctx.wait(decision, (type_, Truth::Unknown, "InstanceListed"), told);
-    }
-    let cause = Cause::from(format!(
-        "it is assigned to {}, and {} has not stopped it",
-        ctx.source, ctx.target
-    ))
-    .about(refs::instance(ctx.target, &ctx.vm));
-    let told =
-        Problem::new(format!("VM {} is running on both clusters", ctx.vm), cause).advise(format!(
-            "It is being stopped on {}, where its writes are not replicated. If both clusters wrote, you must choose which data to keep",
-            ctx.target
-        ));
-    ctx.wait(decision, (type_, Truth::True, "NotStopped"), told);
 }

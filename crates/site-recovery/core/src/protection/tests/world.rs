@@ -135,6 +135,7 @@ pub fn observed() -> Observed {
         lock: Seen::Absent,
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
+        is_listed_by_rule: false,
         others_at_work: not_read(),
         sync_budget: None,
         swept: Seen::Present(false),

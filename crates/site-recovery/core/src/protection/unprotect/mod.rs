@@ -3,6 +3,7 @@
 //! deletion waits, since an orphaned standby could be started by hand. `lost_site` has the exception.
 //!
 //! Both sides are checked before the VM stops. The source alone then gets it running again, and the standby is removed last.
+//! A VM that is retired takes the same steps, but stays stopped. It and its disks are its owner's to delete.
 
 mod last_copy;
 pub mod own_disks;
@@ -66,7 +67,12 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     }
     keep_current(ctx, decision);
     let machine = ctx.s.vm.present().filter(|_| ctx.s.unknown().is_none());
-    let down = machine.and_then(|machine| downtime::track(ctx, decision, machine, Stage::Stopped));
+    let to_restart = machine.filter(|_| !ctx.retires());
+    let down =
+        to_restart.and_then(|machine| downtime::track(ctx, decision, machine, Stage::Stopped));
+    if ctx.retires() {
+        keep_stopped(ctx, decision);
+    }
     if !begins {
         // A VM that never left its own disks waits for nothing.
         let is_untouched = |vm| !disks::is_swapped_in_part(vm, &decision.status.volumes);
@@ -78,7 +84,11 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     let mut reason = "Unprotecting";
     let wait = if begins {
         let step = Problem::new("Unprotecting the VM", "it leaves its groups first");
-        Wait::Step(step.advise("Then it is restarted on its own disks"))
+        Wait::Step(step.advise(if ctx.retires() {
+            "Then it is stopped, and gets its own disks back"
+        } else {
+            "Then it is restarted on its own disks"
+        }))
     } else if !decision.steps.is_empty() {
         let cause = ctx.about_vm(ctx.source, "this has not finished");
         Wait::Step(Problem::new("Giving the VM back to its owner", cause))
@@ -100,7 +110,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             Err(wait) => *wait,
         }
     };
-    if let Some(machine) = machine.filter(|_| !begins) {
+    if let Some(machine) = to_restart.filter(|_| !begins) {
         end_downtime(ctx, decision, machine, down, &wait);
     }
     for type_ in [condition::PROTECTED, condition::UNPROTECTED] {
@@ -111,6 +121,17 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
             }
         }
     }
+}
+
+/// Drops the restart of a VM that we have stopped, so that no later step starts it. It still remembers its run strategy.
+fn keep_stopped(ctx: &RequestContext, decision: &mut Decision) {
+    conditions::remove(&mut decision.status.conditions, condition::VM_STOPPED);
+    let why = ("keep it stopped", Basis::Everything);
+    decision.edit_vm(ctx, ctx.source, why, |machine| {
+        if vm::is_halted(machine) && downtime::awaits_restart(machine) {
+            vm::annotate(machine, annotations::RESTART, None);
+        }
+    });
 }
 
 /// Lets the VM write while the removal waits: ends strict mode, and confirms the role of a node that has restarted.
@@ -598,7 +619,11 @@ fn restore_source(ctx: &RequestContext, decision: &mut Decision, machine: &Value
                     format!("Stopping the VM on {source}"),
                     ctx.about_vm(source, "it is still running"),
                 )
-                .advise("It is started again on its own disks"),
+                .advise(if ctx.retires() {
+                    "It stays stopped"
+                } else {
+                    "It is started again on its own disks"
+                }),
             );
         }
         if exports && !state::is_copied(ctx.s, resource_condition::EXPORTED) {
@@ -735,6 +760,16 @@ fn tear_down(ctx: &RequestContext, decision: &mut Decision) -> Next {
                 cluster: cluster.into(),
             });
         }
+    }
+    if steps.is_empty() && ctx.seen.is_listed_by_rule {
+        let step = Problem::new(
+            "Removing the VM from its group",
+            "spec.members still lists it",
+        );
+        return in_progress(step.run(format!(
+            "kubectl -n {} get protectiongroups",
+            ctx.namespace()
+        )));
     }
     if steps.is_empty() {
         steps.push(Step::RemoveFinalizer);

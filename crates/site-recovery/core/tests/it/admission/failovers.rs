@@ -342,7 +342,11 @@ fn a_restore_is_named_in_the_spec_or_in_annotations_that_agree_with_it() {
             Some("spec.skipUndoPoint"),
         ),
         (&json!({"point": "dawn"}), json!({}), Some("spec.point")),
-        (&json!({"vms": vms}), json!({}), Some("spec.point")),
+        (
+            &json!({"skipUndoPoint": true}),
+            json!({}),
+            Some("spec.point"),
+        ),
     ] {
         let mut request = json!(failover("shop-1", "west"));
         json_patch::merge(

@@ -8,6 +8,7 @@ mod failovers;
 mod groups;
 mod machines;
 mod manifests;
+mod members;
 mod networks;
 mod policies;
 mod properties;

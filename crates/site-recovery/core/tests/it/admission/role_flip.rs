@@ -190,6 +190,7 @@ fn told(
         lock: Seen::Absent,
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
+        is_listed_by_rule: false,
         others_at_work: protection::not_read(),
         sync_budget: None,
         swept: Seen::Present(false),

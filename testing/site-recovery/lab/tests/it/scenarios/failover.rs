@@ -517,10 +517,7 @@ async fn a_source_whose_resource_is_deleted_between_the_role_changes_ends_it_wit
         .patch("db01", &PatchParams::default(), &back)
         .await
         .unwrap();
-    requests
-        .delete("db01", &DeleteParams::default())
-        .await
-        .unwrap();
+    user(&lab).delete_request("db01").await.unwrap();
     eventually("the request is gone", async || {
         Ok(requests.get_opt("db01").await?.is_none().then_some(()))
     })

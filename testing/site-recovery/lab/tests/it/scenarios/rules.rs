@@ -6,6 +6,7 @@ use anyhow::Result;
 use farshore_chart::PROTECTIONZONE_CONTROLLER;
 use farshore_lab::bench::Marks;
 use farshore_lab::objects::{Objects, condition, items};
+use farshore_site_recovery_api::meta::annotations::RETIRE;
 use farshore_site_recovery_api::meta::images::TSR_MANAGER;
 use farshore_site_recovery_lab::SiteRecoveryLab;
 use farshore_site_recovery_lab::bench::fleet::Downtimes;
@@ -203,6 +204,43 @@ async fn a_rule_undoes_no_unprotection_and_unprotects_nothing() -> Result<()> {
     let is_plain = |group: &Value| group["status"]["rule"].is_null();
     groups.until("erp", user(lab).patience(), &is_plain).await?;
     user(lab).group_ready("erp").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retired_member_leaves_a_group_only_if_a_rule_keeps_its_members() -> Result<()> {
+    let lab = &lab_with_zone().await;
+    let kept = create(lab, "east", "erp", "kept").await?;
+    let retired = create(lab, "east", "erp", "retired").await?;
+    let rule = manifest(json!({"restart": "Now"}));
+    user(lab).apply("hub", &rule).await?;
+    rule_has(lab, json!({"protected": 2})).await?;
+    user(lab).vm_runs("east", &kept).await?;
+    let before = instance_uid(lab, "east", &kept).await;
+
+    let (groups, requests) = (
+        user(lab).hub("ProtectionGroup"),
+        user(lab).hub("ProtectionRequest"),
+    );
+    let retire = json!({"metadata": {"annotations": {RETIRE: "true"}}});
+    requests.patch("retired", retire).await?;
+    requests.delete("retired").await?;
+    requests
+        .until("retired", user(lab).patience(), &Value::is_null)
+        .await?;
+    let group = groups.get("erp").await?;
+    let members = items(&group["spec"]["members"]).map(|it| &it["protectionRequestRef"]);
+    assert_eq!(Vec::from_iter(members), [&json!("kept")]);
+    pass(10).await;
+    assert_eq!(instance_uid(lab, "east", &retired).await, Value::Null);
+    assert_eq!(instance_uid(lab, "east", &kept).await, before);
+    let machines = lab.objects("east", "VirtualMachine", "erp");
+    assert!(machines.get("retired").await?.is_object());
+    machines.delete("retired").await?;
+
+    groups.patch("erp", json!({"spec": {"rule": null}})).await?;
+    let said = refusal(requests.delete("kept").await.map_err(Into::into));
+    assert!(said.contains("kubectl dr group delete erp"), "{said}");
+    Ok(())
 }
 
 /// Its token is one of the embedded server.

@@ -236,7 +236,7 @@ async fn a_vm_whose_request_was_deleted_by_mistake_still_leaves_its_lost_site() 
         )
         .await;
         let requests: Api<ProtectionRequest> = user(&lab).api();
-        requests.delete("db01", &Default::default()).await.unwrap();
+        user(&lab).delete_request("db01").await.unwrap();
         pass(60).await;
         user(&lab)
             .fail_over_unplanned("east-is-lost", "shop", "west")

@@ -76,9 +76,8 @@ async fn the_last_copy_of_a_vm_does_not_go_with_its_protection() {
     let claims = |cluster: &str| -> Api<PersistentVolumeClaim> {
         Api::namespaced(lab.cluster(cluster).admin.clone(), "shop")
     };
-    let params = DeleteParams::default();
     super::break_glass_and_delete(&claims("east"), claim).await;
-    requests.delete(&vm.name, &params).await.unwrap();
+    user(&lab).delete_request(&vm.name).await.unwrap();
     eventually("the last copy told", || async {
         let status = requests.get(&vm.name).await?.status.unwrap_or_default();
         let told = status.conditions.iter().find(|c| c.type_ == "Unprotected");

@@ -137,7 +137,7 @@ async fn a_vm_is_unprotected_after_its_first_site_was_destroyed() {
         .unwrap();
     pass(10).await;
     let requests = user(&lab).hub("ProtectionRequest");
-    requests.delete("db01").await.unwrap();
+    user(&lab).delete_request("db01").await.unwrap();
     request_says(&lab, "db01", ("Unprotected", "False"), ABANDON_STANDBY).await;
     let abandon = json!({"metadata": {"annotations": {ABANDON_STANDBY: "east"}}});
     requests.patch("db01", abandon).await.unwrap();

@@ -257,7 +257,7 @@ impl<'a> Operation<'a> {
         let (user, own) = (it.user(), &it.vm.name);
         match self.activity {
             Protect => it.protect().await?,
-            Unprotect => user.hub("ProtectionRequest").delete(own).await?,
+            Unprotect => user.delete_request(own).await?,
             PlannedFailover | UnplannedFailover | Restore | RoleChange => {
                 let mut request = user.failover_manifest(name, own, "west");
                 if self.activity == UnplannedFailover {
