@@ -45,8 +45,11 @@ pub const PVCS_LEFT_OUT: &str = "PVCsLeftOut";
 pub const REMOVED_PVCS_KEPT: &str = "RemovedPVCsKept";
 /// DRPC, VRG: False while the resync of a former primary waits for a snapshot, True while such a snapshot exists, else absent.
 pub const UNREPLICATED_DATA_SAVED: &str = "UnreplicatedDataSaved";
-/// Reason of [`UNREPLICATED_DATA_SAVED`] when there is no snapshot, and the user can consent to a resync without one.
+/// DRPC: True while its failover waits for the annotation `accept-data-loss`, else absent. Also the reason of
+/// [`UNREPLICATED_DATA_SAVED`] when there is no snapshot, and the user can consent to a resync without one.
 pub const CONSENT_NEEDED: &str = "ConsentNeeded";
+/// DRPC: True while the application also runs on the cluster that it has failed over from, else absent.
+pub const RUNS_ON_BOTH_SITES: &str = "RunsOnBothSites";
 /// DRPC: True if its VRGs or its Recipe are outside its own and its protected namespaces, else absent.
 pub const REACHES_OTHER_NAMESPACE: &str = "ReachesOtherNamespace";
 /// DRPC, VRG: fields are set that have no effect.
@@ -68,6 +71,8 @@ pub const NO_CLUSTER_DATA_CONFLICT: &str = "NoClusterDataConflict";
 pub const FINAL_SYNC_PREPARED: &str = "FinalSyncPrepared";
 /// Secondary VRG: True while a relocation has removed its application and the storage sends the last writes, else absent.
 pub const FINAL_SYNC_RUNNING: &str = "FinalSyncRunning";
+/// Secondary VRG: True while pods run on the PVCs that a failover has left behind, else absent.
+pub const STILL_RUNNING: &str = "StillRunning";
 /// VRG: workloads are removed by Ramen. Always Unused.
 pub const AUTO_CLEANUP: &str = "AutoCleanup";
 /// VRG: a field of its Recipe has no effect. Present only while False.

@@ -5,7 +5,7 @@ use farshore_common::hub::{COPIED, Refusal, Stored, epoch_in};
 use farshore_common::{Cause, Problem, meta};
 use farshore_ramen_api::cluster::DRClusterStatus;
 use farshore_ramen_api::conditions::{
-    AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, SYNCING, VALIDATED,
+    AVAILABLE, CONSENT_NEEDED, PEER_READY, PROTECTED, READY_TO_MOVE, SYNCING, VALIDATED,
 };
 use farshore_ramen_api::drpc::DRPlacementControlStatus;
 use farshore_ramen_api::hub_copy::{SUPERSEDED, SUPERSEDED_BY};
@@ -83,6 +83,7 @@ impl Superseded {
         for type_ in [AVAILABLE, PEER_READY, PROTECTED] {
             report.set(type_, Truth::False, SUPERSEDED, self.problem());
         }
+        report.remove(CONSENT_NEEDED);
         report.remove(READY_TO_MOVE);
         report.remove(SYNCING);
         status.conditions = report.conditions;

@@ -1,7 +1,8 @@
 //! Consensus of a global group: its applications fail over or relocate together, or not at all.
 //!
 //! All must ask for the same, and then all must be able to: one that went ahead alone would be stopped until the last one
-//! follows. A DRPC that is being deleted has no vote, since it stays until the whole group is deleted.
+//! follows. In a failover, a member that cannot start still has its volumes promoted with those of the others. A DRPC that is
+//! being deleted has no vote, since it stays until the whole group is deleted.
 
 use farshore_common::Problem;
 use farshore_common::meta::path;
@@ -103,6 +104,11 @@ fn dissenters(o: &Observed) -> impl Iterator<Item = &Peer> {
 /// Whether all members request the same.
 pub(super) fn is_reached(o: &Observed) -> bool {
     o.group().is_none() || dissenters(o).next().is_none()
+}
+
+/// Whether another member is ready for the same action, and so would wait for this one.
+pub(super) fn is_awaited(o: &Observed) -> bool {
+    o.group().is_some() && is_reached(o) && voters(o).any(|peer| peer.ready)
 }
 
 /// Lets an action through that `own`, this application's checks, allow.

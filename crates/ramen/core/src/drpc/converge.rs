@@ -193,6 +193,13 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
         if !o.placement.active().contains(name) {
             wait = wait.advise("The application starts when they are primary");
         }
+        // No rollback passes a cluster that may have been promoted, and cannot confirm its demotion.
+        let last = pass.last_placed();
+        if home.is_unreadable() && home.may_be_lost() && !["", name.as_str()].contains(&last) {
+            wait = wait
+                .advise(format!("If the cluster is lost, fail over to {last}"))
+                .run(o.set_action(Action::Failover, last));
+        }
         return routine(home.is_healthy(), at(phase, progression, wait));
     }
     let missing = missing_pvcs(&pass.status, home);
@@ -206,6 +213,9 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
 .advise("To start without that data, accept the data loss")
 .run(o.accept_loss_on(name));
         return at(phase, Progression::WaitingForResourceRestore, problem);
+    }
+    if o.group().is_some() && primary.action == Some(Action::Failover) {
+        failover::may_start(pass, home)?;
     }
     primary.stage = Stage::Placed;
     if primary.action.is_some() {

@@ -32,6 +32,10 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     let sites = sites(o, "failoverCluster");
     let own = sites.and_then(|(target, _)| {
+        // The group's storage is promoted only when every VRG asks for it. This member then waits in `may_start`.
+        if consensus::is_awaited(o) {
+            return is_valid(pass, target);
+        }
         has_replica(pass, target)
             .and(is_valid(pass, target))
             .and(has_no_foreign_pvc(pass, target))
@@ -49,6 +53,14 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     }
     pass.promote(&target.name, Some(Action::Failover));
     Ok(())
+}
+
+/// What keeps a member of a global group from being placed on volumes that were promoted for the others.
+pub(super) fn may_start(pass: &Pass, target: &Site) -> Outcome {
+    if target.shown().protected_pvcs.is_empty() {
+        has_replica(pass, target)?;
+    }
+    has_no_foreign_pvc(pass, target)
 }
 
 /// With no PVC on record, nothing could tell that one is missing on the target: GitOps would make them all anew there, and

@@ -14,8 +14,10 @@
 //!
 //! The status is written before the steps, so whatever dies, the next decision goes on from the record.
 
+mod both_sites;
 mod checks;
 mod consensus;
+mod consent;
 mod converge;
 mod delete;
 mod deploy;
@@ -55,7 +57,7 @@ use farshore_common::progress::Timeout;
 use farshore_common::text::{is_name, shell};
 use farshore_common::{Cause, CauseKind, Note, Problem, status_differs};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED, SYNCING,
+    AVAILABLE, CONSENT_NEEDED, PEER_READY, PROTECTED, READY_TO_MOVE, ROLLED_BACK, STALLED, SYNCING,
 };
 use farshore_ramen_api::config::RamenConfig;
 use farshore_ramen_api::drpc::{
@@ -475,11 +477,13 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     } else {
         run(&mut pass)
     };
+    consent::report(&mut pass, &outcome);
     if let Err(blocked) = outcome {
         (pass.status.phase, pass.status.progression) = (Some(blocked.phase), blocked.progression);
         let message = pass.message(blocked.problem, blocked.routine);
         pass.report.set(AVAILABLE, false, blocked.reason, message);
     }
+    both_sites::report(&mut pass);
     protected::report(&mut pass);
     protected::repeat_captures_and_syncs(&mut pass);
     vrg_namespace::report(&mut pass);
@@ -540,6 +544,7 @@ pub fn unobserved(
     }
     report.init(PEER_READY, Truth::False, "Initiating", "Initialization");
     report.set(PROTECTED, false, "Error", problem);
+    report.remove(CONSENT_NEEDED);
     report.remove(READY_TO_MOVE);
     report.remove(SYNCING);
     status.conditions = report.conditions;

@@ -36,7 +36,6 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
         .and_then(|(target, other)| may_begin(pass, primary, target, other));
     consensus::check(pass, Action::Relocate, own)?;
     let (target, source) = failover::sites(o, "preferredCluster")?;
-    let secondary = |action| DesiredState::new(primary, Role::Secondary, Some(action));
     // Else it was called off before any other cluster was promoted.
     if target.name != primary.cluster {
         if primary.stage == Stage::Placed {
@@ -50,18 +49,17 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
             ..primary.clone()
         });
         if pass.last_placed() == source.name {
-            stop(pass, primary, source, target)?;
-            let demoted = demote(pass, source, &secondary(Action::Relocate))
-                .or_else(|wait| warn_of_target(o, target).and(Err(wait)));
-            let checked = Some(converge::secondary(primary, target));
-            let checked = checked.filter(|asked| !asked.check.is_empty());
-            let want = checked.unwrap_or_else(|| secondary(Action::Relocate));
-            demoted.and(demote(pass, target, &want))?;
-            wait_for_destinations(source, target)?;
+            if let Err(mut wait) = vacate(pass, primary, source, target) {
+                if let Some(problem) = lost_site(o, source, target, wait.progression) {
+                    (wait.problem, wait.routine) = (problem, false);
+                }
+                return Err(wait);
+            }
             wait_for_release(pass)?;
         } else {
             // The application has never run there. Nobody will delete its PVCs, and nothing on them is worth keeping.
-            let demoted = demote(pass, source, &secondary(Action::Failover));
+            let want = DesiredState::new(primary, Role::Secondary, Some(Action::Failover));
+            let demoted = demote(pass, source, &want);
             if !has_refused_promotion(pass, primary, source) {
                 demoted?;
             }
@@ -69,6 +67,47 @@ pub(super) fn run(pass: &mut Pass, primary: &Primary) -> Outcome {
     }
     pass.promote(&target.name, Some(Action::Relocate));
     Ok(())
+}
+
+/// Stops the application, and ends when both clusters are secondary and the target has its last writes.
+fn vacate(pass: &mut Pass, primary: &Primary, source: &Site, target: &Site) -> Outcome {
+    let o = pass.o;
+    let secondary = DesiredState::new(primary, Role::Secondary, Some(Action::Relocate));
+    stop(pass, primary, source, target)?;
+    let demoted =
+        demote(pass, source, &secondary).or_else(|wait| warn_of_target(o, target).and(Err(wait)));
+    let checked = Some(converge::secondary(primary, target));
+    let checked = checked.filter(|asked| !asked.check.is_empty());
+    demoted.and(demote(pass, target, &checked.unwrap_or(secondary)))?;
+    wait_for_destinations(source, target)
+}
+
+/// The cause of any wait in `vacate` while a cluster cannot be read. The other cluster only reports its effects.
+fn lost_site(
+    o: &Observed,
+    source: &Site,
+    target: &Site,
+    step: Option<Progression>,
+) -> Option<Problem> {
+    let fact = format!("The relocation to {} cannot continue", target.name);
+    if source.is_unreadable() && source.may_be_lost() && !target.is_unreadable() {
+        let problem = Problem::new(fact, source.unready()).advise(format!(
+            "If the cluster is lost, fail over to {}. Writes since the last sync can be lost",
+            target.name
+        ));
+        return Some(problem.run(o.set_action(Action::Failover, &target.name)));
+    }
+    // Otherwise the application still runs, and its wait reports that.
+    let is_stopping = step != Some(Progression::PreparingFinalSync) && !converge::is_by_hand(o);
+    if !is_stopping || !target.is_unreadable() {
+        return None;
+    }
+    let cancel = o.kubectl("patch", r#"--type=merge -p '{"spec":{"action":null}}'"#);
+    let problem = Problem::new(fact, target.unready()).advise(format!(
+        "The application is down until the relocation rolls back to {}",
+        source.name
+    ));
+    Some(problem.advise(CANCEL).run(cancel))
 }
 
 /// Whether the user has to delete the application on the cluster that it leaves. Otherwise GitOps does.

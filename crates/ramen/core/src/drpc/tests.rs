@@ -9,6 +9,7 @@ use serde_json::json;
 mod deletion;
 mod protection;
 mod relocation;
+mod site_loss;
 mod volsync;
 
 use super::*;

@@ -6,7 +6,9 @@ use farshore_common::Problem;
 use farshore_common::converge::Write;
 use farshore_common::object::{creation_time, has_finalizer, is_deleted, label, name, phase};
 use farshore_ramen_api::Action;
-use farshore_ramen_api::conditions::{CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY};
+use farshore_ramen_api::conditions::{
+    CLUSTER_DATA_PROTECTED, DATA_READY, GLOBAL_SECONDARY, STILL_RUNNING,
+};
 use farshore_ramen_api::meta::labels;
 use farshore_ramen_api::vrg::{PvcGroup, Role};
 use jiff::SignedDuration;
@@ -31,6 +33,7 @@ const SLOW_PROMOTION: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) fn run(pass: &mut Pass) {
     let o = pass.o;
+    pass.report.remove(STILL_RUNNING);
     let mut agreed = Ok(());
     if o.global().is_some() {
         pass.report

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use farshore_common::converge::Write;
-use farshore_common::object::{is_deleted, path, true_condition};
+use farshore_common::object::{is_deleted, name, namespace, path, phase, true_condition};
 use farshore_common::words::list;
 use farshore_common::{Problem, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     DESTINATION_INFO_AVAILABLE, FINAL_SYNC_PREPARED, FINAL_SYNC_RUNNING, GLOBAL_SECONDARY,
-    REMOVED_PVCS_KEPT, REPLICAS_MISSING, STANDBY_READY,
+    REMOVED_PVCS_KEPT, REPLICAS_MISSING, STANDBY_READY, STILL_RUNNING,
 };
 use farshore_ramen_api::vrg::Role;
 use serde_json::Value;
@@ -56,6 +56,7 @@ pub(super) fn run(pass: &mut Pass) {
     let mut lines = volsync::receive(pass, busy);
     let is_sending = lines.iter().any(PvcState::blocks);
     report_final_sync(pass, &held, is_sending);
+    report_running_pods(pass, &held);
     let mut units = BTreeMap::<ReplicationRef, Vec<&Pvc>>::new();
     for claim in o.mirrored() {
         units
@@ -177,6 +178,23 @@ fn report_final_sync(pass: &mut Pass, held: &[&Pvc], is_sending: bool) {
     let message = "The application is removed, and its volumes are being demoted";
     pass.report
         .set(FINAL_SYNC_RUNNING, true, "Demoting", message);
+}
+
+/// This is how the hub learns that the application runs on both sites.
+fn report_running_pods(pass: &mut Pass, held: &[&Pvc]) {
+    let o = pass.o;
+    let running = o.pods.iter().find(|pod| {
+        phase(*pod) == "Running"
+            && (held.iter())
+                .any(|claim| namespace(*claim) == namespace(*pod) && pod.uses(name(*claim)))
+    });
+    match running {
+        Some(pod) if o.vrg.spec.action == Some(Action::Failover) => {
+            let message = format!("Pod {} still runs on the application's volumes", path(pod));
+            pass.report.set(STILL_RUNNING, true, "PVCsInUse", message);
+        }
+        _ => pass.report.remove(STILL_RUNNING),
+    }
 }
 
 /// Sets StandbyReady, if the stores were read. A promotion needs one of them.

@@ -272,7 +272,7 @@ pub(super) async fn group_users(frame: &Frame, group: &str) -> Result<Vec<String
     Ok(vrg::users(&claims, &pods, &attachments))
 }
 
-/// Names and volumes of the pods that have a PVC. A live list has every pod of the cluster.
+/// Names, volumes and phases of the pods that have a PVC. A live list has every pod of the cluster.
 pub(super) async fn mounting_pods(frame: &Frame, namespace: &str) -> Result<Vec<Pod>> {
     let mounting = |pod: Arc<Pod>| {
         pod.claims().next()?;
@@ -280,6 +280,7 @@ pub(super) async fn mounting_pods(frame: &Frame, namespace: &str) -> Result<Vec<
         kept.metadata.namespace.clone_from(&pod.metadata.namespace);
         kept.metadata.name.clone_from(&pod.metadata.name);
         kept.spec.volumes.clone_from(&pod.spec.volumes);
+        kept.status.phase.clone_from(&pod.status.phase);
         Some(kept)
     };
     let pods = frame.local(kinds::POD, namespace).shared();

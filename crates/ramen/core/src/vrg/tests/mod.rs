@@ -1,6 +1,6 @@
 use farshore_common::Seen;
 use farshore_common::storage::mark::OVERWRITE;
-use farshore_ramen_api::conditions::GLOBAL_DELETION;
+use farshore_ramen_api::conditions::{GLOBAL_DELETION, STILL_RUNNING};
 use serde_json::json;
 
 use super::replication::ReplicationRef;
@@ -167,6 +167,24 @@ fn the_shared_vgr_is_demoted_only_when_nothing_at_all_is_in_the_way() {
             "no PVC is released before the storage has answered"
         );
         assert_eq!(decision.status.state, Some(State::Unknown));
+    }
+}
+
+#[test]
+fn only_a_pod_that_runs_after_a_failover_is_reported_as_still_running() {
+    for (action, phase, expected) in [
+        (Action::Failover, "Running", true),
+        (Action::Failover, "Succeeded", false),
+        (Action::Relocate, "Running", false),
+    ] {
+        let mut o = member(Role::Secondary, Some(action));
+        let volumes = json!([{"persistentVolumeClaim": {"claimName": "data"}}]);
+        o.pods.push(typed(json!({"metadata": {"namespace": "ns"}, "spec": {"volumes": volumes}, "status": {"phase": phase}})));
+        let status = decide(&o, now()).status;
+        assert_eq!(
+            conditions::is_true(&status.conditions, STILL_RUNNING),
+            expected
+        );
     }
 }
 

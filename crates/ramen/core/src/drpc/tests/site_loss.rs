@@ -1,0 +1,83 @@
+//! A site is lost in the middle of something. Whatever can start does, and the status names the way.
+
+use farshore_ramen_api::conditions::{RUNS_ON_BOTH_SITES, STILL_RUNNING};
+
+use super::*;
+
+#[test]
+fn a_failover_recovers_from_the_loss_of_either_site_at_any_moment_of_a_relocation() {
+    for (lost, other) in [("east", "west"), ("west", "east")] {
+        for moment in 0..10 {
+            let mut env = DrpcEnv::deployed();
+            env.ask(RELOCATE, "west");
+            for _ in 0..moment {
+                env.answer();
+                env.step();
+            }
+            env.lose(lost);
+            env.run();
+            // Whatever the step, an application that is down comes with the command that starts it.
+            let said = env.says(AVAILABLE);
+            if env.o.placement.active().is_empty() {
+                assert!(said.contains("patch drpc app"), "{lost} {moment}: {said}");
+            }
+            env.ask(FAILOVER, other);
+            env.run();
+            assert_eq!(env.o.placement.active(), [other], "{lost} {moment}");
+        }
+    }
+}
+
+#[test]
+fn a_relocation_whose_source_waits_for_a_lost_target_names_that() {
+    let mut env = DrpcEnv::deployed();
+    env.ask(RELOCATE, "west");
+    while env.site("east").role() == Some(Role::Primary) {
+        env.answer();
+        env.step();
+    }
+    env.answer();
+    env.shown("east").state = None;
+    env.lose("west");
+    env.run();
+    env.assert_says(AVAILABLE, "False Relocating", "cluster west");
+    assert!(!env.says(AVAILABLE).contains("GitOps"));
+}
+
+#[test]
+fn a_member_that_needs_a_consent_does_not_hold_its_group() {
+    let mut env = DrpcEnv::declared();
+    env.claims = &[];
+    env.run();
+    env.lose("east");
+    env.ask(FAILOVER, "west");
+    env.with_peer(|peer| (peer.action, peer.ready) = (FAILOVER, false));
+    assert_eq!(env.run(), NOTHING);
+    env.assert_says(CONSENT_NEEDED, "True", "with empty volumes");
+
+    env.with_peer(|peer| peer.action = FAILOVER);
+    assert_eq!(env.run(), ["west primary", "place (east)"]);
+    assert!(Peer::from(&env.o.drpc).ready);
+    env.assert_says(CONSENT_NEEDED, "True", "with empty volumes");
+
+    env.annotate(annotations::ACCEPT_DATA_LOSS, "west");
+    env.run();
+    assert_eq!(env.o.placement.active(), ["west"]);
+    assert_eq!(env.says(CONSENT_NEEDED), "");
+}
+
+#[test]
+fn a_site_that_returns_with_the_application_is_reported_until_that_stops() {
+    let mut env = DrpcEnv::deployed();
+    env.lose("east");
+    env.ask(FAILOVER, "west");
+    env.run();
+    env.deaf.clear();
+    env.run();
+    env.reports("east", [STILL_RUNNING, "True", "PVCsInUse", "Pod ns/web"]);
+    env.run();
+    env.assert_says(RUNS_ON_BOTH_SITES, "True", "Pod ns/web");
+    env.deaf.clear();
+    env.run();
+    assert_eq!(env.says(RUNS_ON_BOTH_SITES), "");
+}
