@@ -48,7 +48,7 @@ pub struct DisasterGroupSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupPolicy {
-    /// Whether further members start after one has failed. Default `Stop`.
+    /// Whether further members start after one has failed. Default `Stop`. A forced failover or undo always continues.
     pub fail_policy: Option<FailPolicy>,
     /// Maximum number of members that run in parallel. No limit if absent or 0.
     #[schemars(range(min = 0))]

@@ -224,10 +224,24 @@ pub struct DisasterInstanceStatus {
     pub on_demand_points: BTreeMap<String, Time>,
     /// The recovery point of a restore that is running or has stopped halfway.
     pub restoring_point: Option<String>,
+    /// Present while a forced failover would be refused, although the application could start from older data.
+    pub older_copy: Option<OlderCopy>,
     /// How long the backup of a lossless failover's last sync is expected to take. Recovery plans predict from it.
     pub expected_backup_seconds: Option<i64>,
     /// The same for its restore, without waiting for those of other instances.
     pub expected_restore_seconds: Option<i64>,
+}
+
+/// What the application can start from while the standby does not hold the last sync.
+#[serde_with::skip_serializing_none]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OlderCopy {
+    /// The recovery point to restore. If absent, the standby is consistent as it is, and a failover with
+    /// `allowIncompleteStandby` starts it.
+    pub point: Option<String>,
+    /// Which writes that loses.
+    pub loss: String,
 }
 
 /// The DisasterOperation that holds the instance.

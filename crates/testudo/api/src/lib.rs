@@ -14,6 +14,7 @@ pub mod cluster;
 pub mod config;
 pub mod crds;
 pub mod drill;
+pub mod fallback;
 pub mod group;
 pub mod hold_kinds;
 pub mod hub_copy;

@@ -158,9 +158,9 @@ pub fn overlap(new: &DisasterOperation, running: &DisasterOperation) -> Overlap 
         },
         Undo => match running {
             Undo => preempt_if(forces_more, Wait),
-            Reprotect => preempt_if(force, Wait),
+            Reprotect | Cancel => preempt_if(force, Wait),
             Drill => preempt_if(force || may_be_down, Wait),
-            Failover | Restore | Cancel | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
+            Failover | Restore | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource => Wait,
             DrillCleanup => Allow,
         },
         new @ (Reprotect | Reset | Pause | Resume | SyncOnce | SyncData | SyncResource | Drill) => match running {

@@ -128,6 +128,12 @@ impl Syncs {
             .max_by_key(|(backup, restore)| backup + restore)
     }
 
+    /// Whether a restore has left all or part of a recovery point on this cluster.
+    pub fn holds_point_on(&self, cluster: &str) -> bool {
+        let mut last = self.both().filter_map(|it| it.status.last_success.as_ref());
+        last.any(|run| run.is_of_point() && run.target_cluster == cluster)
+    }
+
     /// Whether both are paused.
     pub fn paused(&self) -> bool {
         self.both().all(|sync| sync.paused)

@@ -1,6 +1,8 @@
-//! An operation on a group: one operation for each member, level by level.
+//! An operation on a group: one operation for each member, level by level. In a disaster, no member that has failed or is stuck
+//! holds the others.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::queue;
 use farshore_common::conditions::{self, Truth};
@@ -17,9 +19,12 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Action, Decision, checks, deadline, lossless, scaling, warnings};
+use super::{Action, Decision, checks, deadline, lossless, scaling, step_at_work, warnings};
 use crate::group;
 use crate::recoverable::Report;
+
+/// In a disaster, how long the others wait for a member that makes no progress. A forced step gives up on its source sooner.
+const STUCK_AFTER: Duration = Duration::from_mins(10);
 
 /// What an operation on a group goes by.
 #[derive(Clone, Debug)]
@@ -149,8 +154,7 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
         .as_ref()
         .and_then(|group| group.spec.policy.clone())
         .unwrap_or_default();
-    // A cancel must reach the level at work, whatever the levels before it say.
-    let stops = policy.fail_policy != Some(FailPolicy::Continue) && kind != OperationType::Cancel;
+    let stops = stops_at_failure(&seen.operation.spec, &policy);
     let look = format!(
         "Run: kubectl -n {} get disasteroperations",
         namespace(&seen.operation.metadata)
@@ -161,10 +165,8 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
         .filter(|level| level.completion_time.is_some())
         .flat_map(|level| level.failed_instances.clone())
         .collect();
-    let open = levels
-        .iter_mut()
-        .find(|level| level.completion_time.is_none());
-    let Some(level) = open.filter(|_| failed.is_empty() || !stops) else {
+    let is_open = |level: &LevelStatus| level.completion_time.is_none();
+    if !levels.iter().any(is_open) || (stops && !failed.is_empty()) {
         let warned = warnings::of(&out.status)
             .fold(String::new(), |all, warning| all + " " + &warning.message);
         if failed.is_empty() {
@@ -181,13 +183,56 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             words::list(&failed)
         );
         return out.fail(reason::OPERATION_FAILED, message, now);
-    };
-    progress.current_level_index = level.index;
-    level.start_time.get_or_insert(time(now));
+    }
+    for level in levels.iter_mut().filter(|level| is_open(level)) {
+        progress.current_level_index = level.index;
+        if !advance_level(seen, level, &policy, out, now) {
+            break;
+        }
+    }
+}
 
-    let (mut running, mut waiting) = (Vec::new(), Vec::new());
+/// Whether the members are down until the operation has started them.
+fn is_disaster(spec: &DisasterOperationSpec) -> bool {
+    spec.force
+        && matches!(
+            spec.operation_type,
+            OperationType::Failover | OperationType::Undo
+        )
+}
+
+/// A cancel must reach the level at work, whatever the levels before it say.
+fn stops_at_failure(spec: &DisasterOperationSpec, policy: &GroupPolicy) -> bool {
+    policy.fail_policy != Some(FailPolicy::Continue)
+        && spec.operation_type != OperationType::Cancel
+        && !is_disaster(spec)
+}
+
+/// Whether a member's operation has neither begun a step nor copied anything for long.
+fn is_stuck(child: &DisasterOperation, now: Timestamp) -> bool {
+    let status = child.status.as_ref();
+    let step = status.and_then(|it| step_at_work(it)?.start_time.as_ref());
+    let began = step.or(child.metadata.creation_timestamp.as_ref());
+    let copied = status
+        .and_then(|it| it.progress.as_ref())
+        .map(Progress::last_progress);
+    let last = began.map(|at| at.0).max(copied);
+    last.is_some_and(|at| now >= at + STUCK_AFTER)
+}
+
+/// Returns whether only stuck members keep the level open, so that the next one begins beside it.
+fn advance_level(
+    seen: &Observed,
+    level: &mut LevelStatus,
+    policy: &GroupPolicy,
+    out: &mut Decision,
+    now: Timestamp,
+) -> bool {
+    let spec = &seen.operation.spec;
+    level.start_time.get_or_insert(time(now));
+    let (mut running, mut waiting, mut stuck) = (Vec::new(), Vec::new(), 0);
     for member in &level.instances {
-        let wanted = child(&seen.operation, member, &policy);
+        let wanted = child(&seen.operation, member, policy);
         match named(&seen.operations, name(&wanted.metadata)) {
             _ if level.failed_instances.contains(member) => {}
             None if has_arrived(seen, member) => {}
@@ -201,19 +246,20 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             Some(found) if found.has_ended() => {}
             Some(found) => {
                 running.push(member);
+                stuck += usize::from(is_disaster(spec) && is_stuck(found, now));
                 out.actions
                     .extend(pass_on_switches(json!(wanted.spec), found));
             }
         }
     }
-    if level.failed_instances.is_empty() || !stops {
+    if level.failed_instances.is_empty() || !stops_at_failure(spec, policy) {
         let limit = policy
             .parallelism
             .filter(|n| *n > 0)
             .map_or(usize::MAX, |n| n as usize);
         for (member, child) in waiting
             .into_iter()
-            .take(limit.saturating_sub(running.len()))
+            .take(limit.saturating_sub(running.len() - stuck))
         {
             running.push(member);
             out.actions.push(Action::CreateOperation(Box::new(child)));
@@ -234,6 +280,7 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
             words::list(&running)
         ));
     }
+    stuck > 0 && stuck == running.len()
 }
 
 /// Names two members that a failover would leave on opposite clusters.

@@ -7,20 +7,22 @@
 //!    └─────────────────────┴─────────────────────────┴──────────────────────┘
 //! ```
 //!
-//! A cancel or a rollback that has stopped a started target ends in `FormerPrimary`, so that a reprotect saves its writes.
+//! A cancel or a rollback that has stopped a started target ends in `FormerPrimary`, so that a reprotect saves its writes. So
+//! does an undo that went on without the cluster that it leaves.
 
 use std::collections::BTreeSet;
 
 use farshore_common::meta;
-use farshore_common::{ObjectRef, words};
+use farshore_common::{ObjectRef, conditions, words};
 use farshore_testudo_api::app_restore::VolumeState;
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::operation::{OperationType, RoleStatus, reason};
+use farshore_testudo_api::operation::{OperationType, RoleStatus, condition, reason};
 use farshore_testudo_api::sync::{Run, SyncState};
 use serde_json::json;
 
 use super::step::{Outcome, Step, fail, refuse, wait_on};
 use crate::application::Application;
+use crate::instance::older_copy;
 use crate::recoverable::lost_workloads;
 use crate::volumes::claim_name;
 
@@ -62,7 +64,13 @@ impl Step<'_> {
     pub(super) fn switch_roles(&mut self) -> Outcome {
         let (source, target) = (self.source.cluster, self.target.cluster);
         if self.is(OperationType::Undo) {
-            self.set_roles(source, target, None)
+            let fence = conditions::get(&self.out.status.conditions, condition::TARGET_FENCED);
+            let was_lost = fence.is_some_and(|fence| fence.status == "Unknown");
+            self.set_roles(
+                source,
+                target,
+                was_lost.then_some(StandbyLock::FormerPrimary),
+            )
         } else {
             self.set_roles(target, source, Some(StandbyLock::FormerPrimary))
         }
@@ -89,12 +97,8 @@ impl Step<'_> {
                 self.repair()?;
             }
             if let Some(lack) = self.lack_of_standby(standby) {
-                return fail(
-                    reason::STANDBY_INCOMPLETE,
-                    format!(
-                        "{lack}. Sync and fail over again, or start on the incomplete standby with spec.allowIncompleteStandby: true."
-                    ),
-                );
+                let advice = self.advice_without_standby()?;
+                return fail(reason::STANDBY_INCOMPLETE, format!("{lack}. {advice}"));
             }
         }
         cleared?;
@@ -106,6 +110,27 @@ impl Step<'_> {
         self.out.status.recovery_point = point.filter(|_| !torn).map(|run| run.backup_time.clone());
         self.warn_of_standby();
         Ok(())
+    }
+
+    /// A forced failover may have lost its source, so no sync can help it.
+    fn advice_without_standby(&self) -> Outcome {
+        let (seen, instance) = (self.seen, self.instance()?);
+        let consent = "start on the incomplete standby with spec.allowIncompleteStandby: true";
+        if !(self.spec.force && self.is(OperationType::Failover)) {
+            return Ok(format!("Sync and fail over again, or {consent}."));
+        }
+        let Some(copy) = older_copy::find(instance, &seen.syncs, seen.config.as_ref()) else {
+            return Ok(format!("Fix that and fail over again, or {consent}."));
+        };
+        let (name, loss) = (meta::name(&instance.metadata), copy.loss);
+        Ok(match copy.point {
+            Some(point) => format!(
+                "{loss} Run: kubectl dr restore di/{name} --point {point} --type unplanned --wait"
+            ),
+            None => format!(
+                "{loss} To accept that, fail over again with spec.allowIncompleteStandby: true."
+            ),
+        })
     }
 
     /// Has the backup that tore the standby restored once more.
@@ -128,9 +153,9 @@ impl Step<'_> {
                 syncs.data
             ));
         }
-        if self.spec.point.is_none() && syncs.both().any(|sync| sync.status.has_gone_back()) {
+        if self.spec.point.is_none() && syncs.holds_point_on(target) {
             return Some(format!(
-                "An unfinished restore has left an earlier recovery point on cluster {target}. If the source is lost, restore the newest point instead"
+                "An unfinished restore has left an earlier recovery point on cluster {target}"
             ));
         }
         // In a disaster, a namespace that was just added does not hold back the others.

@@ -7,6 +7,7 @@ mod env;
 mod lossless;
 mod pairs;
 mod parts;
+mod site_loss;
 mod warnings;
 
 use env::{OperationEnv, source_fenced};

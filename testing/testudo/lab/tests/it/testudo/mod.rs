@@ -28,6 +28,7 @@ mod production;
 mod record;
 mod recoverable;
 mod registration;
+mod site_loss;
 mod snapshots;
 mod source;
 mod story;
