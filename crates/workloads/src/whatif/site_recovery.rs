@@ -10,15 +10,14 @@ use farshore_common::words::list_by;
 use farshore_site_recovery_api::conditions::{
     group as of_group, request as of_request, zone as of_zone,
 };
-use farshore_site_recovery_api::drbd::{DiskState, Protocol};
+use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
+use farshore_site_recovery_api::forecast::ForecastOutcome;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
-use farshore_site_recovery_core::drbd::skew::{self, Skew};
 use farshore_site_recovery_core::group::is_mirror;
 use farshore_site_recovery_core::outside_group;
 use jiff::Timestamp;
@@ -135,7 +134,7 @@ fn workload(
     if status.is_some_and(|status| is_true(&status.conditions, of_group::FAILOVER_IN_PROGRESS))
         || vms.iter().any(|vm| vm.spec.source_cluster != primary)
     {
-        return out.unknown("A failover is running, or has ended halfway.");
+        return out.unknown("A failover is running, or the group is on both sites.");
     }
     let it = Workload {
         objects,
@@ -184,6 +183,29 @@ impl<'a> Workload<'a> {
         Witness::of(self.group?)
     }
 
+    /// What the failover's own checks answer, as the zone manager has stored it.
+    fn tell_of_forecast(&self, group: &ProtectionGroup, out: &mut Outcome) {
+        let own = out.workload.clone();
+        let stored = group
+            .status
+            .as_ref()
+            .and_then(|it| it.failover_forecast.as_ref());
+        let Some(forecast) = stored.filter(|it| it.target_cluster == self.standby) else {
+            let message = "The zone manager has not reported yet what a failover would do.";
+            return out.cause(Some(Unknown), &own, message);
+        };
+        let verdict = match forecast.outcome {
+            ForecastOutcome::Complete => return,
+            ForecastOutcome::Partial => Incomplete,
+            ForecastOutcome::Blocked => Blocked,
+        };
+        out.cause(
+            Some(verdict),
+            &own,
+            forecast.message.clone().unwrap_or_default(),
+        );
+    }
+
     /// What the witness does when VMs stop.
     fn tell_of_witness(&self, out: &mut Outcome) {
         let Some(witness) = self.witness().filter(|_| !self.lost.hub) else {
@@ -195,7 +217,7 @@ impl<'a> Workload<'a> {
             out.cause(
                 None,
                 &own,
-                format!("The witness is not armed, so it starts no failover. {why}"),
+                format!("The witness is not armed, so do not count on its failover. {why}"),
             );
         } else if witness.automatic && out.verdict > Blocked {
             out.effect(
@@ -220,14 +242,14 @@ impl<'a> Workload<'a> {
     }
 
     /// Reports a site that the zone's last probe did not reach, or could not log in to.
-    fn check_reachable(&self, site: &str, verdict: Verdict, out: &mut Outcome) {
+    fn check_reachable(&self, site: &str, out: &mut Outcome) {
         if let Some(probe) = probe_of(self.zone, site).filter(|probe| !probe.reachable) {
             let why = probe.message.as_deref().unwrap_or_default();
             let message = format!("Cluster {site} is unreachable already. {why}");
-            out.cause(Some(verdict), &self.zone_title(), message.trim_end());
+            out.cause(Some(Unknown), &self.zone_title(), message.trim_end());
         } else if let Some(rejected) = rejected_in_zone(self.objects, self.zone, site) {
             out.cause(
-                Some(verdict),
+                Some(Unknown),
                 &self.zone_title(),
                 rejected.verdict.message.unwrap_or_default(),
             );
@@ -236,7 +258,7 @@ impl<'a> Workload<'a> {
 
     fn keeps_running(&self, out: &mut Outcome) {
         let (primary, standby) = (self.primary, self.standby);
-        self.check_reachable(primary, Unknown, out);
+        self.check_reachable(primary, out);
         for vm in self.vms {
             let all = conditions(vm);
             if is_true(all, of_request::NODE_LOST) {
@@ -331,12 +353,12 @@ impl<'a> Workload<'a> {
                 "What its other VMs write without the link does not reach the standby.",
             );
         }
-        self.check_reachable(standby, Blocked, out);
         for vm in without_standby {
-            out.cause(Some(Blocked), &title(vm), "The VM's standby is lost too. Remove the VM from its group to fail over the others.");
+            let message = "The VM's standby is lost too, so a failover moves only the other VMs.";
+            out.cause(Some(Incomplete), &title(vm), message);
         }
         for vm in self.vms {
-            check_replica(vm, self.lost.link || is_stopped(vm), out);
+            check_complete(vm, out);
         }
         let Some(group) = self.group else {
             for vm in self.vms {
@@ -357,12 +379,7 @@ impl<'a> Workload<'a> {
             .status
             .as_ref()
             .map_or(&[][..], |status| &status.conditions);
-        if self.vms.len() < group.spec.members.len() {
-            out.quote(Some(Blocked), &own, all, of_group::MEMBERS_PROTECTED);
-        }
-        if reason(all, of_group::ADOPTED) == of_group::SPEC_DIFFERS {
-            out.quote(Some(Blocked), &own, all, of_group::ADOPTED);
-        }
+        self.tell_of_forecast(group, out);
         if outside_group::of(group).is_some() {
             out.quote(
                 Some(Incomplete),
@@ -411,33 +428,11 @@ impl<'a> Workload<'a> {
     }
 }
 
-/// What an unplanned failover needs of one VM. It accepts a replica that is behind, but not an inconsistent one.
-/// `is_cut_off`: the VM's primary can send nothing more.
-fn check_replica(vm: &ProtectionRequest, is_cut_off: bool, out: &mut Outcome) {
-    use of_request::{
-        DEPENDENCIES_MISSING, DISKS_SKEWED, HELD_FOR_SNAPSHOTS, HUB_BEHIND, PEER_DISCONNECTED,
-        PROTECTED, RECOVERABLE, SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
-    };
-    let (all, own) = (conditions(vm), title(vm));
-    let phase = vm.status.as_ref().and_then(|status| status.phase);
-    let has_replica = matches!(
-        phase,
-        Some(ProtectionPhase::Protected | ProtectionPhase::Degraded | ProtectionPhase::FailingOver)
-    );
-    let volumes = vm.status.iter().flat_map(|status| &status.volumes);
-    let mut disks = volumes.filter_map(|volume| volume.disk_state.as_ref()?.target);
-    let is_usable = |disk| disk == DiskState::DUnknown || skew::is_usable(disk, false);
-    let is_skewed = Skew::reported(vm).is_some_and(|skew| is_cut_off || skew != Skew::ProtocolA);
-    let why = reason(all, PROTECTED);
-    let (verdict, type_) = if !has_replica || why == HUB_BEHIND {
-        (Some(Blocked), PROTECTED)
-    } else if is_true(all, SPLIT_BRAIN) {
-        (Some(Blocked), SPLIT_BRAIN)
-    } else if !disks.all(is_usable) {
-        (Some(Blocked), SYNCED)
-    } else if is_skewed {
-        (Some(Blocked), DISKS_SKEWED)
-    } else if is_true(all, RECOVERABLE) {
+/// What a VM would lack on the other site. None of that keeps an unplanned failover from starting it.
+fn check_complete(vm: &ProtectionRequest, out: &mut Outcome) {
+    use of_request::{DEPENDENCIES_MISSING, PROTECTED, RECOVERABLE, UNREPLICATED_VOLUME};
+    let all = conditions(vm);
+    let (verdict, type_) = if is_true(all, RECOVERABLE) {
         return;
     } else if is_true(all, PROTECTED) {
         let verdict = if is_false(all, RECOVERABLE) {
@@ -448,15 +443,12 @@ fn check_replica(vm: &ProtectionRequest, is_cut_off: bool, out: &mut Outcome) {
         (Some(verdict), RECOVERABLE)
     } else if is_true(all, DEPENDENCIES_MISSING) {
         (Some(Incomplete), DEPENDENCIES_MISSING)
-    } else if why == UNREPLICATED_VOLUME {
+    } else if reason(all, PROTECTED) == UNREPLICATED_VOLUME {
         (Some(Incomplete), PROTECTED)
-    } else if [PEER_DISCONNECTED, HELD_FOR_SNAPSHOTS].contains(&why) {
-        (None, PROTECTED)
     } else {
-        // The other reasons do not tell which side is at fault.
-        (Some(Unknown), PROTECTED)
+        (None, PROTECTED)
     };
-    out.quote(verdict, &own, all, type_);
+    out.quote(verdict, &title(vm), all, type_);
 }
 
 fn estimate(group: &ProtectionGroup, objects: &HubObjects) -> Option<Estimate> {
@@ -504,7 +496,7 @@ mod tests {
     const HEALTHY: &str = "Protected=True Synced=True Recoverable=True";
 
     /// The group shop on east: db on the nodes 1, and web on the nodes 2.
-    fn shop(conditions: &str, standby_disk: &str) -> Objects {
+    fn shop(conditions: &str) -> Objects {
         let site = |name| json!({ "name": name, "kubeconfigSecretRef": { "name": name } });
         let probe = |name| json!({ "name": name, "reachable": true, "leaseHeld": true, "clusterUID": name });
         let vm = |(name, node): (&str, u8)| {
@@ -513,7 +505,6 @@ mod tests {
                 "phase": "Protected",
                 "lastInSyncTime": EARLIER,
                 "nodes": { "east": format!("e{node}"), "west": format!("w{node}") },
-                "volumes": [{ "name": "root", "pvc": name, "sizeBytes": 1, "port": 7000, "diskState": { "target": standby_disk } }],
                 "conditions": fixtures::conditions::<Value>(conditions),
             });
             object("dr-metro", name, spec, status)
@@ -521,9 +512,11 @@ mod tests {
         let sites = json!({ "clusters": [site("east"), site("west")] });
         let probes = json!({ "clusters": [probe("east"), probe("west")] });
         let members = json!({ "members": [{ "protectionRequestRef": "db" }, { "protectionRequestRef": "web" }] });
+        let forecast =
+            json!({ "failoverForecast": { "targetCluster": "west", "outcome": "Complete" } });
         Objects {
             zones: vec![object("dr-metro", "metro", sites, probes)],
-            groups: vec![object("dr-metro", "shop", members, Value::Null)],
+            groups: vec![object("dr-metro", "shop", members, forecast)],
             requests: [("db", 1), ("web", 2)].map(vm).into(),
             ..Objects::default()
         }
@@ -535,7 +528,7 @@ mod tests {
 
     #[test]
     fn each_loss_has_its_verdict_with_and_without_strict_mode() {
-        let strict = shop(&format!("{HEALTHY} Strict=True"), "UpToDate");
+        let strict = shop(&format!("{HEALTHY} Strict=True"));
         for (words, verdict, if_strict) in [
             ("site east", Recoverable, Recoverable),
             ("site west", Degraded, Frozen),
@@ -543,24 +536,20 @@ mod tests {
             ("node east/e1", Recoverable, Recoverable),
             ("node west/w1", Degraded, Frozen),
             ("node east/e1 node west/w1", Verdict::Lost, Verdict::Lost),
-            ("node east/e1 node west/w2", Blocked, Blocked),
+            ("node east/e1 node west/w2", Incomplete, Incomplete),
             ("node east/e3", Verdict::Unaffected, Verdict::Unaffected),
             ("link", Degraded, Frozen),
             ("hub", Degraded, Degraded),
             ("store s3", Verdict::Unaffected, Verdict::Unaffected),
         ] {
-            assert_eq!(
-                after(words, &shop(HEALTHY, "UpToDate")).verdict,
-                verdict,
-                "{words}"
-            );
+            assert_eq!(after(words, &shop(HEALTHY)).verdict, verdict, "{words}");
             assert_eq!(after(words, &strict).verdict, if_strict, "{words}");
         }
     }
 
     #[test]
     fn a_failover_without_some_vms_of_the_rule_is_incomplete() {
-        let mut objects = shop(HEALTHY, "UpToDate");
+        let mut objects = shop(HEALTHY);
         let status = objects.groups[0].status.get_or_insert_default();
         status.conditions = fixtures::conditions("VMsOutsideGroup=True");
         let out = after("site east", &objects);
@@ -569,7 +558,7 @@ mod tests {
 
     #[test]
     fn a_lost_hub_is_rebuilt_before_the_failover() {
-        let out = after("hub site east", &shop(HEALTHY, "UpToDate"));
+        let out = after("hub site east", &shop(HEALTHY));
         let failover = "failover shop --to west --type unplanned --wait --zone metro";
         assert_eq!(out.new_hub.unwrap(), "west");
         assert_eq!(
@@ -582,20 +571,12 @@ mod tests {
 
     #[test]
     fn the_conditions_of_the_vms_decide_and_are_quoted_once() {
-        for (conditions, disk, verdict) in [
-            ("Recoverable=False Protected=True", "UpToDate", Incomplete),
-            ("SplitBrain=True Protected=False", "UpToDate", Blocked),
-            ("Synced=False Protected=False", "Inconsistent", Blocked),
-            (
-                "DisksSkewed=True/ReplicatedSeparately Protected=False/PeerDisconnected",
-                "Consistent",
-                Blocked,
-            ),
-            ("Protected=False/HubBehind", "UpToDate", Blocked),
-            ("Protected=False/AgentNotReady", "UpToDate", Unknown),
-            ("Protected=False/PeerDisconnected", "UpToDate", Recoverable),
+        for (conditions, verdict) in [
+            ("Recoverable=False Protected=True", Incomplete),
+            ("DependenciesMissing=True Protected=False", Incomplete),
+            ("Protected=False/PeerDisconnected", Recoverable),
         ] {
-            let out = after("site east", &shop(conditions, disk));
+            let out = after("site east", &shop(conditions));
             assert_eq!(
                 (out.verdict, out.causes.len()),
                 (verdict, 1),
@@ -603,7 +584,7 @@ mod tests {
             );
             assert!(conditions.starts_with(&out.causes[0].message));
             assert_eq!(out.causes[0].objects, ["pr/dr-metro/db", "pr/dr-metro/web"]);
-            assert_eq!(out.failover.is_none(), verdict == Blocked);
+            assert!(out.failover.is_some());
             assert!(matches!(
                 out.data_loss,
                 DataLoss::Since { seconds: 300, .. }
@@ -612,8 +593,27 @@ mod tests {
     }
 
     #[test]
+    fn the_failovers_own_forecast_decides_whether_it_would_start() {
+        for (target, outcome, verdict) in [
+            ("west", "Blocked", Blocked),
+            ("west", "Partial", Incomplete),
+            ("east", "Complete", Unknown),
+        ] {
+            let mut objects = shop(HEALTHY);
+            let forecast =
+                json!({ "targetCluster": target, "outcome": outcome, "message": "Why." });
+            let status = objects.groups[0].status.get_or_insert_default();
+            status.failover_forecast = serde_json::from_value(forecast).unwrap();
+            let out = after("site east", &objects);
+            assert_eq!(out.verdict, verdict, "{outcome}");
+            assert_eq!(out.failover.is_none(), verdict == Blocked);
+            assert_eq!(out.causes[0].message == "Why.", target == "west");
+        }
+    }
+
+    #[test]
     fn a_vm_in_no_group_is_blocked_and_stale_statuses_are_unknown() {
-        let mut objects = shop(HEALTHY, "UpToDate");
+        let mut objects = shop(HEALTHY);
         objects.groups[0].spec.members.pop();
         let all = judge(&objects.hub(), &lost("site east"), now());
         assert_eq!([all[0].verdict, all[1].verdict], [Recoverable, Blocked]);
@@ -634,7 +634,7 @@ mod tests {
 
     #[test]
     fn only_the_groups_own_completed_failovers_are_measured() {
-        let mut objects = shop(HEALTHY, "UpToDate");
+        let mut objects = shop(HEALTHY);
         for (group, state, seconds) in [
             ("shop", "Completed", 12),
             ("shop", "Failed", 300),
@@ -652,7 +652,7 @@ mod tests {
 
     #[test]
     fn the_site_that_hosts_the_hub_is_found_by_its_identity() {
-        let mut objects = shop(HEALTHY, "UpToDate");
+        let mut objects = shop(HEALTHY);
         objects.zones[0].status.as_mut().unwrap().conditions =
             fixtures::conditions("HubIndependent=False");
         let mut places = Places::default();

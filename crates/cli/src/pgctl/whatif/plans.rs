@@ -64,7 +64,7 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
         if lost.hub && plan.spec.pair(to).0.kubeconfig_secret_ref.is_none() {
             continue;
         }
-        let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), None, facts, now);
+        let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), None, false, facts, now);
         // A plan that is invalid would not run; `pgctl readiness` reports it.
         let Ok(found) = plans::decide(hub, decide).await else {
             continue;

@@ -1,0 +1,107 @@
+//! What an unplanned failover would do if the group's site were lost now: the answer of [`super::decide`] to a request
+//! that is at its checks.
+
+use std::sync::Arc;
+
+use farshore_common::{Cause, CauseKind, conditions, meta, words};
+use farshore_site_recovery_api::conditions::failover::COMPLETE;
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
+use farshore_site_recovery_api::forecast::{FailoverForecast, ForecastOutcome};
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
+};
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::journal::Journal;
+use super::lock::{self, LockState};
+use super::members::LEAVE_AFTER;
+use super::plan::dry_run;
+use super::{Observed, Side, decide};
+
+/// No stored request can have this name, so none is taken for an earlier run of it.
+const NAME: &str = "(forecast)";
+
+/// The request to forecast. None for a group without members, or one that is being deleted.
+pub fn request(
+    group: &ProtectionGroup,
+    zone: &ProtectionZone,
+    members: &[Arc<ProtectionRequest>],
+) -> Option<FailoverRequest> {
+    if group.metadata.deletion_timestamp.is_some() {
+        return None;
+    }
+    // The status can be older than the members' roles.
+    let reported = group
+        .status
+        .as_ref()
+        .and_then(|it| it.active_cluster.as_ref());
+    let mut sources = members.iter().map(|it| &it.spec.source_cluster);
+    let source = match sources.find(|it| Some(*it) == reported) {
+        Some(source) => source,
+        None => &members.first()?.spec.source_cluster,
+    };
+    let target = zone.spec.clusters.iter().find(|it| it.name != *source)?;
+    let request = json!({
+        "apiVersion": "siterecovery.trilio.io/v1alpha1",
+        "kind": "FailoverRequest",
+        "metadata": {"name": NAME, "namespace": meta::namespace(&group.metadata), "uid": NAME},
+        "spec": {
+            "protectionGroupRef": {"name": meta::name(&group.metadata)},
+            "targetCluster": target.name,
+            "failoverType": "unplanned",
+        },
+    });
+    serde_json::from_value(request).ok()
+}
+
+/// The forecast for the request in `world`. None while another failover holds the lock.
+pub fn after_site_loss(mut world: Observed, now: Timestamp) -> Option<FailoverForecast> {
+    if matches!(lock::observed_state(&world, now), LockState::Held { .. }) {
+        return None;
+    }
+    let lost = Cause::new(CauseKind::Unreachable, "its site is lost");
+    world.source = Side::unknown(&world.source.cluster, lost);
+    dry_run::lose_peers(&mut world.target);
+    // Requests that have not begun only delay it.
+    (world.ahead, world.urgent) = (None, None);
+    let take = lock::take(&world, now);
+    dry_run::take(&mut world, &take);
+    // It has waited for the members that cannot start, so one look decides.
+    let since = now - LEAVE_AFTER;
+    let mut journal = Journal::open(&world, since);
+    journal.locked(&world, since);
+    journal.enter(FailoverState::Validating, "the group is locked");
+    world.request.status = Some(journal.status().clone());
+    let status = decide(&world, now).status;
+    summarize(world.target.cluster, &status)
+}
+
+fn summarize(target: String, status: &FailoverRequestStatus) -> Option<FailoverForecast> {
+    use FailoverState::{Blocked, Failed, Pending, RollingBack, Validating};
+    let subject = format!("An unplanned failover to {target}");
+    let (outcome, reason, message) = match (status.state?, status.left_vms.first()) {
+        (Pending | Validating | Blocked | RollingBack | Failed, _) => {
+            let reason = conditions::get(&status.conditions, COMPLETE).map(|it| it.reason.clone());
+            let why = status.message.as_deref().unwrap_or_default();
+            let message = format!("{subject} would not begin. {why}");
+            (ForecastOutcome::Blocked, reason, Some(message))
+        }
+        (_, Some(first)) => {
+            let vms = words::list_by(&status.left_vms, |it| it.vm.to_string());
+            let message = format!(
+                "{subject} would start every VM but {vms}. {}",
+                first.message
+            );
+            let reason = Some(first.reason.clone());
+            (ForecastOutcome::Partial, reason, Some(message))
+        }
+        (_, None) => (ForecastOutcome::Complete, None, None),
+    };
+    Some(FailoverForecast {
+        target_cluster: target,
+        outcome,
+        reason,
+        message,
+    })
+}

@@ -1,0 +1,75 @@
+//! The forecast for a lost site, beside the failover that follows the real loss.
+
+use farshore_common::Seen;
+use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::forecast::{FailoverForecast, ForecastOutcome};
+use farshore_site_recovery_api::protection_group::CurrentState;
+use farshore_site_recovery_core::failover::plan::dry_run;
+use farshore_site_recovery_core::failover::{Side, forecast};
+
+use super::world::World;
+
+/// A world whose request is the forecast's own.
+fn healthy() -> World {
+    let mut world = World::new();
+    let seen = &mut world.seen;
+    let group = seen.group.as_ref().unwrap();
+    seen.request = forecast::request(group, &seen.zone, &seen.members).unwrap();
+    world
+}
+
+fn forecast_for(world: &World) -> Option<FailoverForecast> {
+    forecast::after_site_loss(world.seen.clone(), world.now)
+}
+
+fn damage_first_replica(world: &mut World) {
+    let resource = World::each_resource(&mut world.seen.target).next().unwrap();
+    let status = resource.status.as_mut().unwrap();
+    status.disk_state = Some(DiskState::Inconsistent);
+    status.volumes[0].disk_state = DiskState::Inconsistent;
+}
+
+fn lose_agents(world: &mut World) {
+    world.seen.agents = Seen::Present(Default::default());
+}
+
+fn add_conflict(world: &mut World) {
+    world.taint(&["siterecovery.trilio.io/quorum-lost"]);
+    world.neighbour("mail", Some(CurrentState::Running));
+}
+
+#[test]
+fn the_forecast_is_what_the_failover_does_after_the_loss() {
+    use ForecastOutcome::{Blocked, Complete, Partial};
+    type Change = fn(&mut World);
+    let cases: [(Change, ForecastOutcome, Option<&str>); 4] = [
+        (|_| {}, Complete, None),
+        (damage_first_replica, Partial, Some("TargetInconsistent")),
+        (lose_agents, Blocked, Some("StandbyNotReady")),
+        (add_conflict, Blocked, Some("ConflictingGroups")),
+    ];
+    for (change, outcome, reason) in cases {
+        let mut world = healthy();
+        change(&mut world);
+        let found = forecast_for(&world).unwrap();
+        assert_eq!((found.outcome, found.reason.as_deref()), (outcome, reason));
+        assert_eq!(found.target_cluster, "west");
+        // A message that changed with the time would be written again and again.
+        world.now += jiff::SignedDuration::from_secs(77);
+        assert_eq!(forecast_for(&world).as_ref(), Some(&found));
+
+        world.seen.source = Side::unknown("east", "connection refused");
+        dry_run::lose_peers(&mut world.seen.target);
+        let has_completed = world.run() == FailoverState::Completed;
+        assert_eq!(has_completed, outcome == Complete, "{found:?}");
+        assert_eq!(world.seen.any_flipped(), outcome != Blocked, "{found:?}");
+    }
+}
+
+#[test]
+fn there_is_no_forecast_during_another_failover() {
+    let mut world = healthy();
+    world.hold_lock("uid-of-shop-0", world.now);
+    assert_eq!(forecast_for(&world), None);
+}
