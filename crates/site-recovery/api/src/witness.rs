@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// passes it on to the ProtectionRequests and their DRBDResources.
 pub const TERM: &str = "siterecovery.trilio.io/witness-term";
 
-/// Condition of a group with `spec.witness`: whether a lost site would cost no write now.
+/// Condition of a group with `spec.witness`: whether its VMs would run again, with every write, after the loss of
+/// their site or of the link.
 pub const ARMED: &str = "WitnessArmed";
 /// Condition of such a group: whether its site is lost, and the standby can take over with every acknowledged write.
 pub const FAILOVER_DUE: &str = "FailoverDue";
@@ -38,7 +39,7 @@ pub mod reasons {
     pub const NOT_DUE: &str = "NotDue";
     /// The standby has lost its peer, and the hold-down or the wait for a lost node runs.
     pub const WAITING: &str = "Waiting";
-    /// A failover would not start the VMs.
+    /// A failover would not start every VM.
     pub const WOULD_NOT_START: &str = "WouldNotStart";
 }
 
@@ -113,6 +114,9 @@ pub struct WitnessStatus {
     pub disarmed_seconds: i64,
     /// When a failover last became due.
     pub last_due_time: Option<Time>,
+    /// Whether the witness would vouch that an unplanned failover now loses no write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lossless: bool,
 }
 
 impl WitnessStatus {
@@ -126,6 +130,7 @@ impl WitnessStatus {
             first_armed_time: None,
             disarmed_seconds: 0,
             last_due_time: None,
+            lossless: false,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! An unplanned failover of a group with a witness. It stops and promotes nothing before the witness has ended the term.
 
-use farshore_common::{Problem, conditions};
+use farshore_common::Problem;
 use farshore_site_recovery_api::failover_request::FailoverType;
-use farshore_site_recovery_api::witness::{ARMED, WitnessState};
+use farshore_site_recovery_api::witness::WitnessState;
 use farshore_site_recovery_witness::State;
 use farshore_site_recovery_witness::Term;
 use farshore_site_recovery_witness::hub::{self, Clearance, Failover};
@@ -48,7 +48,7 @@ pub(super) fn foresee(seen: &mut Observed) {
         && let Some(status) = &mut group.witness
     {
         status.state = WitnessState::TakenOver;
-        if !conditions::is_true(&group.conditions, ARMED) {
+        if !status.lossless {
             status.holder = None;
         }
     }

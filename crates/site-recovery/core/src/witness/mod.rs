@@ -1,6 +1,8 @@
 //! The witness of a group, on the hub. [`farshore_site_recovery_witness`] decides; this module gives it the facts, and
 //! turns its answer into writes and conditions.
 
+mod due;
+mod forecast;
 mod lost_node;
 mod observed;
 mod obstacles;
@@ -9,14 +11,14 @@ mod report;
 
 use std::time::Duration;
 
-use farshore_common::{Note, meta};
+use farshore_common::{Cause, CauseKind, Note, meta};
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::witness::{self as api, Witness, WitnessFailover, WitnessStatus};
-use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Which};
+use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Side, Which};
 use farshore_site_recovery_witness::{Holder, Order, Record, State, Term};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -48,6 +50,8 @@ pub struct Memory {
     calm_since: Option<Timestamp>,
     /// The last term whose FailoverRequest was created. One that a user deletes is not created again.
     requested: Term,
+    /// Why a term's FailoverRequest could not be created.
+    refusal: Option<(Term, Cause)>,
     lost_nodes: LostNodes,
 }
 
@@ -74,6 +78,15 @@ impl Memory {
         match step {
             Step::FailOver { term, .. } => self.requested = *term,
             Step::Order { .. } | Step::EndSingleSite { .. } => {}
+        }
+    }
+
+    /// Notes a step that has failed.
+    pub fn failed(&mut self, step: &Step, cause: &Cause) {
+        if let Step::FailOver { term, .. } = step
+            && cause.kind != CauseKind::Conflict
+        {
+            self.refusal = Some((*term, cause.clone()));
         }
     }
 
@@ -128,7 +141,8 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     let pairs = seen.pairs();
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
-    let obstacle = obstacles::find(seen, &pairs, holder.map(Lock::held_by).as_ref(), now);
+    let lock = holder.map(Lock::held_by);
+    let obstacle = obstacles::find(seen, &pairs, lock.as_ref(), memory.requested, now);
     let record = seen.status().map(term::record);
     let is_quiet = obstacle.is_none()
         && holder.is_none()
@@ -147,6 +161,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         .failovers
         .iter()
         .filter_map(|it| term::term_of(&it.metadata));
+    let is_site_lost = vms.iter().all(|it| it.primary == Side::Unreachable);
     let facts = Facts {
         me: memory.holder(),
         record,
@@ -156,7 +171,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         need: obstacle.as_ref().map_or(Need::Nothing, |it| it.need),
         is_single_site_allowed: pairs.iter().any(allows_single_site),
         is_calm: memory.calm_since.is_some_and(|since| now >= since + CALM),
-        may_fail_over: would_not_start(seen).is_none(),
+        may_fail_over: not_worth_it(seen, is_site_lost).is_none(),
         failover: holder.and_then(running_failover),
         vms: &vms,
     };
@@ -191,7 +206,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         pairs: &pairs,
         facts: &facts,
         obstacle: obstacle.as_ref(),
-        lost_nodes: &memory.lost_nodes,
+        memory,
         now,
     };
     let mut decision = view.report(status, steps);
@@ -209,12 +224,20 @@ fn allows_single_site(pair: &Pair) -> bool {
     pair.annotation(ALLOW_SINGLE_SITE) == "true"
 }
 
-/// Why a failover would leave the VMs off, as a clause.
-fn would_not_start(seen: &Observed) -> Option<String> {
-    let group = seen.group.as_ref()?;
-    if group.spec.desired_state != DesiredState::Running {
+/// Why no failover is to be due, as a clause. After the loss of their site, the VMs that can start do. After that of a
+/// node, a failover would stop the others too.
+fn not_worth_it(seen: &Observed, is_site_lost: bool) -> Option<String> {
+    if seen.group.as_ref()?.spec.desired_state != DesiredState::Running {
         return Some("the group is stopped".into());
     }
+    if is_site_lost {
+        return None;
+    }
+    would_not_start(seen)
+}
+
+/// A member that a failover would move and could not start, as a clause.
+fn would_not_start(seen: &Observed) -> Option<String> {
     seen.members.iter().find_map(|member| {
         let found = member.condition(RECOVERABLE)?;
         (found.status == "False" && PREVENTS_START.contains(&&*found.reason))

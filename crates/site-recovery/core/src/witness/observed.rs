@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::drbd::term;
-use farshore_common::{CauseKind, Seen, meta};
+use crate::remedy;
+use farshore_common::{CauseKind, Problem, Seen, meta};
+use farshore_site_recovery_api::forecast::FailoverForecast;
 use farshore_site_recovery_api::witness::{Witness, WitnessStatus};
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef,
@@ -19,14 +21,14 @@ use k8s_openapi::api::core::v1::Node;
 pub struct Observed {
     /// The group's name.
     pub name: String,
+    /// The zone's name.
+    pub zone: String,
     /// The zone's namespace.
     pub namespace: String,
     /// The group. Its orders can outlast it.
     pub group: Option<Arc<ProtectionGroup>>,
-    /// Its members' requests.
+    /// Its members' requests. A name in its list that has no request is no member.
     pub members: Vec<Arc<ProtectionRequest>>,
-    /// The members that have none.
-    pub unresolved: Vec<String>,
     /// Its lock.
     pub lease: Option<Lease>,
     /// Its FailoverRequests.
@@ -124,6 +126,11 @@ impl<'a> Pair<'a> {
             .chain(self.standby.resource)
     }
 
+    /// Whether the standby is known to have lost its peer.
+    pub fn is_cut(&self) -> bool {
+        self.standby.side().replica().is_some_and(|it| !it.has_peer)
+    }
+
     pub fn annotation(&self, key: &str) -> &'a str {
         self.request
             .map_or("", |it| meta::annotation(&it.metadata, key))
@@ -141,6 +148,22 @@ impl Observed {
     /// The stored record.
     pub fn status(&self) -> Option<&WitnessStatus> {
         self.group.as_ref()?.status.as_ref()?.witness.as_ref()
+    }
+
+    /// What the failover's own checks answer for a lost site.
+    pub(super) fn forecast(&self) -> Option<&FailoverForecast> {
+        self.group
+            .as_ref()?
+            .status
+            .as_ref()?
+            .failover_forecast
+            .as_ref()
+    }
+
+    /// If a site could not be read: this fact, with the cause and the command that helps.
+    pub(super) fn unread(&self, cluster: &str, fact: String) -> Option<Problem> {
+        let cause = self.sites.get(cluster)?.resources.unknown()?;
+        Some(Problem::new(fact, cause).run(remedy::for_cluster(&self.zone, cluster, cause)))
     }
 
     /// The cluster that runs the VMs, while a term is open.

@@ -1,4 +1,4 @@
-//! What keeps a group's witness from being armed.
+//! What needs a term to end, or not to begin: an input of the decision. What an open term is worth is in `forecast`.
 
 use farshore_common::{Seen, conditions, meta, words};
 use farshore_site_recovery_api::DRBDResource;
@@ -7,6 +7,7 @@ use farshore_site_recovery_api::drbd::Protocol;
 use farshore_site_recovery_api::drbd_resource::DRBDResourcePhase;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::witness::{OrderMode, reasons};
+use farshore_site_recovery_witness::Term;
 use farshore_site_recovery_witness::hub::Need;
 use jiff::Timestamp;
 
@@ -40,11 +41,12 @@ fn changing(need: Need, message: String) -> Option<Obstacle> {
     })
 }
 
-/// The first of those that need the most.
+/// The first of those that need the most. `requested` is the last term whose FailoverRequest this process has created.
 pub(super) fn find(
     seen: &Observed,
     pairs: &[Pair],
     lock: Option<&Lock>,
+    requested: Term,
     now: Timestamp,
 ) -> Option<Obstacle> {
     let lock = lock.cloned().map_or(Seen::Absent, Seen::Present);
@@ -52,7 +54,7 @@ pub(super) fn find(
         [
             of_data(pair),
             of_activities(pair, &lock, now),
-            of_requests(seen, pair),
+            of_requests(seen, pair, requested),
             of_agent(pair),
         ]
     });
@@ -72,8 +74,8 @@ fn of_group(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
             "The hub runs on {cluster}, and would be lost with it. A witness needs a hub in a third place."
         ));
     }
-    if !seen.unresolved.is_empty() || seen.members.is_empty() {
-        let message = "Not every member is protected. See the condition MembersProtected.";
+    if seen.members.is_empty() {
+        let message = "No member is protected. See the condition MembersProtected.";
         return changing(Need::End, message.into());
     }
     if let Some(left) = pairs.iter().find(|it| it.request.is_none()) {
@@ -86,7 +88,7 @@ fn of_group(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
 
 /// A member that is off and has lost its node causes no failover, and would keep the term open for good.
 fn of_idle_members(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
-    let is_cut = |it: &&Pair| it.standby.side().replica().is_some_and(|it| !it.has_peer);
+    let is_cut = |it: &&Pair| it.is_cut();
     let first = pairs.iter().find(is_cut)?;
     let is_idle = |it: &Pair| is_off(seen, &it.vm) && has_lost_node(it);
     pairs.iter().filter(is_cut).all(is_idle).then(|| Obstacle {
@@ -150,7 +152,7 @@ fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Obsta
 }
 
 /// What cannot begin before the witness is disarmed.
-fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
+fn of_requests(seen: &Observed, pair: &Pair, requested: Term) -> Option<Obstacle> {
     let vm = &pair.vm;
     if !pair.annotation(REPLACE_NODE).is_empty() {
         let message = format!("VM {vm} has the annotation replace-node.");
@@ -184,6 +186,10 @@ fn of_requests(seen: &Observed, pair: &Pair) -> Option<Obstacle> {
     if let Some(used) = failovers.find(|it| term::term_of(&it.metadata) == Some(order.term)) {
         let name = meta::name(&used.metadata);
         let message = format!("FailoverRequest {name} has used term {}.", order.term);
+        return changing(Need::OneCopy, message);
+    }
+    if requested == order.term {
+        let message = format!("The FailoverRequest of term {requested} was deleted.");
         return changing(Need::OneCopy, message);
     }
     seen.settings()

@@ -1,19 +1,20 @@
-//! The conditions `WitnessArmed` and `FailoverDue`, and the witness's events.
+//! The condition `WitnessArmed`, and the witness's status and events.
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Note, meta, words};
+use farshore_common::{Note, Problem, meta, words};
+use farshore_site_recovery_api::forecast::ForecastOutcome;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
-use farshore_site_recovery_api::witness::{
-    ARMED, FAILOVER_DUE, WitnessFailover, WitnessStatus, reasons,
-};
+use farshore_site_recovery_api::witness::{ARMED, FAILOVER_DUE, WitnessStatus, reasons};
 use farshore_site_recovery_witness::hub::{self, Facts, Need, Side};
 use farshore_site_recovery_witness::{Record, State};
 use jiff::Timestamp;
 
-use super::lost_node::LostNodes;
 use super::observed::{Observed, Pair};
 use super::obstacles::{Obstacle, out_of_sync};
-use super::{CALM, Decision, Step, allows_single_site, is_strict, would_not_start};
+use super::{
+    CALM, Decision, Memory, Step, allows_single_site, due, forecast, is_strict, not_worth_it,
+    would_not_start,
+};
 use crate::drbd::term;
 use crate::new_condition::NewCondition;
 use crate::replication::is_stale;
@@ -24,7 +25,7 @@ pub(super) struct View<'a> {
     pub pairs: &'a [Pair<'a>],
     pub facts: &'a Facts<'a>,
     pub obstacle: Option<&'a Obstacle>,
-    pub lost_nodes: &'a LostNodes,
+    pub memory: &'a Memory,
     pub now: Timestamp,
 }
 
@@ -55,9 +56,23 @@ impl View<'_> {
             status = None;
         } else {
             let record = status.as_ref().map(term::record);
-            let (armed, due) = (self.armed(record), self.due(record));
+            // As the next round will find them.
+            let facts = Facts {
+                record,
+                ..*self.facts
+            };
+            let armed = self.armed(&facts);
+            let due = due::condition(
+                self.seen,
+                self.pairs,
+                self.facts,
+                record,
+                self.memory,
+                self.now,
+            );
             let before = conditions::get(&all, ARMED).filter(|it| it.status != "True");
             if let Some(status) = &mut status {
+                status.lossless = forecast::is_lossless(&facts);
                 if let Some(before) = before.filter(|_| armed.truth == Truth::True) {
                     let lasted = self.now.duration_since(before.last_transition_time.0);
                     match status.first_armed_time {
@@ -108,12 +123,6 @@ impl View<'_> {
         })
     }
 
-    /// A site that could not be read, as a sentence.
-    fn unread(&self, cluster: &str) -> Option<String> {
-        let cause = self.seen.sites.get(cluster)?.resources.unknown()?;
-        Some(format!("Cannot read {cluster}: {cause}."))
-    }
-
     /// Writes that no decision of this process will release.
     fn stuck(&self, record: Option<Record>) -> Option<NewCondition> {
         let is_decided =
@@ -142,16 +151,18 @@ impl View<'_> {
         Some(NewCondition::unmet(reasons::SUSPENDED, message))
     }
 
-    fn armed(&self, record: Option<Record>) -> NewCondition {
+    fn armed(&self, facts: &Facts) -> NewCondition {
+        let record = facts.record;
         if let Some(stuck) = self.stuck(record) {
             return stuck;
         }
         let state = record.map(|it| it.state);
         let is_ours = record.is_some_and(|it| it.holder == Some(self.facts.me));
         if state == Some(State::Armed) && is_ours {
-            return self.armed_term();
+            return self.armed_term(facts);
         }
-        let unread = self.seen.sites.keys().find_map(|it| self.unread(it));
+        let mut sites = self.seen.sites.keys();
+        let unread = sites.find_map(|it| self.seen.unread(it, format!("Cannot read {it}")));
         if state == Some(State::TakenOver) {
             let message = "An unplanned failover has ended the term. The witness is armed again when both sites are reachable and in sync.";
             NewCondition::unmet(reasons::TAKEN_OVER, message)
@@ -182,76 +193,74 @@ impl View<'_> {
         }
     }
 
-    /// A term that is armed is of no use without the standby's site and agents.
-    fn armed_term(&self) -> NewCondition {
-        for pair in self.pairs {
-            if let Some(unread) = self.unread(pair.standby.cluster) {
-                return NewCondition::unmet(reasons::CLUSTER_UNREACHABLE, unread);
+    /// What an armed term is worth: what the witness would decide after each loss, and what the failover would do then.
+    fn armed_term(&self, facts: &Facts) -> NewCondition {
+        let may_fail_over = not_worth_it(self.seen, true).is_none();
+        let fact = match (
+            forecast::survives_site_loss(facts, self.pairs, may_fail_over),
+            forecast::survives_link_loss(facts, self.pairs),
+        ) {
+            (true, true) => return self.takeover(),
+            (true, false) => "The guests would stay paused after a loss of the link",
+            (false, true) => "The loss of the VMs' site would start no failover",
+            (false, false) => {
+                "The VMs would not run again after a loss of their site or of the link"
             }
-            if let Some(down) = pair.standby.resource.filter(|it| is_stale(it)) {
-                let message = format!(
-                    "The agent of node {} on {} is down, so the standby of VM {} cannot take over.",
-                    down.spec.node_name.as_deref().unwrap_or_default(),
-                    pair.standby.cluster,
-                    pair.vm
-                );
-                return NewCondition::unmet(reasons::AGENT_DOWN, message);
-            }
-        }
-        match would_not_start(self.seen) {
-            Some(why) => {
-                let message = format!("No failover would be due: {why}.");
-                NewCondition::unmet(reasons::WOULD_NOT_START, message)
-            }
-            None => NewCondition::met(reasons::ARMED, "The standby has every acknowledged write."),
-        }
+        };
+        self.explain(fact)
     }
 
-    fn due(&self, record: Option<Record>) -> NewCondition {
-        let not_due = || NewCondition::unmet(reasons::NOT_DUE, "No failover is due.");
-        let is_armed =
-            record == self.facts.record && record.is_some_and(|it| it.state == State::Armed);
-        let is_cut = |it: &&Pair| it.standby.side().replica().is_some_and(|it| !it.has_peer);
-        let Some(first) = self.pairs.iter().find(is_cut).filter(|_| is_armed) else {
-            return not_due();
-        };
-        let (source, target) = (first.primary.cluster, first.standby.cluster);
-        let mut cut = self.pairs.iter().filter(is_cut);
-        let lost_node = cut.find_map(|it| self.lost_nodes.of(self.seen, &it.vm));
-        if !hub::is_failover_due(self.facts) {
-            let is_ours = record.is_some_and(|it| it.holder == Some(self.facts.me));
-            let message = match lost_node.filter(|(_, until)| *until > self.now) {
-                _ if !is_ours => format!(
-                    "The standby of VM {} has lost its peer. This manager has not seen both sites since its start, so it starts no failover. If {source} is lost, fail over yourself.",
-                    first.vm
-                ),
-                Some((node, until)) => format!(
-                    "Node {node} on {source} is lost. A failover is due at {}, unless its VMs have begun to move to another node.",
-                    words::moment(until)
-                ),
-                None => format!(
-                    "The standby of VM {} has lost its peer. A failover is due after the hold-down, if {source} is unreachable or the VM's node is not Ready.",
-                    first.vm
-                ),
-            };
-            return NewCondition::unmet(reasons::WAITING, message);
-        }
-        let (reason, what) = match lost_node {
-            Some((node, _)) => (reasons::NODE_LOST, format!("Node {node} on {source}")),
-            None => (reasons::SITE_LOST, format!("Cluster {source}")),
-        };
-        let term = record.map(|it| it.term);
-        let mut failovers = self.seen.failovers.iter();
-        let request = failovers.find(|it| term::term_of(&it.metadata) == term);
-        let next = match (request, self.seen.settings().map(|it| it.failover)) {
-            (Some(request), _) => format!("See FailoverRequest {}.", meta::name(&request.metadata)),
-            (None, Some(WitnessFailover::Automatic)) => "Failing over.".into(),
-            (None, _) => format!(
-                "With failover: Automatic, the group would fail over now. Run: kubectl dr failover pg/{} -n {} --to {target} --type unplanned",
-                self.seen.name, self.seen.namespace
+    /// Whether the failover that follows a takeover would start every VM.
+    fn takeover(&self) -> NewCondition {
+        let forecast = self.seen.forecast();
+        let obstacle = forecast.filter(|it| it.outcome != ForecastOutcome::Complete);
+        let message = match (obstacle, would_not_start(self.seen)) {
+            (Some(obstacle), _) => obstacle.message.clone().unwrap_or_default(),
+            (None, Some(why)) => format!(
+                "A failover would be due only after the loss of the whole site, and {why}. Run: kubectl -n {} describe protectionrequests",
+                self.seen.namespace
             ),
+            (None, None) => {
+                let message = "The standby has every acknowledged write.";
+                return NewCondition::met(reasons::ARMED, message);
+            }
         };
-        let message = format!("{what} is lost, and {target} has every acknowledged write. {next}");
-        NewCondition::met(reason, message)
+        NewCondition::unmet(reasons::WOULD_NOT_START, message)
+    }
+
+    /// Finds the words for a loss that the VMs would not survive. It decides nothing: without words, the fact stands alone.
+    fn explain(&self, fact: &str) -> NewCondition {
+        let unread = |cluster: &str, fact: &str| {
+            let fact = format!("{fact}, because the hub cannot read {cluster}");
+            self.seen.unread(cluster, fact)
+        };
+        for pair in self.pairs {
+            let primary = Some(pair.primary).filter(|it| it.side() == Side::Unknown);
+            let paused = "The standby has lost its peer, and the guests stay paused";
+            let paused = primary
+                .filter(|_| pair.is_cut())
+                .and_then(|it| unread(it.cluster, paused));
+            if let Some(problem) = paused {
+                return NewCondition::unmet(reasons::SUSPENDED, problem);
+            }
+            let mut places = primary.into_iter().chain([pair.standby]);
+            if let Some(problem) = places.find_map(|it| unread(it.cluster, fact)) {
+                return NewCondition::unmet(reasons::CLUSTER_UNREACHABLE, problem);
+            }
+            if let Some(down) = pair.resources().find(|it| is_stale(it)) {
+                let cause = format!(
+                    "the agent of node {} on {}, which has the disks of VM {}, is down",
+                    down.spec.node_name.as_deref().unwrap_or_default(),
+                    down.spec.cluster,
+                    pair.vm
+                );
+                return NewCondition::unmet(reasons::AGENT_DOWN, Problem::new(fact, cause));
+            }
+        }
+        let message = match not_worth_it(self.seen, true) {
+            Some(why) => format!("{fact}: {why}."),
+            None => format!("{fact}."),
+        };
+        NewCondition::unmet(reasons::WOULD_NOT_START, message)
     }
 }

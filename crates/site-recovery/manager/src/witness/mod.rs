@@ -131,7 +131,10 @@ async fn round(
     while let Ok(Some((at, result))) = timeout(READ_TIMEOUT, results.next()).await {
         match result {
             Ok(()) => memory.done(&steps[at]),
-            Err(error) => outcome = outcome.and(Err(error)),
+            Err(error) => {
+                memory.failed(&steps[at], &error.0);
+                outcome = outcome.and(Err(error));
+            }
         }
     }
     outcome

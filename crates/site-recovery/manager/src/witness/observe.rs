@@ -48,17 +48,17 @@ pub async fn observe(
     let lease = leases.get(&names::failover_lock(name)).await?;
     let mut seen = Observed {
         name: name.into(),
+        zone: hub.zone.clone(),
         namespace: hub.namespace.clone(),
         failovers: reads::failovers(hub, name, lease.as_ref()).await?,
         members: Vec::new(),
-        unresolved: Vec::new(),
         sites: BTreeMap::new(),
         group,
         lease,
     };
     if let Some(group) = &seen.group {
         let requests = reads::requests(hub, group, OF_REQUEST).await?;
-        (seen.members, seen.unresolved) = resolve_members(group, &requests);
+        seen.members = resolve_members(group, &requests).0;
     }
     let mut clusters = Vec::from_iter(&zone.spec.clusters);
     clusters.sort_by_key(|it| seen.primary_of_open_term() != Some(&it.name));

@@ -151,18 +151,15 @@ fn what_is_planned_for_a_lost_source_is_what_runs() {
 }
 
 #[test]
-fn a_preview_foresees_the_witness_and_promises_no_loss_only_if_it_is_armed() {
-    for armed in ["True", "False"] {
+fn a_preview_foresees_the_witness_and_promises_no_loss_only_if_it_vouches() {
+    for lossless in [true, false] {
         let mut world = lost();
-        let record = serde_json::json!({"state": "Armed", "term": 7, "holder": "00000000000000aa", "activeCluster": "east"});
-        let condition = serde_json::json!([{"type": "WitnessArmed", "status": armed, "reason": "Any", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
+        let record = serde_json::json!({"state": "Armed", "term": 7, "holder": "00000000000000aa", "activeCluster": "east", "lossless": lossless});
         let group = world.seen.group.as_mut().unwrap();
         group.status.get_or_insert_default().witness = serde_json::from_value(record).unwrap();
-        group.status.get_or_insert_default().conditions =
-            serde_json::from_value(condition).unwrap();
         let planned = plan(&world.seen, world.now);
         assert_eq!(planned.ends, Completed);
-        assert_eq!(planned.unknown.is_empty(), armed == "True");
+        assert_eq!(planned.unknown.is_empty(), lossless);
     }
 }
 

@@ -310,10 +310,53 @@ async fn a_rejected_credential_is_no_lost_site() {
         .delete("east-kubeconfig")
         .await
         .unwrap();
-    pass(30).await;
+    let message = says(&lab, "WitnessArmed", "ClusterUnreachable").await;
+    assert!(message.contains("east-kubeconfig"), "{message}");
+    assert_eq!(group(&lab).await["status"]["witness"]["state"], "Armed");
     lab.drbd.link(false);
     pass(120).await;
     assert_eq!(failovers(&lab).await, [Value::Null; 0]);
+    says(&lab, "WitnessArmed", "WritesSuspended").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_that_is_due_and_cannot_begin_names_its_obstacle_and_then_the_command() {
+    let (lab, vms) = automatic().await;
+    let standby = node(&lab, "west").await;
+    lab.set_site("east", false).await.unwrap();
+    pass(20).await;
+    user(&lab).cordon("west", &standby, true).await.unwrap();
+    says(&lab, "FailoverDue", "SiteLost").await;
+    // While its request waits, and after that has failed.
+    for seconds in [20, 80] {
+        pass(seconds).await;
+        let message = says(&lab, "FailoverDue", "SiteLost").await;
+        let command = format!("uncordon {standby}");
+        assert!(message.ends_with(&command), "{message}");
+    }
+    user(&lab).cordon("west", &standby, false).await.unwrap();
+    pass(20).await;
+    let message = says(&lab, "FailoverDue", "SiteLost").await;
+    assert!(message.ends_with("--to west --type unplanned"), "{message}");
+
+    let request = user(&lab)
+        .fail_over_unplanned("lost", "shop", "west")
+        .await
+        .unwrap();
+    assert_eq!(condition(&json!(request), "DataAtRisk")["status"], "False");
+    assert!(writes(&lab, &vms[0]).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listed_name_without_a_request_ends_no_term_and_holds_no_takeover() {
+    let (lab, vms) = automatic().await;
+    let members = ["db01", "retired"].map(|name| json!({"protectionRequestRef": name}));
+    change_group(&lab, json!({"members": members})).await;
+    pass(20).await;
+    armed(&lab).await;
+    assert_eq!(group(&lab).await["status"]["witness"]["term"], 1);
+    lab.set_site("east", false).await.unwrap();
+    assert_taken_over(&lab, &vms).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -324,7 +367,9 @@ async fn a_manual_witness_records_what_is_due_and_its_failover_loses_nothing() {
     assert!(message.contains("would fail over now"), "{message}");
     pass(60).await;
     assert_eq!(failovers(&lab).await, [Value::Null; 0]);
-    assert!(group(&lab).await["status"]["witness"]["lastDueTime"].is_string());
+    let due = group(&lab).await;
+    assert!(due["status"]["witness"]["lastDueTime"].is_string());
+    assert_eq!(condition(&due, "WitnessArmed")["status"], "True", "{due}");
 
     user(&lab)
         .fail_over_unplanned("lost", "shop", "west")
