@@ -60,7 +60,7 @@ pub struct FailoverRequestSpec {
     /// is lost.
     pub failover_type: FailoverType,
     /// Overrides the safety check before quorum taints are removed, which can disrupt other groups. An unplanned
-    /// failover then also accepts outdated or inconsistent disks on the target.
+    /// failover then also accepts inconsistent disks on the target, for the members that have no others.
     #[serde(default)]
     pub force: bool,
     /// Seconds. Accepted for compatibility; it has no effect.
@@ -150,7 +150,7 @@ pub struct FailoverRequestStatus {
     /// Progress of each VM that takes part.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vm_statuses: Vec<FailoverVmStatus>,
-    /// The members that an unplanned failover cannot start. It starts the others, and ends as Failed with the reason VMsLeft.
+    /// The members that an unplanned failover cannot start. If it has started the others, it ends as Failed with the reason VMsLeft.
     #[serde(default, rename = "leftVMs", skip_serializing_if = "Vec::is_empty")]
     pub left_vms: Vec<LeftVm>,
     /// The members that an unplanned failover starts only because of `force`.
@@ -182,7 +182,7 @@ pub struct FailoverRequestStatus {
     /// The resync that the failover waits for before it stops anything.
     pub progress: Option<Progress>,
     /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete.
-    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, PointRestored, and
+    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, NeedsForce, PointRestored, and
     /// `Hook.pre-N` and `Hook.post-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]

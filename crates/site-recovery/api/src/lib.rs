@@ -15,6 +15,7 @@ pub mod drbd;
 pub mod drbd_resource;
 pub mod drbd_volume;
 pub mod failover_request;
+pub mod forecast;
 pub mod meta;
 pub mod names;
 pub mod protection_group;

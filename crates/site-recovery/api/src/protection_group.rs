@@ -84,6 +84,22 @@ string_enum! {
     pub enum CurrentState { Running = "running", Stopped = "stopped", Mixed = "mixed", Unknown = "unknown" }
 }
 
+impl CurrentState {
+    /// What these VMs do together: unknown if any is, or if there is none; running if all do but those that their owners
+    /// keep off; stopped if all are; else mixed.
+    pub fn together(vms: &[GroupVmStatus]) -> Self {
+        if vms.is_empty() || vms.iter().any(|vm| vm.state == Self::Unknown) {
+            Self::Unknown
+        } else if vms.iter().all(|vm| vm.state == Self::Running || vm.off) {
+            Self::Running
+        } else if vms.iter().all(|vm| vm.state == Self::Stopped && !vm.off) {
+            Self::Stopped
+        } else {
+            Self::Mixed
+        }
+    }
+}
+
 /// Service level of a group.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -222,6 +238,8 @@ pub struct ProtectionGroupStatus {
     pub points_not_retained_on: Vec<String>,
     /// How far spec.rule has come (hub only).
     pub rule: Option<RuleStatus>,
+    /// What an unplanned failover would do if the active cluster were lost now (hub only). Absent during a failover.
+    pub failover_forecast: Option<crate::forecast::FailoverForecast>,
     /// The record of spec.witness (hub only). The conditions WitnessArmed and FailoverDue explain it.
     pub witness: Option<WitnessStatus>,
     /// Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress, RecoveryPointsCurrent.

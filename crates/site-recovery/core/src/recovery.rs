@@ -291,7 +291,11 @@ fn groups(
         }
         let mut mirror = mirror.clone();
         (mirror.spec.members).retain(|member| taken.insert(member.vm_ref.clone()));
-        all.extend(group(zone, &mirror, requests, lost, warnings).map(|group| (name, group)));
+        let mut both = sites.iter().flat_map(|(_, site)| mirrors(zone, site));
+        let is_divided =
+            both.any(|it| meta::name(&it.metadata) == name && !it.spec.stopped_vms.is_empty());
+        let found = group(zone, &mirror, is_divided, requests, lost, warnings);
+        all.extend(found.map(|group| (name, group)));
     }
     for (name, group) in &mut all {
         let site = sites.iter().find(|(cluster, _)| *cluster == group.active);
@@ -335,9 +339,11 @@ fn keep_stopped(
     ))
 }
 
+/// The members of a group that `is_divided` have failed over separately, and each stays on its site.
 fn group(
     zone: &str,
     mirror: &ProtectionGroup,
+    is_divided: bool,
     requests: &mut BTreeMap<VmRef, Value>,
     lost: Option<&str>,
     warnings: &mut Vec<String>,
@@ -370,7 +376,7 @@ fn group(
         .or(holders.first())?;
     for request in requests
         .iter_mut()
-        .filter(|(vm, _)| vms.contains(vm))
+        .filter(|(vm, _)| !is_divided && vms.contains(vm))
         .map(|(_, request)| request)
     {
         request["spec"]["sourceCluster"] = json!(active);
@@ -389,9 +395,13 @@ fn group(
     if let Some(failover) = &mirror.spec.failover {
         spec["failover"] = json!(failover);
     }
+    let mut manifest = manifest(zone, "ProtectionGroup", name, &copy, spec);
+    if is_divided {
+        manifest["metadata"]["annotations"][annotations::TWO_CLUSTERS] = "true".into();
+    }
     Some(Group {
-        manifest: manifest(zone, "ProtectionGroup", name, &copy, spec),
-        is_split: holders.iter().any(|holder| holder != active),
+        manifest,
+        is_split: !is_divided && holders.iter().any(|holder| holder != active),
         is_interrupted: false,
         restore,
         active: active.clone(),

@@ -9,7 +9,6 @@ use farshore_common::{Seen, object};
 use farshore_runtime::frame::{Frame, Index, Own};
 use farshore_runtime::webhook::{CERT_DIR, FACT_LIMIT, Mutation, Webhooks};
 use farshore_site_recovery_api::meta::labels;
-use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup};
 use farshore_site_recovery_core::admission::{
     Asked, Change, OwnIdentities, Requester, Subjects, Verdict, claim, deletion, drbd_resource,
@@ -108,12 +107,11 @@ impl Look {
         all.look_some("", |_| Some(())).await.map(Vec::len)
     }
 
-    /// The stopped mirror that lists the VM of this resource. It is only for a warning, so one that cannot be read is none.
+    /// The mirror that keeps the VM of this resource stopped. It is only for a warning, so one that cannot be read is none.
     async fn stopped_group(&self, resource: &DRBDResource) -> Option<String> {
         let vm = resource.vm();
         let stopped = |mirror: ProtectionGroup| {
-            (mirror.lists(&vm) && mirror.spec.desired_state == DesiredState::Stopped)
-                .then_some(mirror.metadata.name?)
+            (mirror.lists(&vm) && !mirror.runs(&vm)).then_some(mirror.metadata.name?)
         };
         let mirrors = self.frame.own("");
         mirrors

@@ -48,6 +48,8 @@ pub const VM_STOP_TIMEOUT: &str = "VMStopTimeout";
 pub const MEMBERS_NOT_PROTECTED: &str = "MembersNotProtected";
 /// An unplanned failover has started the members that can start. `status.leftVMs` names the others.
 pub const VMS_LEFT: &str = "VMsLeft";
+/// Type and reason: True while a request with `force` would start members that this unplanned one cannot; absent otherwise.
+pub const NEEDS_FORCE: &str = "NeedsForce";
 /// `spec.vms` names a VM that is no member of the group.
 pub const VM_NOT_IN_GROUP: &str = "VMNotInGroup";
 /// A workload cluster has no mirror of the group, or an old one.

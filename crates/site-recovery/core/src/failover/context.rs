@@ -13,6 +13,8 @@ use super::observed::Observed;
 /// vanished is still waited for.
 pub struct FailoverContext<'a> {
     seen: &'a Observed,
+    /// The same look, with the members that take no part.
+    pub whole: &'a Observed,
     /// The VMs of this failover.
     pub vms: Vec<Member<'a>>,
 }
@@ -31,6 +33,11 @@ pub struct Member<'a> {
 impl<'a> FailoverContext<'a> {
     /// Finds the VMs of the failover in what was seen.
     pub fn new(seen: &'a Observed) -> Self {
+        Self::within(seen, seen)
+    }
+
+    /// The same for a look that was narrowed to some members.
+    pub(super) fn within(seen: &'a Observed, whole: &'a Observed) -> Self {
         use FailoverState::{Blocked, Pending, Validating};
         let stored = seen.request.status.as_ref();
         let fixed =
@@ -53,7 +60,7 @@ impl<'a> FailoverContext<'a> {
                 }))
             }
         };
-        Self { seen, vms }
+        Self { seen, whole, vms }
     }
 
     /// The VMs whose role is not known to be on the target.

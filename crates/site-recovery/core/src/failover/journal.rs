@@ -18,7 +18,8 @@ use super::step::{Decision, Step};
 use super::{accepted, lock};
 use crate::drbd::sync;
 
-/// Condition of a restore, only while it is True: it names the members and the VMs of the point that are not restored.
+/// Condition of a request, only while it is True: it names the members and the VMs of the point that a restore does not
+/// restore, or the entries of the group that an unplanned failover skips.
 pub const VMS_LEFT_OUT: &str = "VMsLeftOut";
 /// Condition of a request, only while it is True: some VMs have arrived, and their owners keep them off.
 pub const VMS_POWERED_OFF: &str = "VMsPoweredOff";
@@ -50,6 +51,8 @@ pub struct Journal {
     now: Timestamp,
     generation: Option<i64>,
     target: String,
+    /// The VMs that take part, if not all members do.
+    part: Option<String>,
 }
 
 impl Journal {
@@ -61,6 +64,7 @@ impl Journal {
             now: whole_second(now),
             generation: seen.request.metadata.generation,
             target: seen.target.cluster.clone(),
+            part: None,
         };
         journal.status.observed_generation = journal.generation;
         if journal.status.state.is_none() {
@@ -259,9 +263,11 @@ impl Journal {
         self.begin(next);
         if next == FailoverState::Completed {
             self.stamp_end();
-            let mut sentence = if self.reason_of(reason::TARGET_RUNNING)
-                == Some(reason::GROUP_STOPPED)
-            {
+            let mut sentence = if let Some(vms) = &self.part {
+                let off = conditions::get(&self.status.conditions, VMS_POWERED_OFF);
+                let off = off.map_or(String::new(), |it| format!(" {}", it.message));
+                format!("Failed over VM {vms} to {}.{off}", self.target)
+            } else if self.reason_of(reason::TARGET_RUNNING) == Some(reason::GROUP_STOPPED) {
                 format!(
                     "The group is on {} and stays stopped, because its desiredState is stopped.",
                     self.target
@@ -358,6 +364,19 @@ impl Journal {
         self.turn(state, &cause, rolled_back);
         self.finish_step(StepState::Failed, &cause.message);
         self.status.resumable = resumable;
+    }
+
+    /// Ends a failover whose last state has done its work, and which has left members behind.
+    pub(super) fn end_in_part(&mut self, because: &str, cause: Failure) {
+        self.finish_step(StepState::Done, because);
+        let guests = conditions::get(&self.status.conditions, reason::GUESTS_READY).cloned();
+        self.end(FailoverState::Failed, cause, Some(false), Some(true));
+        self.status.conditions.extend(guests);
+    }
+
+    /// Makes the result name these VMs instead of the group.
+    pub(super) fn name_part(&mut self, vms: String) {
+        self.part = Some(vms);
     }
 
     /// Another group is in the way, and this request waits for it to go.

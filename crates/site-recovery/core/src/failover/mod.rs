@@ -36,6 +36,8 @@
 //! An unplanned failover passes the same states and does not wait for an unreachable source
 //! ([`unplanned`]).
 //!
+//! Not every member has to take part ([`members`]). The states then see a group of only those that do.
+//!
 //! A request that names a recovery point is a restore. It passes the same states too, also where the group is on the target
 //! already, and replaces the disks between the promotion and the start (`stages::restore`).
 //!
@@ -57,16 +59,20 @@
 pub mod accepted;
 pub mod context;
 pub mod evidence;
+pub mod forecast;
 mod grace;
 pub mod guest;
 pub mod hooks;
 pub mod journal;
 pub mod lock;
+pub mod members;
+mod narrow;
 pub mod observed;
 pub mod overlap;
 pub mod plan;
 pub mod preflight;
 mod readiness;
+pub mod replica;
 mod restore_scope;
 pub mod restored;
 pub mod safety;
@@ -79,6 +85,7 @@ pub mod unplanned;
 pub mod vm_status;
 mod witness;
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use context::FailoverContext;
@@ -112,9 +119,21 @@ pub const PENDING_LIMIT: Duration = Duration::from_secs(3600);
 pub const QUEUE_AGAIN: Duration = Duration::from_secs(15);
 
 /// Decides what a FailoverRequest does next.
-pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
-    let seen = &FailoverContext::new(seen);
-    let journal = Journal::open(seen, now);
+pub fn decide(whole: &Observed, now: Timestamp) -> Decision {
+    let part = members::choose(whole, now);
+    let narrowed = narrow::to(whole, &part.vms);
+    let seen = &FailoverContext::within(&narrowed, whole);
+    let mut journal = Journal::open(seen, now);
+    part.record(seen, &mut journal);
+    let mut decision = advance(seen, journal, now);
+    if matches!(narrowed, Cow::Owned(_)) {
+        narrow::widen(whole, &part.vms, &mut decision.steps);
+    }
+    decision
+}
+
+/// Decides for the members that take part.
+fn advance(seen: &FailoverContext, journal: Journal, now: Timestamp) -> Decision {
     let lock_state = lock::observed_state(seen, now);
     let stored = journal.state();
     if stored.is_terminal(seen.request.spec.queue) {
@@ -161,6 +180,9 @@ fn walk(
     loop {
         let state = journal.state();
         match stages::look(&Stage::new(seen, journal, now), journal) {
+            Next::Enter(FailoverState::Completed, because) => {
+                complete(seen, journal, &because, now);
+            }
             Next::Enter(next, because) => journal.enter(next, &because),
             Next::Wait(wait, steps) => {
                 journal.wait(wait.obstacle.reason, &wait.message);
@@ -190,6 +212,16 @@ fn walk(
     }
 }
 
+/// Ends a failover that has done its work. `Completed` means that every member that it was for runs.
+fn complete(seen: &FailoverContext, journal: &mut Journal, because: &str, now: Timestamp) {
+    let Some(cause) = members::incomplete(seen, &journal.status().left_vms) else {
+        return journal.enter(FailoverState::Completed, because);
+    };
+    // No VM counts as arrived once the state is Failed.
+    vm_status::refresh(seen, journal, now);
+    journal.end_in_part(because, cause);
+}
+
 /// `Pending`: everything before the lock is ours. Ok when it is, and then validation begins.
 fn take_the_lock(
     seen: &FailoverContext,
@@ -211,7 +243,7 @@ fn take_the_lock(
             journal.enter(FailoverState::Validating, "the group is locked");
             keep_the_lock(seen, lock_state, journal, now)
         }
-        LockState::Held { holder, .. } if journal.began_at_target() => {
+        LockState::Held { holder, .. } if journal.began_at_target() && !unplanned::is(seen) => {
             let cause = preflight::overtaken(seen, Some(&seen.holder_name(holder)));
             journal.end(FailoverState::Failed, cause, None, None);
             Err(Box::new(journal.close(vec![], Some(Duration::ZERO))))

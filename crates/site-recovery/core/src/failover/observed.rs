@@ -320,7 +320,8 @@ pub fn last_move<'a>(
     let group = &request.spec.protection_group_ref;
     let moves = all
         .into_iter()
-        .filter(|r| r.spec.protection_group_ref == *group && r.point().is_none());
+        .filter(|r| r.spec.protection_group_ref == *group && r.point().is_none())
+        .filter(|r| r.spec.vms.is_none() || r.spec.vms == request.spec.vms);
     let last = moves.filter_map(|other| {
         let status = other.status.as_ref()?;
         let step = |name| status.steps.iter().find(|s| s.name == name);

@@ -17,15 +17,11 @@ use farshore_site_recovery_api::{ProtectionRequest, VmRef, names, restore};
 use k8s_openapi::api::core::v1::Node;
 
 use super::context::{FailoverContext, Member};
-use super::evidence::{
-    about_disks, complete_mirror, is_primary, kept_off, out_of_sync, reports, skewed,
-};
+use super::evidence::{complete_mirror, is_primary, kept_off, out_of_sync, reports};
 use super::journal::Failure;
 use super::observed::Side;
 use super::overlap::Overlap;
-use super::{readiness, scheduling, unplanned};
-use crate::drbd::restore::STANDBY_PREDATES_RESTORE;
-use crate::drbd::skew::{Skew, is_usable};
+use super::{readiness, replica, scheduling, unplanned};
 use crate::drbd::sync;
 use crate::zone::access;
 use crate::{message, placement, refs};
@@ -72,12 +68,31 @@ pub fn input_error(seen: &FailoverContext) -> Option<Failure> {
         let message = "Aborted by spec.abort before the failover began. Nothing was changed.";
         return Some(Failure::new(reason::ABORTED, message));
     }
+    if seen.request.point().is_none() {
+        return no_member(seen);
+    }
     let (group, point) = (seen.group.as_ref()?, seen.request.point()?);
     let problem = restore::find(group, point, Some(&spec.target_cluster)).err()?;
     Some(Failure::new(
         restore::POINT_NOT_FOUND,
         problem.advise("Nothing was changed"),
     ))
+}
+
+/// `spec.vms` names a VM that the group does not have.
+pub(super) fn no_member(seen: &FailoverContext) -> Option<Failure> {
+    if seen.request.point().is_some() {
+        return None;
+    }
+    let named = seen.request.spec.vms.as_ref()?;
+    let members = BTreeSet::from_iter(seen.whole.members.iter().map(|it| it.vm()));
+    let vm = named.iter().find(|vm| !members.contains(vm))?;
+    let message = format!(
+        "VM {vm} is not a member of {}. Nothing was changed. Run: {}",
+        seen.group_title(),
+        seen.hub_command(&format!("describe protectiongroup {}", seen.group_name()))
+    );
+    Some(Failure::new(reason::VM_NOT_IN_GROUP, message))
 }
 
 /// The request has run before, and came back from a backup or from Git.
@@ -109,11 +124,14 @@ pub fn already_active(seen: &FailoverContext) -> Option<Failure> {
             .all(|m| is_primary(&seen.target, &m.vm()).is_ok());
     let at_rest =
         reports(mirror, DesiredState::Running, CurrentState::Running) || stopped_on_purpose;
+    let subject = if seen.members.len() < seen.whole.members.len() {
+        format!("VM {}", words::list_by(&seen.vms, |it| it.vm.to_string()))
+    } else {
+        format!("ProtectionGroup {}", seen.group_name())
+    };
     let message = format!(
-        "spec.targetCluster {:?} is already the active cluster of ProtectionGroup {}. Nothing was changed. To fail over, create a FailoverRequest to {}.",
-        seen.target.cluster,
-        seen.group_name(),
-        seen.source.cluster
+        "spec.targetCluster {:?} is already the active cluster of {subject}. Nothing was changed. To fail over, create a FailoverRequest to {}.",
+        seen.target.cluster, seen.source.cluster
     );
     (all_flipped && at_rest).then(|| Failure::new(reason::ALREADY_ACTIVE, message))
 }
@@ -245,9 +263,7 @@ fn asked<'a>(seen: &'a FailoverContext) -> Vec<&'a Side> {
 /// What the disks lack: they must be equal, and for an unplanned failover whole on the target.
 pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
-        return consistent(seen)
-            .or_else(|| one_moment(seen))
-            .or_else(|| keeps_restore(seen));
+        return replicas(seen);
     }
     in_sync(seen)
 }
@@ -342,7 +358,7 @@ fn stoppable(seen: &FailoverContext) -> Option<Obstacle> {
             format!("Cannot stop the group on {source}"),
             format!("VM {} does not exist there", words::list(&gone)),
         )
-        .advise("Recreate the VM from its disks, or delete its ProtectionRequest and remove it from the group")
+        .advise("Recreate the VM from its disks, or remove it from the group and delete its ProtectionRequest")
         .advise(unplanned_instead(seen))
         .run(format!("kubectl --context {source} get vm -A"));
         Obstacle::new(reason::MEMBERS_NOT_PROTECTED, problem)
@@ -400,7 +416,7 @@ fn protected(seen: &FailoverContext, advice: &str) -> Option<Obstacle> {
     let restores_degraded =
         seen.request.point().is_some() && phases.any(|phase| phase == ProtectionPhase::Degraded);
     let way_out = match unplanned::is(seen) {
-        true if others => {
+        true if others && seen.request.point().is_some() => {
             "A VM without a consistent replica cannot fail over. Remove it from spec.members of the group to fail over the others".into()
         }
         false if restores_degraded => unplanned_instead(seen),
@@ -593,7 +609,7 @@ fn standby_ready(seen: &FailoverContext) -> Option<Obstacle> {
                 let problem =
                     cordoned(seen, node, found).filter(|_| starts && !seen.request.spec.force);
                 bad.extend(problem.map(|p| p.advise(
-                    "A request with force: true does not wait for that, but also accepts outdated or inconsistent disks",
+                    "A request with force: true does not wait for that, but also accepts inconsistent disks",
                 )));
                 // Without its agent no disk there becomes Primary, and its status is stale.
                 bad.extend(without_agent(seen, node).filter(|_| seen.agents.unknown().is_none()));
@@ -682,81 +698,14 @@ fn closed(seen: &FailoverContext, name: &str, node: &Node) -> Option<Problem> {
         .then(|| about_node(seen, name, cause))
 }
 
-/// Whether the target has consistent disks for every VM whose role is still on the source.
-fn consistent(seen: &FailoverContext) -> Option<Obstacle> {
-    let force = seen.request.spec.force;
-    let (mut bad, mut split) = (Vec::new(), Vec::new());
-    for member in seen.on_source() {
-        let resource = match seen.target.resource(&member.vm) {
-            Seen::Present(resource) => resource,
-            Seen::Absent => {
-                bad.push((&member.vm, "no DRBDResource".to_owned()));
-                continue;
-            }
-            Seen::Unknown(why) => {
-                bad.push((&member.vm, format!("DRBDResource cannot be read: {why}")));
-                continue;
-            }
-        };
-        let status = resource.status.as_ref();
-        // One side alone may have found it. What a lost node said last can be old, so `force` overrules the source.
-        let source = seen.source.status(&member.vm).filter(|_| !force);
-        if status
-            .into_iter()
-            .chain(source)
-            .any(|s| s.split_brain == Some(true))
-        {
-            split.push(member);
-        }
-        let volumes = status.map(|s| s.volumes.as_slice()).unwrap_or_default();
-        if volumes.len() < resource.spec.volumes.len() {
-            bad.push((&member.vm, "not every disk is reported".into()));
-        }
-        let unusable = volumes.iter().filter(|v| !is_usable(v.disk_state, force));
-        bad.extend(unusable.map(|v| {
-            (
-                &member.vm,
-                format!("volume {} is {}", v.index, v.disk_state),
-            )
-        }));
-    }
-    if let Some(first) = split.first() {
-        let fact = format!(
-            "VM {} is in split brain",
-            words::list_by(&split, |m| m.vm.to_string())
-        );
-        let mut cause = Cause::from("both clusters wrote while they were disconnected");
-        cause.object = first
-            .request
-            .map(|r| refs::object("ProtectionRequest", &r.metadata).into());
-        let problem = Problem::new(fact, cause)
-            .advise("DRBD promotes no disk until you choose which cluster's data to keep");
-        return Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem));
-    }
-    let first = bad.first()?.0;
-    let fact = format!("Cluster {} has inconsistent disks", seen.target.cluster);
-    let mut problem = about_disks(fact, message::by_cause(bad), &seen.target, Some(first));
-    if !force {
-        problem = problem.advise("A request with force: true accepts Outdated and Inconsistent disks, but the guest may not boot from them");
-    }
-    Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
-}
-
-/// Whether the target has what the last restore has brought back.
-fn keeps_restore(seen: &FailoverContext) -> Option<Obstacle> {
-    let requests = seen.on_source().filter_map(|it| it.request);
-    let behind =
-        Vec::from_iter(requests.filter(|it| it.condition(STANDBY_PREDATES_RESTORE).is_some()));
-    if behind.is_empty() || seen.request.spec.force || seen.request.point().is_some() {
-        return None;
-    }
-    let cause = format!(
-        "{} still has the data that it replaced, for VM {}",
-        seen.target.cluster,
-        words::list_by(&behind, |it| it.vm().to_string())
-    );
-    let problem = Problem::new("The failover would undo a restore", cause)
-        .advise("Restore one of that cluster's points instead. A request with force: true starts the VMs on that data");
+/// Whether each VM can start from its replica on the target.
+fn replicas(seen: &FailoverContext) -> Option<Obstacle> {
+    let flaw = |member: &Member| {
+        let flaw = replica::judge(seen, member.request?).flaw(seen.request.spec.force)?;
+        Some((member.vm.clone(), flaw))
+    };
+    let flawed = Vec::from_iter(seen.vms.iter().filter_map(flaw));
+    let problem = replica::problem(seen, &flawed)?;
     Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
 }
 
@@ -774,25 +723,6 @@ fn keeps_undo_point(seen: &FailoverContext) -> Option<Obstacle> {
         restore::SKIP_UNDO_POINT
     ));
     Some(Obstacle::new(condition::SHARED_STORAGE, problem))
-}
-
-/// Whether the disks of each VM on the target are from one moment.
-fn one_moment(seen: &FailoverContext) -> Option<Obstacle> {
-    let all = skewed(seen);
-    let (first, _) = all.first().filter(|_| !seen.request.spec.force)?;
-    let fact = format!(
-        "Cluster {} has disks that may be from different moments",
-        seen.target.cluster
-    );
-    let cause = message::by_cause(all.iter().map(|(vm, skew)| (vm, skew.to_string())));
-    let advice = match all.iter().all(|(_, skew)| *skew == Skew::Disconnecting) {
-        true => "After the loss of a site, the others disconnect within seconds",
-        false => {
-            "A request with force: true accepts them, but data that spans several disks may be corrupt"
-        }
-    };
-    let problem = about_disks(fact, cause, &seen.target, Some(first)).advise(advice);
-    Some(Obstacle::new(reason::TARGET_INCONSISTENT, problem))
 }
 
 /// The disks of every member whose role is still on the source are equal on both sides. Checked

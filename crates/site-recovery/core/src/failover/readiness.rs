@@ -125,13 +125,10 @@ pub(super) fn devices(seen: &FailoverContext) -> Option<Problem> {
     let problem = Problem::new(format!("The disks on {cluster} are not ready"), cause);
     Some(match &first.spec.node_name {
         Some(node) if condition.reason == resource::NODE_DRAINED => {
-            let outdated = "Its disks lack the writes since the drain, so an unplanned failover then needs force: true";
-            problem
-                .advise(if unplanned::is(seen) { outdated } else { "" })
-                .run(format!("kubectl --context {cluster} uncordon {node}"))
+            problem.run(format!("kubectl --context {cluster} uncordon {node}"))
         }
         _ if unplanned::is(seen) => {
-            problem.advise("force: true starts the other VMs, and also accepts inconsistent disks")
+            problem.advise("force: true skips this check, and also accepts inconsistent disks")
         }
         _ => problem,
     })

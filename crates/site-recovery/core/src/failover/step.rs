@@ -43,6 +43,9 @@ pub enum Step {
     SetDesiredState {
         cluster: String,
         desired: DesiredState,
+        /// What is written instead, if only some members take part.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        in_part: Option<RunStates>,
         resource_version: Option<String>,
     },
     /// Kills a guest that is shutting down, by deleting its launcher pod. One that was not told to stop is left alone.
@@ -88,6 +91,17 @@ impl Step {
             if *cluster != request.spec.target_cluster);
         !(stops_source && request.spec.failover_type == FailoverType::Unplanned)
     }
+}
+
+/// The fields of a mirror's spec that say which of its VMs run.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RunStates {
+    /// Whether any VM runs.
+    pub desired_state: DesiredState,
+    /// Those that do not.
+    #[serde(rename = "stoppedVMs")]
+    pub stopped_vms: Vec<VmRef>,
 }
 
 /// What a restore annotates.

@@ -63,12 +63,6 @@ pub fn keeps_waiting(seen: &Observed) -> bool {
     seen.full_at.is_some() && waits(&seen.request)
 }
 
-/// Whether a request that has begun may end early for an [`urgent`] one: it restores, or waits for guests to boot.
-pub fn may_yield(request: &FailoverRequest) -> bool {
-    let all = request.status.as_ref().map_or(&[][..], |s| &s.conditions);
-    request.point().is_some() || conditions::get(all, reason::GUESTS_READY).is_some()
-}
-
 /// Of a group's requests, an unplanned one that waits for the lock.
 pub fn urgent(of_group: &[FailoverRequest]) -> Option<String> {
     let found = of_group.iter().find(|request| {

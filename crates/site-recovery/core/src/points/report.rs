@@ -160,10 +160,17 @@ fn judge(
         return NewCondition::unmet(&failure.reason, &failure.message);
     }
     let limit = time_limit(status.point_costs.as_ref());
-    let newest = status
-        .recovery_points
-        .iter()
-        .rfind(|p| p.reason == PointReason::Scheduled && !p.partial);
+    let scheduled =
+        || (status.recovery_points.iter()).filter(|p| p.reason == PointReason::Scheduled);
+    let newest = if status.away_vms.is_empty() {
+        scheduled().rfind(|p| !p.partial)
+    } else {
+        // Each site takes partial points, of the VMs that run on the other.
+        let of_sites = mirrors
+            .keys()
+            .filter_map(|site| scheduled().rfind(|p| p.site == *site));
+        of_sites.min_by_key(|p| p.time.0)
+    };
     let late = |what: String| {
         let message = format!("{what} Check the standby's cluster and its workload manager.");
         NewCondition::unmet(condition::POINT_LATE, message)

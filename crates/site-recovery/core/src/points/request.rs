@@ -69,6 +69,9 @@ fn check(group: &ProtectionGroup, name: &str) -> Result<(), String> {
     if listed.any(|it| it.name == name) {
         return Err(format!("Point {name} exists already. Choose another name."));
     }
+    if (group.status.as_ref()).is_some_and(|it| !it.away_vms.is_empty()) {
+        return Err("The group is on two clusters, so neither can take a point of all its VMs. Scheduled points continue. Fail the group over to one cluster first.".into());
+    }
     retention(group).map(drop)
 }
 

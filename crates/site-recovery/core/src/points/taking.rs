@@ -6,6 +6,7 @@ use farshore_common::meta;
 use farshore_common::object::{creation_time, name};
 use farshore_common::points::PointReason;
 use farshore_site_recovery_api::conditions::group::POINT_FAILED;
+use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::protection_group::PointFailure;
 use farshore_site_recovery_api::{DRBDResource, VmRef, names};
 use jiff::{SignedDuration, Timestamp};
@@ -75,6 +76,12 @@ pub(super) fn advance(
                     point.reason,
                     PointReason::Scheduled | PointReason::Requested
                 ) && due.is_none() =>
+            {
+                continue;
+            }
+            // The other site takes its points.
+            (None, Some(resource))
+                if seen.is_divided() && resource.spec.role == Role::Primary && due.is_none() =>
             {
                 continue;
             }

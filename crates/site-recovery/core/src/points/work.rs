@@ -45,19 +45,24 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// Whether the group has replicas here, and none is Primary.
+    /// Whether the group has replicas here, and none is Primary. A group that is on both sites has a standby on each.
     pub fn is_standby(&self) -> bool {
-        !self.resources.is_empty()
-            && self
-                .resources
-                .values()
-                .all(|it| it.spec.role != Role::Primary)
+        let is_secondary = |it: &Arc<DRBDResource>| it.spec.role != Role::Primary;
+        if self.is_divided() {
+            return self.resources.values().any(is_secondary);
+        }
+        !self.resources.is_empty() && self.resources.values().all(is_secondary)
+    }
+
+    /// Whether some members are active here, and others are not.
+    pub(super) fn is_divided(&self) -> bool {
+        !self.mirror.spec.stopped_vms.is_empty()
     }
 
     /// The name of the point on demand that this site is asked for.
     pub fn requested(&self) -> Option<&str> {
         let name = meta::annotation(&self.mirror.metadata, REQUEST);
-        (!name.is_empty() && self.is_standby()).then_some(name)
+        (!name.is_empty() && self.is_standby() && !self.is_divided()).then_some(name)
     }
 }
 

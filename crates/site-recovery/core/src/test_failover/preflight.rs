@@ -20,11 +20,12 @@ use crate::drbd::hold::held_by_test;
 use crate::drbd::node_move::MOVING_NODE;
 use crate::failover::resolve_members;
 
-/// The cluster that runs the group.
+/// The cluster that runs the group, or the VMs that the test names.
 fn active(seen: &Observed) -> Option<&str> {
-    seen.requests
-        .first()
-        .map(|r| r.spec.source_cluster.as_str())
+    let mut all = seen.requests.iter();
+    let named = all.find(|r| seen.test.spec.vm_names.contains(&r.spec.vm_name));
+    let first = named.or(seen.requests.first())?;
+    Some(&first.spec.source_cluster)
 }
 
 fn begun_on(seen: &Observed) -> Option<&str> {
@@ -95,6 +96,17 @@ pub(super) fn choose(ctx: &mut TestContext) -> Result<(), Failure> {
     } else if begun_on(seen).is_none() && active(seen) == Some(ctx.target.as_str()) {
         let message = format!(
             "ProtectionGroup {named} is running on {}, and a test runs on the standby cluster. Omit spec.targetCluster.",
+            ctx.target
+        );
+        return Err(Failure::new(condition::ALREADY_ACTIVE, message));
+    } else if begun_on(seen).is_none()
+        && (group.status.as_ref()).is_some_and(|it| !it.away_vms.is_empty())
+        && let Some(there) =
+            (members.iter()).find(|m| m.spec.source_cluster == ctx.target && all.contains(&m.vm()))
+    {
+        let message = format!(
+            "ProtectionGroup {named} is on two clusters, and VM {} runs on {}, where the test would run. List the VMs of one cluster in spec.vmNames, or fail the group over to one cluster first.",
+            there.vm(),
             ctx.target
         );
         return Err(Failure::new(condition::ALREADY_ACTIVE, message));

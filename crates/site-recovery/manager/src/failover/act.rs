@@ -97,10 +97,15 @@ async fn run(
         Step::SetDesiredState {
             cluster,
             desired,
+            in_part,
             resource_version,
         } => {
             let mirrors = hub.mirrors(&workload(hub, seen, cluster).await?);
-            let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"desiredState": desired}});
+            let spec = match in_part {
+                Some(states) => json!(states),
+                None => json!({"desiredState": desired}),
+            };
+            let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": spec});
             mirrors.merge(seen.group_name(), &patch).await
         }
         Step::Annotate {

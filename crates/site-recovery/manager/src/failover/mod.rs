@@ -6,6 +6,7 @@
 
 mod act;
 mod evidence;
+pub(crate) mod forecast;
 mod observe;
 mod survey;
 

@@ -114,19 +114,13 @@ pub(super) async fn observe(
         (seen.members, seen.unresolved) = resolve_members(group, &all);
         seen.former = former_members(hub, &seen).await?;
     }
-    let is_ours = matches!(
-        lock::lock_state(seen.lease.as_ref(), seen.uid(), hub.now()),
-        lock::LockState::Ours { .. }
-    );
-    if needs.begins || !is_ours || turn::may_yield(&seen.request) {
-        // The end of one request is the beginning of the next on the same group.
-        let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
-        seen.ahead = first_ahead(&seen.request, &of_group);
-        seen.urgent = turn::urgent(&of_group);
-        seen.last_move = last_move(&seen.request, &of_group);
-        let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
-        seen.others = of_group.iter().filter_map(named).collect();
-    }
+    // The end of one request is the beginning of the next on the same group.
+    let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
+    seen.ahead = first_ahead(&seen.request, &of_group);
+    seen.urgent = turn::urgent(&of_group);
+    seen.last_move = last_move(&seen.request, &of_group);
+    let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
+    seen.others = of_group.iter().filter_map(named).collect();
     if needs.begins {
         let zone = ZoneFailovers::read(hub).await?;
         let queues =

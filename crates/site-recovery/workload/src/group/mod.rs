@@ -106,6 +106,8 @@ fn evidence(seen: &Observed, decision: &Decision) -> Evidence {
     let only = |to| decision.steps.iter().all(|step| step.to == Some(to));
     match (seen.group.spec.desired_state, new.current_state) {
         _ if decision.steps.is_empty() && old == Some(new) => Evidence::NONE,
+        // A failover of some members waits for their own states, and not for the group's.
+        _ if !seen.group.spec.stopped_vms.is_empty() => Evidence::ALL,
         (desired, _) if !only(desired) => Evidence::ALL,
         (_, Some(CurrentState::Unknown) | None) => Evidence::ALL,
         (DesiredState::Stopped, state) => {

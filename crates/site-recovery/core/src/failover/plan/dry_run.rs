@@ -1,6 +1,7 @@
 //! A model of the clusters for dry runs: writes take effect, VMs stop and start, DRBD follows its roles where its disks
 //! allow it, and Jobs succeed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use farshore_common::{Seen, conditions};
@@ -57,17 +58,25 @@ pub fn take(seen: &mut Observed, step: &Step) {
             seen.jobs.insert(name.clone(), Seen::Present(job));
         }
         Step::SetDesiredState {
-            cluster, desired, ..
+            cluster,
+            desired,
+            in_part,
+            ..
         } => {
+            let (desired, stopped) = match in_part {
+                Some(states) => (&states.desired_state, states.stopped_vms.clone()),
+                None => (desired, Vec::new()),
+            };
             let side = if *cluster == seen.source.cluster {
                 &mut seen.source
             } else {
                 &mut seen.target
             };
             if let Seen::Present(mirror) = &mut side.mirror
-                && mirror.spec.desired_state != *desired
+                && (mirror.spec.desired_state != *desired || mirror.spec.stopped_vms != stopped)
             {
                 mirror.spec.desired_state = *desired;
+                mirror.spec.stopped_vms = stopped;
                 mirror.metadata.generation = mirror.metadata.generation.map(|g| g + 1);
             }
         }
@@ -229,10 +238,15 @@ fn apply_desired_state(side: &mut Side) {
         DesiredState::Running => CurrentState::Running,
         DesiredState::Stopped => CurrentState::Stopped,
     };
+    let stopped = BTreeSet::from_iter(&mirror.spec.stopped_vms);
     let vm = |vm: &VmRef| GroupVmStatus {
         name: vm.name.clone(),
         namespace: vm.namespace.clone(),
-        state: current,
+        state: if stopped.contains(vm) {
+            CurrentState::Stopped
+        } else {
+            current
+        },
         replication: None,
         node: None,
         off: false,

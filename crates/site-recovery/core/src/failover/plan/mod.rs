@@ -4,14 +4,14 @@
 pub mod dry_run;
 mod restore;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use farshore_common::{conditions, words};
 use farshore_site_recovery_api::conditions::failover as reason;
-use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, LEFT_BEHIND, NO_RISK, RISKS};
 pub use farshore_site_recovery_api::failover_request::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
+use farshore_site_recovery_api::failover_request::{FailoverState, LeftVm};
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::{VmRef, names};
 use jiff::Timestamp;
@@ -19,7 +19,10 @@ use serde::Serialize;
 
 use super::evidence::{data_at_risk, kept_off, unreplicated};
 use super::step::Annotated;
-use super::{LockPurpose, Observed, Step, decide, grace, readiness, timeout, unplanned, witness};
+use super::{
+    LockPurpose, Observed, Step, decide, grace, members, narrow, readiness, timeout, unplanned,
+    witness,
+};
 use crate::drbd::restore::MARK;
 use crate::message;
 
@@ -38,8 +41,14 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// The state that it comes to.
     pub ends: FailoverState,
-    /// What keeps it from `Completed`, in the words of its status.
+    /// What keeps it from starting the VMs, in the words of its status.
     pub obstacle: Option<String>,
+    /// The VMs that take part.
+    #[serde(skip)]
+    pub vms: BTreeSet<VmRef>,
+    /// The members that cannot start, if it starts the others. It then ends as `Failed`, without an obstacle.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left: Vec<LeftVm>,
     /// The plan for a silent source that turns out to be lost, while DRBD on the target still counts it as connected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub if_lost: Option<Box<Plan>>,
@@ -62,7 +71,8 @@ pub fn plan(seen: &Observed, now: Timestamp) -> Plan {
         let mut lost = seen.clone();
         dry_run::lose_peers(&mut lost.target);
         let other = simulate(&lost, now);
-        plan.if_lost = (other.ends != plan.ends).then(|| Box::new(other));
+        plan.if_lost =
+            (other.ends != plan.ends || other.left != plan.left).then(|| Box::new(other));
     }
     plan
 }
@@ -76,11 +86,11 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
         dry_run::reattach(&mut world);
     }
     witness::foresee(&mut world);
-    let (missing, unknown) = match witness::takeover(&world) {
+    let (mut missing, mut unknown) = match witness::takeover(&world) {
         Some(_) => Default::default(),
         None => data_at_risk(&world),
     };
-    let mut steps = Vec::new();
+    let (mut steps, mut may_leave) = (Vec::new(), unplanned::is(seen));
     for _ in 0..ROUNDS {
         dry_run::settle(&mut world);
         let decision = decide(&world, now);
@@ -93,8 +103,11 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
             && state == Some(FailoverState::StoppingOnSource)
             && unplanned::unreachable(seen).is_some()
         {
-            // The one wait that time alone ends.
+            // The two waits that time alone ends.
             now += unplanned::UNREACHABLE_TIMEOUT;
+        } else if at_rest && state == Some(FailoverState::Validating) && may_leave {
+            now += members::LEAVE_AFTER;
+            may_leave = false;
         } else if at_rest {
             break;
         }
@@ -108,21 +121,34 @@ fn simulate(seen: &Observed, mut now: Timestamp) -> Plan {
         status
     };
     let ends = status.state.unwrap_or(FailoverState::Pending);
+    let failed = conditions::get(&status.conditions, reason::FAILED);
+    let left = match failed {
+        Some(failed) if failed.reason == reason::VMS_LEFT => status.left_vms.clone(),
+        _ => Vec::new(),
+    };
+    let vms = status.vm_statuses.iter();
+    let vms = BTreeSet::from_iter(vms.map(|it| VmRef::new(&it.vm_namespace, &it.vm_name)));
+    if !vms.is_empty() {
+        missing.retain(|vm, _| vms.contains(vm));
+        unknown.retain(|vm| vms.contains(vm));
+    }
     let grace_warning = conditions::get(&status.conditions, reason::GRACE_PERIOD_TOO_LONG);
     Plan {
         grace_warning: grace_warning.map(|c| c.message.clone()),
         steps,
         ends,
         if_lost: None,
-        obstacle: (ends != FailoverState::Completed)
+        obstacle: (ends != FailoverState::Completed && left.is_empty())
             .then(|| status.message.unwrap_or_else(|| ends.to_string())),
         downtime: seen
             .last_move
             .as_ref()
             .map(|(name, took)| (name.clone(), took.as_secs())),
         missing,
-        unreplicated: unreplicated(seen),
+        unreplicated: unreplicated(&narrow::to(seen, &vms)),
         unknown,
+        vms,
+        left,
     }
 }
 
@@ -156,7 +182,9 @@ impl Plan {
         lines
     }
 
-    fn sentences(&self, seen: &Observed) -> Vec<String> {
+    fn sentences(&self, whole: &Observed) -> Vec<String> {
+        let narrowed = narrow::to(whole, &self.vms);
+        let (seen, starts) = (&*narrowed, self.obstacle.is_none());
         let (source, target) = (&seen.source.cluster, &seen.target.cluster);
         let queues = seen.request.spec.queue;
         let how = if self.ends.is_terminal(queues) {
@@ -168,7 +196,16 @@ impl Plan {
         let mut lines: Vec<String> = obstacle
             .map(|why| format!("{how}{}. {why}", self.ends))
             .collect();
-        if self.ends == FailoverState::Completed {
+        let [not_on, cluster] = RISKS;
+        if let Some(first) = self.left.first() {
+            lines.push(format!(
+                "{cluster}{target}{LEFT_BEHIND}this group. The failover starts the other VMs but not VM {}, and ends as Failed ({}). {}",
+                words::list_by(&self.left, |it| it.vm.to_string()),
+                reason::VMS_LEFT,
+                message::without_command(&first.message)
+            ));
+        }
+        if starts {
             let mut expected = match &self.downtime {
                 _ if seen.request.point().is_some() => {
                     restore::downtime(seen, self.downtime.as_ref())
@@ -196,8 +233,7 @@ impl Plan {
         }
         let skew = unplanned::skew_warning(seen);
         lines.extend(skew.clone());
-        lines.extend(restore::discarded(seen));
-        let [not_on, cluster] = RISKS;
+        lines.extend(restore::discarded(whole));
         if !self.missing.is_empty() {
             lines.push(format!(
                 "{not_on}{target} yet, and therefore at risk: at least {}{}.",
@@ -214,8 +250,7 @@ impl Plan {
             && skew.is_none()
             && outside.is_none()
             && seen.request.point().is_none();
-        let left_behind =
-            readiness::left_behind(seen).filter(|_| self.ends == FailoverState::Completed);
+        let left_behind = readiness::left_behind(seen).filter(|_| starts);
         if let Some(what) = left_behind {
             lines.push(format!(
                 "{cluster}{target}{LEFT_BEHIND}{what}. Run: {}",

@@ -1,6 +1,7 @@
 //! The states of a failover: what each checks, what it does while it waits, and where it leads.
 
 mod guests;
+mod overtaken;
 mod prepare;
 mod promote;
 pub(super) mod restore;
@@ -296,7 +297,7 @@ pub fn look(stage: &Stage, journal: &mut Journal) -> Next {
 
 /// Looks first at what ends the state from outside, then at what it is about.
 fn next(stage: &Stage, journal: &mut Journal) -> Next {
-    if let Some(end) = interruption(stage) {
+    if let Some(end) = interruption(stage).or_else(|| overtaken::end(stage, journal)) {
         return end;
     }
     let returns = stage.state == State::PromotingTarget && may_return(stage);
@@ -539,6 +540,7 @@ fn set_desired_state(side: &Side, desired: DesiredState) -> Vec<Step> {
             vec![Step::SetDesiredState {
                 cluster: side.cluster.clone(),
                 desired,
+                in_part: None,
                 resource_version: mirror.metadata.resource_version.clone(),
             }]
         }

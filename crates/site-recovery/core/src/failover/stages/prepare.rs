@@ -36,7 +36,8 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
     let takes_turns = turn::takes_turns(seen);
     // A resync can take hours, and a second unplanned request may have force.
     let yields = Lock::held_by(&seen.request).yields_to(Activity::UnplannedFailover)
-        || checked.resync().is_some();
+        || checked.resync().is_some()
+        || checked.reason_of(reason::NEEDS_FORCE).is_some();
     let next = match &seen.urgent {
         Some(urgent) if yields => give_way(&anew, urgent),
         _ => checks(&anew, &mut checked),
@@ -100,7 +101,7 @@ fn wait_for_room(stage: &Stage, journal: &mut Journal, limit: usize) -> Next {
 
 fn checks(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
-    if let Some(cause) = preflight::already_active(seen) {
+    if let Some(cause) = preflight::no_member(seen).or_else(|| preflight::already_active(seen)) {
         return Next::Fail {
             cause,
             rolled_back: None,

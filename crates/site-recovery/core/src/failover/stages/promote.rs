@@ -2,9 +2,12 @@
 //! only goes forward, and another request can continue one that fails. The exceptions are a target that cannot be promoted
 //! and was seen not to have been, and a planned failover that has stalled: these roll back.
 
+use std::collections::BTreeSet;
+
 use farshore_common::Problem;
 use farshore_common::conditions::Truth;
 use farshore_common::words::{self};
+use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Role};
 use farshore_site_recovery_api::failover_request::FailoverState as State;
@@ -22,6 +25,7 @@ use crate::failover::hooks::{self, Progress, When};
 use crate::failover::journal::{Failure, Journal, VMS_POWERED_OFF};
 use crate::failover::step::Step;
 use crate::failover::{unplanned, witness};
+use crate::protection::roles;
 
 /// Reasons of `RolesFlipped`: this request changed every role itself, from equal disks, or continues
 /// one that had changed some.
@@ -34,9 +38,14 @@ const CONTINUED: &str = "Continued";
 pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
     let vms = &seen.vms;
+    let forced = BTreeSet::from_iter(journal.status().forced_vms.clone());
+    // A restore replaces the disks, so its `force` is for all of them.
+    let is_forced = |m: &Member| {
+        seen.request.spec.force && seen.request.point().is_some() || forced.contains(&m.vm)
+    };
     let to_flip: Vec<_> = vms
         .iter()
-        .filter(|m| m.request.is_none_or(|r| !unplanned::flipped(seen, r)))
+        .filter(|m| m.request.is_none_or(|r| !has_role(seen, r, is_forced(m))))
         .collect();
     if !to_flip.is_empty() {
         if let Some(next) = super::stop::wait_for_witness(stage) {
@@ -69,7 +78,7 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
                 protection_request: request.metadata.name.clone()?,
                 to: to.clone(),
                 answers_for: unplanned::answers_for(seen, request),
-                consistent_only: unplanned::is(seen) && !seen.request.spec.force,
+                consistent_only: unplanned::is(seen) && !is_forced(m),
                 takeover: witness::takeover(seen),
             })
         };
@@ -108,6 +117,13 @@ pub(super) fn promoting_target(stage: &Stage, journal: &mut Journal) -> Next {
             wait_for_promotion(stage, problem, steps)
         }
     }
+}
+
+/// Whether the role of this member is on the target, with every consent that this failover gives for it.
+fn has_role(seen: &FailoverContext, member: &ProtectionRequest, is_forced: bool) -> bool {
+    let epoch = unplanned::answers_for(seen, member);
+    let lacks_force = unplanned::is(seen) && is_forced && roles::is_consistent_only(member);
+    seen.flipped(member) && epoch.is_none_or(|it| roles::is_forced(member, it)) && !lacks_force
 }
 
 /// Whether the target is told to run while some disks are still being promoted; it starts each VM when that has its own.

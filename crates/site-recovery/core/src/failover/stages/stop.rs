@@ -149,7 +149,10 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
         .get_or_insert_with(|| remedy::for_cluster(meta::name(&seen.zone.metadata), source, why));
     let waited = stage.now.duration_since(stage.since).as_secs();
     let mut left = Duration::MAX;
-    let problem = match unplanned::alive(seen) {
+    // The link of any member shows that an unreachable site is alive.
+    let by_others =
+        || unplanned::alive(seen.whole).filter(|_| seen.source.mirror.unknown().is_some());
+    let problem = match unplanned::alive(seen).or_else(by_others) {
         Some(alive) => {
             let limit = unplanned::STOP_LIMIT.as_secs().cast_signed();
             let problem = problem.advise(alive);

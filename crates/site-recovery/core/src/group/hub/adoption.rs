@@ -9,7 +9,7 @@ use farshore_site_recovery_api::protection_group::{DesiredState, GroupMember};
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::members::Member;
+use super::members::{Division, Member};
 use super::{Hub, Step, WAITING};
 use crate::migrate;
 use crate::new_condition::NewCondition;
@@ -58,9 +58,7 @@ impl Hub<'_> {
             Some((_, Seen::Present(_) | Seen::Absent)) => return None,
             _ => return mirrors.values().any(inherited).then_some(Obstacle::Waits),
         };
-        // Until a request is replicated again, its source cluster may be outdated too.
-        let pending = |m: &Member| !m.ready() && !m.leaves() && m.taken_by.is_none() && !m.repeated;
-        if members.iter().any(pending) {
+        if members.iter().any(Member::is_pending) {
             return Some(Obstacle::Waits);
         }
         if let Some(problem) = self.difference(active, live, wanted) {
@@ -80,6 +78,23 @@ impl Hub<'_> {
             });
         }
         None
+    }
+
+    /// The same for a group that is on both clusters. Each inherited mirror must do with its own VMs what the group says.
+    pub(super) fn adopt_divided(
+        &self,
+        members: &[Member],
+        division: &Division,
+    ) -> Option<Obstacle> {
+        let runs = self.seen.group.spec.desired_state == DesiredState::Running;
+        let differs = |(cluster, mirror): (&String, &Seen<ProtectionGroup>)| {
+            let Some(live) = mirror.present().filter(|it| self.is_inherited(it)) else {
+                return false;
+            };
+            let mut own = division.iter().filter(|(_, on)| *on == cluster);
+            members.iter().any(Member::is_pending) || own.any(|(vm, _)| live.runs(vm) != runs)
+        };
+        (self.seen.mirrors.iter().any(differs)).then_some(Obstacle::Waits)
     }
 
     fn difference(

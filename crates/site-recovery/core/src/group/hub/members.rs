@@ -3,11 +3,13 @@
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_common::{conditions, meta};
+use farshore_common::{Seen, conditions, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request};
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::protection_group::GroupMember;
-use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, names};
+use farshore_site_recovery_api::{
+    FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef, names,
+};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
@@ -15,6 +17,9 @@ use super::{FAILOVER_ACTIVE, Hub};
 use crate::age;
 use crate::by_member::ByMember;
 use crate::failover::lock;
+
+/// The cluster of each VM of a group that is on both.
+pub(super) type Division = BTreeMap<VmRef, String>;
 
 /// A member of the spec with what was found of it.
 pub(super) struct Member<'a> {
@@ -33,6 +38,11 @@ impl Member<'_> {
     /// removal begins, which a silent site can keep waiting for long.
     pub fn ready(&self) -> bool {
         self.taken_by.is_none() && !self.repeated && self.request.is_some_and(crate::is_replicated)
+    }
+
+    /// Whether it is not replicated yet. Until then, the source cluster of a restored request may be outdated.
+    pub fn is_pending(&self) -> bool {
+        !self.ready() && !self.leaves() && self.taken_by.is_none() && !self.repeated
     }
 
     /// Whether the removal of its protection has begun.
@@ -125,6 +135,33 @@ impl<'a> Hub<'a> {
             }
         };
         seen.group.spec.members.iter().map(member).collect()
+    }
+
+    /// The cluster of each member, if the group is on both. A failover of all members passes through such a state, and so
+    /// does a hub that is behind its clusters; neither counts.
+    pub(super) fn division(
+        &self,
+        members: &[Member],
+        active: &Result<String, BTreeMap<String, Vec<String>>>,
+    ) -> Option<Division> {
+        if !active.as_ref().is_err_and(|sides| sides.len() > 1) {
+            return None;
+        }
+        let mut mirrors = self.seen.mirrors.values().filter_map(Seen::present);
+        let was_divided = !self.decision.status.away_vms.is_empty()
+            || mirrors.any(|it| !it.spec.stopped_vms.is_empty());
+        let free = members
+            .iter()
+            .filter(|m| m.taken_by.is_none() && !m.leaves());
+        let requests = Vec::from_iter(free.filter_map(|m| m.request));
+        let is_behind = requests
+            .iter()
+            .any(|it| runs_on(it) != it.spec.source_cluster);
+        if is_behind || self.lock.is_some() && !was_divided {
+            return None;
+        }
+        let place = |it: &ProtectionRequest| (it.vm(), it.spec.source_cluster.clone());
+        Some(requests.into_iter().map(place).collect())
     }
 
     /// The cluster that all members name as their source; else who names which. One whose request is

@@ -10,13 +10,13 @@ use farshore_site_recovery_api::protection_group::{
 use farshore_site_recovery_api::replication_group_status::ReplicationGroupStatusSpec;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{
-    LocalRef, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, names,
+    LocalRef, ProtectionGroup, ProtectionRequest, ReplicationGroupStatus, VmRef, names,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::adoption::GROUP_UID;
-use super::members::{Member, lock_holder};
+use super::members::{Division, Member, lock_holder};
 use super::{Hub, Step};
 use crate::activity::FAILOVER;
 use crate::hub_copy::OpenRestore;
@@ -38,13 +38,28 @@ pub(super) fn member(member: &Member) -> Option<GroupMember> {
 
 impl<'a> Hub<'a> {
     /// Brings one mirror in step.
-    pub(super) fn mirror(&mut self, cluster: &str, members: &[GroupMember], active: Option<&str>) {
+    pub(super) fn mirror(
+        &mut self,
+        cluster: &str,
+        members: &[GroupMember],
+        active: Option<&str>,
+        division: Option<&Division>,
+    ) {
         let free = self.lock.is_none();
         let members_follow = active.is_some() && self.members_follow();
+        let mut stopped = Vec::new();
         let due = match active {
             Some(active) if active == cluster => Some(self.seen.group.spec.desired_state),
             Some(_) => Some(DesiredState::Stopped),
-            None => None,
+            None => division.filter(|_| free).map(|division| {
+                let vms = members.iter().filter_map(|m| m.vm_ref.clone());
+                stopped.extend(vms.filter(|vm| division.get(vm).is_none_or(|on| on != cluster)));
+                if stopped.len() < members.len() {
+                    return self.seen.group.spec.desired_state;
+                }
+                stopped.clear();
+                DesiredState::Stopped
+            }),
         };
         match self.seen.mirrors.get(cluster) {
             // An empty group cannot be written; without members there is nothing to run either.
@@ -63,7 +78,7 @@ impl<'a> Hub<'a> {
                     due => due,
                 };
                 if let Some(state) = made {
-                    let mirror = Box::new(self.new_mirror(members, state));
+                    let mirror = Box::new(self.new_mirror(members, state, &stopped));
                     self.decision.steps.push(Step::CreateMirror {
                         cluster: cluster.into(),
                         mirror,
@@ -71,7 +86,7 @@ impl<'a> Hub<'a> {
                 }
             }
             Some(Seen::Present(live)) if !members.is_empty() => {
-                let state = if free { due } else { None };
+                let state = due.filter(|_| free).map(|due| (due, stopped.as_slice()));
                 if let Some(patch) = self.mirror_patch(live, members, state, members_follow) {
                     self.decision.steps.push(Step::PatchMirror {
                         cluster: cluster.into(),
@@ -93,11 +108,16 @@ impl<'a> Hub<'a> {
             .is_some_and(|s| s.is_past_flip())
     }
 
-    fn mirror_spec(&self, members: &[GroupMember], state: DesiredState) -> ProtectionGroupSpec {
+    fn mirror_spec(
+        &self,
+        members: &[GroupMember],
+        state: DesiredState,
+        stopped: &[VmRef],
+    ) -> ProtectionGroupSpec {
         let spec = &self.seen.group.spec;
         ProtectionGroupSpec {
             desired_state: state,
-            stopped_vms: Vec::new(),
+            stopped_vms: stopped.to_vec(),
             sla: spec.sla.clone(),
             members: members.to_vec(),
             // The hub alone runs hooks.
@@ -116,8 +136,13 @@ impl<'a> Hub<'a> {
         zone.map_or("", |z| meta::name(&z.metadata))
     }
 
-    fn new_mirror(&self, members: &[GroupMember], state: DesiredState) -> ProtectionGroup {
-        let mut mirror = ProtectionGroup::new(self.name, self.mirror_spec(members, state));
+    fn new_mirror(
+        &self,
+        members: &[GroupMember],
+        state: DesiredState,
+        stopped: &[VmRef],
+    ) -> ProtectionGroup {
+        let mut mirror = ProtectionGroup::new(self.name, self.mirror_spec(members, state, stopped));
         mirror.metadata.namespace = Some(names::zone_namespace(self.zone_name()));
         mirror.metadata.labels = Some(BTreeMap::from([
             (labels::MIRROR.into(), "true".into()),
@@ -197,17 +222,18 @@ impl<'a> Hub<'a> {
         &self,
         live: &ProtectionGroup,
         members: &[GroupMember],
-        state: Option<DesiredState>,
+        state: Option<(DesiredState, &[VmRef])>,
         members_follow: bool,
     ) -> Option<Value> {
         let wanted = match state {
-            Some(state) => self.new_mirror(members, state),
+            Some((state, stopped)) => self.new_mirror(members, state, stopped),
             None => {
                 let by_vm = BTreeMap::from_iter(members.iter().rev().map(|m| (&m.vm_ref, m)));
                 let now = |old: &GroupMember| by_vm.get(&old.vm_ref).map_or(old, |m| m).clone();
                 let stay: Vec<GroupMember> = live.spec.members.iter().map(now).collect();
                 let listed = if members_follow { members } else { &stay };
-                let mut same = self.new_mirror(listed, live.spec.desired_state);
+                let mut same =
+                    self.new_mirror(listed, live.spec.desired_state, &live.spec.stopped_vms);
                 let notes = same.metadata.annotations.get_or_insert_default();
                 notes.remove(annotations::ROLE_EPOCH);
                 same

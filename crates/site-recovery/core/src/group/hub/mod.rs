@@ -1,6 +1,9 @@
 //! The group on the hub: resolves its members, keeps its mirrors on both workload clusters in step
 //! and reports what they report.
 //!
+//! Each member runs on its request's `sourceCluster`. After a failover of some members, both mirrors therefore run, and
+//! each has the other's VMs in `stoppedVMs`.
+//!
 //! A mirror's `desiredState` belongs to whoever holds the failover lock of the group. This decision
 //! touches it only while nobody does; since mirrors are read before the lock, and written only as they
 //! were read, a failover that began in between makes the write fail.
@@ -23,6 +26,7 @@ use crate::{message, points};
 pub use adoption::GROUP_UID;
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen, conditions, meta};
 use farshore_site_recovery_api::conditions::group as condition;
+use farshore_site_recovery_api::forecast::FailoverForecast;
 use farshore_site_recovery_api::meta::{annotations, finalizers, labels};
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupMember, ProtectionGroupStatus,
@@ -63,6 +67,8 @@ pub struct Observed {
     pub others: Vec<Arc<ProtectionGroup>>,
     /// Its ReplicationGroupStatus.
     pub replication: Option<ReplicationGroupStatus>,
+    /// What the failover's own checks answer for a lost site.
+    pub forecast: Option<FailoverForecast>,
     /// Why a step of the last attempt failed, if one did.
     pub trouble: Option<String>,
 }
@@ -128,6 +134,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let old = seen.group.status.clone().unwrap_or_default();
     let mut status = ProtectionGroupStatus {
         observed_generation: seen.group.metadata.generation,
+        failover_forecast: seen.forecast.clone(),
         ..old.clone()
     };
     points::report::gather(&mut status, &seen.group, &seen.mirrors, now);
@@ -375,17 +382,22 @@ impl<'a> Hub<'a> {
         // The side that stops is written first.
         order.sort_by_key(|c| Some(*c) == active.as_deref().ok());
         let later = self.overtaken_by();
-        let obstacle = self.adopt(&members, &wanted, active.as_deref().ok());
+        let division = self.division(&members, &active);
+        let obstacle = match &division {
+            Some(division) => self.adopt_divided(&members, division),
+            None => self.adopt(&members, &wanted, active.as_deref().ok()),
+        };
         if obstacle.is_some() {
             self.release_leaving(&members);
         } else if seen.zone.is_some() && later.is_none() {
             for cluster in order {
-                self.mirror(cluster, &wanted, active.as_deref().ok());
+                self.mirror(cluster, &wanted, active.as_deref().ok(), division.as_ref());
             }
         }
         self.report_adoption(obstacle.as_ref());
         self.replication_status();
         self.report(active.as_deref().ok());
+        self.report_division(&wanted, division.as_ref());
         self.report_lost_nodes(&members);
         self.report_gone_vms(&members);
         self.report_outside();

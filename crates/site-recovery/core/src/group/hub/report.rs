@@ -8,12 +8,15 @@ use farshore_common::words::{self};
 use farshore_common::{Seen, credential, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request, resource};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
-use farshore_site_recovery_api::protection_group::{CurrentState, GroupClusterStatus};
+use farshore_site_recovery_api::forecast::ForecastOutcome;
+use farshore_site_recovery_api::protection_group::{
+    CurrentState, GroupClusterStatus, GroupMember, GroupVmStatus,
+};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::restore_request::reasons::VM_GONE;
-use farshore_site_recovery_api::{FailoverRequest, names};
+use farshore_site_recovery_api::{FailoverRequest, VmRef, names};
 
-use super::members::Member;
+use super::members::{Division, Member};
 use super::{Hub, SETTLED, Step, WAITING};
 use crate::message;
 use crate::new_condition::NewCondition;
@@ -99,6 +102,50 @@ impl Hub<'_> {
         }
     }
 
+    /// Reports each VM of a group that is on both clusters from its own. The active cluster stays the one that it was.
+    pub(super) fn report_division(&mut self, wanted: &[GroupMember], division: Option<&Division>) {
+        let status = &mut self.decision.status;
+        status.away_vms.clear();
+        let Some(division) = division else {
+            return;
+        };
+        let size = |cluster: &&String| division.values().filter(|on| on == cluster).count();
+        let largest = self.seen.mirrors.keys().max_by_key(size).cloned();
+        status.active_cluster = status.active_cluster.take().or(largest);
+        let away = division
+            .iter()
+            .filter(|(_, on)| status.active_cluster.as_ref() != Some(*on));
+        status.away_vms = away.map(|(vm, _)| vm.clone()).collect();
+        let mut reported = BTreeMap::new();
+        for (cluster, mirror) in &self.seen.mirrors {
+            let of_mirror = mirror.present().and_then(|it| it.status.as_ref());
+            for found in of_mirror.into_iter().flat_map(|it| &it.vms) {
+                let vm = VmRef::new(&found.namespace, &found.name);
+                if division.get(&vm) == Some(cluster) {
+                    reported.insert(vm, found.clone());
+                }
+            }
+        }
+        let of_vm = |vm: &VmRef| {
+            reported.remove(vm).unwrap_or_else(|| GroupVmStatus {
+                name: vm.name.clone(),
+                namespace: vm.namespace.clone(),
+                state: CurrentState::Unknown,
+                replication: None,
+                node: None,
+                off: false,
+                message: Some("its cluster does not report it".into()),
+            })
+        };
+        status.vms = wanted.iter().flat_map(|m| &m.vm_ref).map(of_vm).collect();
+        status.current_state = Some(CurrentState::together(&status.vms));
+        let running = status
+            .vms
+            .iter()
+            .filter(|vm| vm.state == CurrentState::Running);
+        status.ready_vms = i32::try_from(running.count()).ok();
+    }
+
     /// A plan reads only the group, and must know that its restore cannot bring a member back.
     pub(super) fn report_gone_vms(&mut self, members: &[Member]) {
         let all = &mut self.decision.status.conditions;
@@ -154,7 +201,15 @@ impl Hub<'_> {
             None => NewCondition::unmet("NotLocked", "No failover is in progress."),
         };
         let (synced, protected) = (self.synced(), self.protected(members));
-        let recoverable = self.recoverable(members);
+        let forecast = self.seen.forecast.as_ref();
+        let obstacle = forecast.filter(|it| it.outcome != ForecastOutcome::Complete);
+        let recoverable = match obstacle.filter(|_| protected.truth == Truth::True) {
+            Some(it) => NewCondition::unmet(
+                it.reason.as_deref().unwrap_or("MembersNotRecoverable"),
+                it.message.clone().unwrap_or_default(),
+            ),
+            None => self.recoverable(members),
+        };
         // A failover that only looks yet hides nothing of what it waits for.
         let only_looks = |f: &FailoverRequest| {
             let state = f.status.as_ref().and_then(|s| s.state);
@@ -177,8 +232,13 @@ impl Hub<'_> {
                     .iter()
                     .map(|(cluster, vms)| format!("{cluster} ({})", words::list(vms)))
                     .collect();
+                let advice = if self.decision.status.away_vms.is_empty() {
+                    "No VM is started or stopped until they agree. Create a FailoverRequest to one of the clusters"
+                } else {
+                    "Each VM stays on its own cluster. To bring them together, fail the group over to either one"
+                };
                 let message = format!(
-                    "The members have different source clusters: {}. No VM is started or stopped until they agree. Create a FailoverRequest to one of the clusters.",
+                    "The members have different source clusters: {}. {advice}.",
                     told.join(", ")
                 );
                 NewCondition::unmet("MembersDisagree", message)
@@ -192,13 +252,19 @@ impl Hub<'_> {
             _ if synced.truth != Truth::True => {
                 NewCondition::unmet(condition::MIRRORS_NOT_IN_STEP, &synced.message)
             }
+            _ if obstacle.is_some_and(|it| it.outcome == ForecastOutcome::Blocked) => {
+                NewCondition::met(
+                    "Ready",
+                    "Every member is protected, but a failover after a lost site would not begin. See the condition Recoverable.",
+                )
+            }
             _ if recoverable.truth == Truth::False => NewCondition::met(
                 "Ready",
                 "The group can fail over, but not completely. See the condition Recoverable.",
             ),
             _ => NewCondition::met("Ready", "The group can fail over."),
         };
-        let is_ready = ready.truth == Truth::True;
+        let is_ready = ready.truth == Truth::True && obstacle.is_none();
         self.decision.requeue = Some(if is_ready { SETTLED } else { WAITING });
         self.set(condition::FAILOVER_IN_PROGRESS, locked);
         self.set(condition::SYNCED, synced);

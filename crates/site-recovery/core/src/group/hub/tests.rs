@@ -74,6 +74,7 @@ fn observed() -> Observed {
         ],
         others: Vec::new(),
         replication: None,
+        forecast: None,
         trouble: None,
     }
 }
@@ -99,6 +100,8 @@ fn after(seen: &Observed, decision: &Decision) -> Observed {
                 for (key, new) in patch["spec"].as_object().into_iter().flatten() {
                     value["spec"][key] = new.clone();
                 }
+                let spec = value["spec"].as_object_mut().unwrap();
+                spec.retain(|_, field| !field.is_null());
                 let notes = patch["metadata"]["annotations"].as_object();
                 for (key, new) in notes.into_iter().flatten() {
                     crate::vm::annotate(&mut value, key, new.as_str());
@@ -404,21 +407,47 @@ fn a_mirror_that_is_missing_during_a_failover_is_made_only_to_stop() {
 }
 
 #[test]
-fn members_that_disagree_are_named_and_nothing_is_started_or_stopped() {
+fn each_member_of_a_group_on_two_clusters_runs_on_its_own() {
+    let stopped = |seen: &Observed| {
+        ["east", "west"].map(|cluster| {
+            let mirror = seen.mirrors[cluster].present().unwrap();
+            let vms = mirror.spec.members.iter().flat_map(|it| &it.vm_ref);
+            String::from_iter(vms.filter(|vm| !mirror.runs(vm)).map(|vm| vm.name.as_str()))
+        })
+    };
     let mut seen = settle(observed());
     Arc::make_mut(&mut seen.requests[0]).spec.source_cluster = "west".into();
-    let before = states(&seen);
+    let mut seen = settle(seen);
+    assert_eq!(stopped(&seen), ["db01", "app01"]);
     let decision = decide(&seen, now());
-    insta::assert_snapshot!(ready(&decision));
-    assert_eq!(states(&after(&seen, &decision)), before);
+    assert!(ready(&decision).starts_with("False MembersDisagree"));
+    assert_eq!(decision.status.active_cluster.as_deref(), Some("east"));
+    assert_eq!(decision.status.away_vms, [seen.requests[0].vm()]);
+
+    // A hub that was rebuilt takes the mirrors as they are.
+    seen.group.metadata.uid = Some("u2".into());
+    seen.group.status = None;
+    let mut seen = settle(seen);
+    assert_eq!(stopped(&seen), ["db01", "app01"]);
+    let status = seen.group.status.as_ref().unwrap();
+    assert!(conditions::get(&status.conditions, "Adopted").is_none());
+
+    Arc::make_mut(&mut seen.requests[0]).spec.source_cluster = "east".into();
+    let mut locked = seen.clone();
+    lock(&mut locked);
+    assert_eq!(stopped(&settle(locked)), ["db01", "app01"]);
+    let seen = settle(seen);
+    assert_eq!(stopped(&seen), ["", "db01app01"]);
+    assert!(seen.group.status.unwrap().away_vms.is_empty());
 }
 
 #[test]
-fn no_vm_joins_a_mirror_while_the_members_disagree() {
+fn no_vm_joins_a_mirror_while_the_members_disagree_in_a_failover() {
     let mut seen = observed();
     let late = seen.group.spec.members.pop().unwrap();
     let mut seen = settle(seen);
     seen.group.spec.members.push(late);
+    lock(&mut seen);
     Arc::make_mut(&mut seen.requests[1]).spec.source_cluster = "west".into();
     let seen = settle(seen);
     for mirror in seen.mirrors.values() {

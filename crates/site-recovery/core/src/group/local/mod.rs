@@ -111,10 +111,9 @@ pub fn members(group: &ProtectionGroup) -> Vec<Member> {
 /// Decides what the VMs of a mirror do now.
 pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let desired = seen.group.spec.desired_state;
-    let plan = match desired {
-        DesiredState::Running => plan::start(seen, now),
-        DesiredState::Stopped => plan::stop(seen),
-    };
+    let mut plan = plan::Plan::default();
+    plan::stop(seen, &mut plan);
+    plan::start(seen, &mut plan, now);
     let status = report::status(seen, &plan, now);
     let settled = matches!(
         (desired, status.current_state),

@@ -65,10 +65,11 @@ impl Plan {
     }
 }
 
-/// Members by start order.
-fn waves(seen: &Observed) -> BTreeMap<i32, Vec<&Member>> {
+/// The members that the mirror tells to run, or the others, by start order.
+fn waves(seen: &Observed, desired: DesiredState) -> BTreeMap<i32, Vec<&Member>> {
     let mut waves: BTreeMap<i32, Vec<&Member>> = BTreeMap::new();
-    for member in &seen.members {
+    let is_told = |m: &&Member| seen.group.runs(&m.vm) == (desired == DesiredState::Running);
+    for member in seen.members.iter().filter(is_told) {
         waves.entry(member.start_order).or_default().push(member);
     }
     waves
@@ -86,10 +87,9 @@ enum Before {
 }
 
 /// Lower waves first; a wave begins when the one before it is up, each VM after its delay.
-pub(super) fn start(seen: &Observed, now: Timestamp) -> Plan {
-    let mut plan = Plan::default();
+pub(super) fn start(seen: &Observed, plan: &mut Plan, now: Timestamp) {
     let mut before = Before::Nothing;
-    for (order, wave) in waves(seen) {
+    for (order, wave) in waves(seen, DesiredState::Running) {
         let mut off = BTreeSet::new();
         for member in &wave {
             plan.visit(seen, member, |plan, machine| {
@@ -111,7 +111,6 @@ pub(super) fn start(seen: &Observed, now: Timestamp) -> Plan {
             };
         }
     }
-    plan
 }
 
 /// Whether the next wave may begin as far as this VM goes.
@@ -257,10 +256,9 @@ pub fn not_primary(member: &Member) -> Option<String> {
 }
 
 /// Higher waves first; a wave begins when the ones before it are down.
-pub(super) fn stop(seen: &Observed) -> Plan {
-    let mut plan = Plan::default();
+pub(super) fn stop(seen: &Observed, plan: &mut Plan) {
     let mut closed_by: Option<i32> = None;
-    for (order, wave) in waves(seen).into_iter().rev() {
+    for (order, wave) in waves(seen, DesiredState::Stopped).into_iter().rev() {
         for member in &wave {
             plan.visit(seen, member, |_, machine| {
                 stop_one(seen, member, machine, closed_by)
@@ -270,7 +268,6 @@ pub(super) fn stop(seen: &Observed) -> Plan {
             closed_by = Some(order);
         }
     }
-    plan
 }
 
 fn stop_one(
@@ -338,10 +335,9 @@ fn missing(seen: &Observed, member: &Member) -> Problem {
         );
     }
     let role = member.resource.as_ref().map(|r| r.spec.role);
-    let cause = if role.is_none() && seen.group.spec.desired_state == DesiredState::Running {
+    let cause = if role.is_none() && seen.group.runs(vm) {
         "neither the VirtualMachine nor its DRBDResource exists. If the other cluster has a replica, use an unplanned failover. If not, kubectl dr restore brings the VM back from a recovery point"
-    } else if role == Some(Role::Primary) || seen.group.spec.desired_state == DesiredState::Running
-    {
+    } else if role == Some(Role::Primary) || seen.group.runs(vm) {
         "the VirtualMachine does not exist. Its disks are kept. Failover is blocked until you recreate it from them or delete its ProtectionRequest"
     } else {
         "the standby VirtualMachine does not exist. It is recreated automatically"

@@ -3,12 +3,12 @@
 use farshore_common::conditions::{self, Truth};
 use farshore_common::words::{count, list, list_by};
 use farshore_common::{Note, Problem};
-use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::group as condition;
 use farshore_site_recovery_api::drbd::ConnectionState;
 use farshore_site_recovery_api::protection_group::{
     CurrentState, DesiredState, GroupVmStatus, ProtectionGroupStatus,
 };
+use farshore_site_recovery_api::{DRBDResource, VmRef};
 use jiff::Timestamp;
 
 use super::plan::Plan;
@@ -20,7 +20,7 @@ use crate::run_state;
 pub(super) fn status(seen: &Observed, plan: &Plan, now: Timestamp) -> ProtectionGroupStatus {
     let mut status = seen.group.status.clone().unwrap_or_default();
     status.vms = seen.members.iter().map(|m| vm_status(m, plan)).collect();
-    let current = together(&status.vms);
+    let current = together(seen, &status.vms);
     status.current_state = Some(current);
     // Together with the evaluation: whoever waits for a state compares this with the generation it wrote.
     status.observed_generation = seen.group.metadata.generation;
@@ -99,22 +99,20 @@ fn state(member: &Member) -> CurrentState {
     }
 }
 
-/// What the group does: unknown if any VM is, or if there is none; running if all do but those that their owners keep off;
-/// stopped if all are; else mixed.
-fn together(vms: &[GroupVmStatus]) -> CurrentState {
-    let all = |state| vms.iter().all(|v| v.state == state);
-    if vms.is_empty() || vms.iter().any(|v| v.state == CurrentState::Unknown) {
-        CurrentState::Unknown
-    } else if vms
-        .iter()
-        .all(|v| v.state == CurrentState::Running || v.off)
-    {
-        CurrentState::Running
-    } else if all(CurrentState::Stopped) && !vms.iter().any(|v| v.off) {
-        CurrentState::Stopped
-    } else {
-        CurrentState::Mixed
+/// What the group does here. The VMs that a running mirror keeps stopped count only while they are not down.
+fn together(seen: &Observed, vms: &[GroupVmStatus]) -> CurrentState {
+    let spec = &seen.group.spec;
+    if spec.desired_state == DesiredState::Stopped || spec.stopped_vms.is_empty() {
+        return CurrentState::together(vms);
     }
+    let runs = |vm: &GroupVmStatus| seen.group.runs(&VmRef::new(&vm.namespace, &vm.name));
+    let (running, stopped): (Vec<_>, Vec<_>) = vms.iter().cloned().partition(runs);
+    let is_up =
+        |vm: &GroupVmStatus| matches!(vm.state, CurrentState::Running | CurrentState::Mixed);
+    if stopped.iter().any(is_up) {
+        return CurrentState::Mixed;
+    }
+    CurrentState::together(&running)
 }
 
 /// Replication in a word: the connection while it is down, else the disk.
@@ -135,7 +133,12 @@ fn readiness(
     plan: &Plan,
     now: Timestamp,
 ) -> NewCondition {
-    let (cluster, total) = (&seen.cluster, seen.members.len() - plan.off.len());
+    let runs = seen.group.spec.desired_state == DesiredState::Running;
+    let told = seen
+        .members
+        .iter()
+        .filter(|m| seen.group.runs(&m.vm) == runs);
+    let (cluster, total) = (&seen.cluster, told.count() - plan.off.len());
     let (goal, reason, reached, direction) = match seen.group.spec.desired_state {
         DesiredState::Running => (CurrentState::Running, "Starting", "Running", 1),
         DesiredState::Stopped => (CurrentState::Stopped, "Stopping", "Stopped", -1),

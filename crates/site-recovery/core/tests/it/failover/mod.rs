@@ -2,8 +2,11 @@
 
 mod cases;
 mod checks;
+mod forecast;
 mod grace;
 mod guests;
+mod held;
+mod members;
 mod plan;
 mod properties;
 mod restore;

@@ -171,7 +171,7 @@ fn ask_for_clones(
     point: &Contents,
 ) -> Result<Vec<Step>, String> {
     let seen = stage.seen;
-    let scope = Scope::new(seen, point)?;
+    let scope = Scope::new(seen.whole, point)?;
     let left_out = scope.left_out();
     if !left_out.is_empty() {
         journal.fact(VMS_LEFT_OUT, Truth::True, "NotRestored", left_out.trim());
@@ -360,8 +360,9 @@ fn order(stage: &Stage, journal: &mut Journal, name: &str) -> Option<Next> {
     let all = restores(seen).into_iter();
     let all = Vec::from_iter(all.filter_map(|(resource, it)| Some((resource, it?))));
     let all_disks = all.iter().map(|(_, it)| it.disks.len()).sum();
-    // Only force admits disks that are inconsistent, outdated or from different moments.
+    // Only force admits disks that are inconsistent or from different moments.
     let is_partial = unplanned::is(seen) && seen.request.spec.force
+        || seen.members.len() < seen.whole.members.len()
         || (all.iter()).any(|(of, it)| {
             let was_half_restored = match it.order() {
                 Some(order) => order.was_half_restored,
