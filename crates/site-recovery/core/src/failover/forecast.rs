@@ -18,6 +18,7 @@ use super::lock::{self, LockState};
 use super::members::LEAVE_AFTER;
 use super::plan::dry_run;
 use super::{Observed, Side, decide};
+use crate::message::without_command;
 
 /// No stored request can have this name, so none is taken for an earlier run of it.
 const NAME: &str = "(forecast)";
@@ -88,10 +89,11 @@ fn summarize(target: String, status: &FailoverRequestStatus) -> Option<FailoverF
             (ForecastOutcome::Blocked, reason, Some(message))
         }
         (_, Some(first)) => {
+            // Its command may be right only after the others have failed over.
             let vms = words::list_by(&status.left_vms, |it| it.vm.to_string());
             let message = format!(
                 "{subject} would start every VM but {vms}. {}",
-                first.message
+                without_command(&first.message)
             );
             let reason = Some(first.reason.clone());
             (ForecastOutcome::Partial, reason, Some(message))
