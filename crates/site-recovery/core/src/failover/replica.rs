@@ -259,7 +259,9 @@ pub fn problem(seen: &Observed, flawed: &[(VmRef, Flaw)]) -> Option<Problem> {
 fn offer_point(seen: &Observed, flawed: &[(VmRef, Flaw)], problem: Problem) -> Problem {
     let torn = flawed.iter().filter(|(_, flaw)| flaw.is_torn());
     let vms = Vec::from_iter(torn.map(|(vm, _)| vm));
-    if vms.is_empty() || seen.request.point().is_some() {
+    // A source that is alive finishes the resync, and nothing needs to be lost.
+    let can_catch_up = flawed.iter().any(|(vm, _)| source_has_data(seen, vm));
+    if vms.is_empty() || can_catch_up || seen.request.point().is_some() {
         return problem;
     }
     let Some(point) = newest_point(seen, &vms) else {

@@ -155,13 +155,6 @@ pub fn answers_for(seen: &Observed, member: &ProtectionRequest) -> Option<i64> {
     is(seen).then(|| roles::epoch_with(member, &seen.target.cluster))
 }
 
-/// Whether the role of this member is on the target, and this failover answers for it where it has to.
-pub fn flipped(seen: &Observed, member: &ProtectionRequest) -> bool {
-    let is_forced = answers_for(seen, member).is_none_or(|epoch| roles::is_forced(member, epoch));
-    let lacks_force = is(seen) && seen.request.spec.force && roles::is_consistent_only(member);
-    seen.flipped(member) && is_forced && !lacks_force
-}
-
 /// Sets `DataAtRisk`, before the roles change: which of the VMs' writes the target lacks.
 pub fn report_data_at_risk(seen: &FailoverContext, journal: &mut Journal) {
     if !is(seen) || journal.reason_of(reason::DATA_AT_RISK).is_some() {
