@@ -42,6 +42,8 @@ pub mod annotations {
     pub const OWNER_ZONE: &str = "siterecovery.trilio.io/owner-zone";
     /// On a hub's ProtectionGroup that is stopped because the hub was lost during its failover: "true" until it is started.
     pub const INTERRUPTED: &str = "siterecovery.trilio.io/interrupted";
+    /// "true" on a ProtectionGroup: its members may be on both clusters, as in a rebuilt group of which only some had failed over.
+    pub const TWO_CLUSTERS: &str = "siterecovery.trilio.io/two-clusters";
     /// On a VirtualMachine: `<zone>/<protectionrequest>`.
     pub const PROTECTED_BY: &str = "siterecovery.trilio.io/protected-by";
     /// On a VirtualMachine: JSON of its volume list before protection, for unprotect.

@@ -14,7 +14,8 @@
 //! rules are about. Deletion needs no rule, since the finalizer waits for a failover. Ranges and that a
 //! member is named in one of two ways are the schema's.
 
-use farshore_common::Seen;
+use farshore_common::{Seen, meta};
+use farshore_site_recovery_api::meta::annotations::TWO_CLUSTERS;
 use farshore_site_recovery_api::protection_group::GroupMember;
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZone};
 
@@ -169,12 +170,12 @@ fn joining<'a>(
             return Err(Denial::forbidden(&format!("spec.members[{index}]"), message).help(help));
         }
     }
-    // An update carries the stored status, and a creation none.
-    if new
-        .status
-        .as_ref()
-        .is_some_and(|it| !it.away_vms.is_empty())
-    {
+    // An update carries the stored status. A rebuilt group has none yet, and its annotation counts only until it has.
+    let is_on_both = match &new.status {
+        Some(status) => !status.away_vms.is_empty(),
+        None => meta::annotation(&new.metadata, TWO_CLUSTERS) == "true",
+    };
+    if is_on_both {
         return Ok(());
     }
     one_source(new, requests)

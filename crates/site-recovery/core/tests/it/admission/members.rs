@@ -1,7 +1,9 @@
 //! What concerns one member of a group: the deletion of its request, the choice of its data, and its failover.
 
 use farshore_common::Seen;
-use farshore_site_recovery_api::meta::annotations::{FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN};
+use farshore_site_recovery_api::meta::annotations::{
+    FORCE_PRIMARY, RESOLVE_SPLIT_BRAIN, TWO_CLUSTERS,
+};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_site_recovery_core::admission::drbd_resource::BREAK_GLASS;
 use farshore_site_recovery_core::admission::protection_request::judge;
@@ -136,6 +138,10 @@ fn a_group_on_both_sites_takes_members_of_either_but_no_stopped_vms() {
             expected
         );
     }
+    let mut rebuilt = shop.clone();
+    assert!(!protection_group::judge(&create(&rebuilt), &facts).is_allowed());
+    rebuilt.metadata.annotations = Some([(TWO_CLUSTERS.into(), "true".into())].into());
+    assert!(protection_group::judge(&create(&rebuilt), &facts).is_allowed());
     let stops = update(&shop, |it| {
         it.spec.stopped_vms.push(VmRef::new("shop", "db01"))
     });
