@@ -108,7 +108,14 @@ pub async fn propose(
         target.unwrap_or_default()
     );
     let mut proposal = Proposal::new(&name, title);
-    if let Some(id) = &run.running {
+    // A run with force overtakes one without; its preview decides.
+    let force = start.options.force;
+    let is_run = |id: &str| {
+        inventory
+            .by_id(id)
+            .is_some_and(|it| it.kind == Kind::RecoveryRun)
+    };
+    if let Some(id) = run.running.as_ref().filter(|id| !(force && is_run(id))) {
         return Ok(proposal.blocked(format!(
             "It is already failing over: {}.",
             inventory.reference(id)
@@ -122,7 +129,11 @@ pub async fn propose(
     );
     proposal.next = (start.waiting.wait && !start.is_planned()).then_some(record);
     let (mode, now) = (mode(start), host::clock().now());
-    match pgctl::plans::decide(hub, |facts| preview(plan, mode, target, None, facts, now)).await {
+    match pgctl::plans::decide(hub, |facts| {
+        preview(plan, mode, target, None, force, facts, now)
+    })
+    .await
+    {
         Ok(found) => {
             match pgctl::run::admitted(
                 hub,
@@ -154,7 +165,7 @@ pub async fn propose(
             .map(|why| format!("{}: {why}", own.workload));
         proposal.warnings.extend(fails.chain(warnings));
     }
-    let flag = start.site_recovery_flag();
+    let flag = start.group_flag();
     proposal
         .warnings
         .extend(flag.map(|flag| format!("{flag} does not apply to a plan's workloads.")));

@@ -138,9 +138,9 @@ fn the_commands_of_the_recovery_points_pages_work_as_they_stand() {
     page.follow("test plan/shop", &[name]);
     until(&t, "kubectl dr points database -o json | grep verifiedAt");
     t.does("kubectl dr wait");
-    let refused = page.take("restore plan/shop");
-    page.printed(&refused, &t.exits(4, &refused));
-    let preview = parsed(&t, 4, refused.trim_end());
+    let dry_run = page.take("restore plan/shop");
+    page.printed(&dry_run, &t.exits(0, &dry_run));
+    let preview = parsed(&t, 0, dry_run.trim_end());
     assert_eq!(preview["points"]["chosen"]["db"]["name"], name);
     assert_eq!(preview["points"]["without"], json!(["billing"]));
 

@@ -119,7 +119,8 @@ pub struct Step {
     #[schemars(range(min = 10, max = 86400))]
     pub timeout_seconds: i32,
     /// What a failure does. Abort ends the run, SkipDependents leaves out the steps that depend on this one, and Continue runs
-    /// them too. The default is Abort in a planned run, failback or restore, and SkipDependents otherwise.
+    /// them too. The default is Abort in a planned run, failback or restore, Continue if a part of a group has started, and
+    /// SkipDependents otherwise.
     pub on_failure: Option<OnFailure>,
     /// The runs that have this step. The default is all, except that tests leave out Jobs, approvals, DNS and probes from the hub.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -449,4 +450,6 @@ pub mod reason {
     pub const NOT_AUTHORIZED: &str = "NotAuthorized";
     /// A failover is due, and has its run.
     pub const RUN_STARTED: &str = "RunStarted";
+    /// A failover is due, and no run will do it without you.
+    pub const FAILOVER_STALLED: &str = "FailoverStalled";
 }

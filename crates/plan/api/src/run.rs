@@ -73,6 +73,10 @@ pub struct RecoveryRunSpec {
     /// In a restore: no workload keeps its present data as an undo point.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_undo_point: bool,
+    /// Gives the consent that an engine needs, without an approval. Site Recovery gets `force`. In an unplanned run or a
+    /// restore, Testudo may start on an incomplete standby. In an unplanned run, Ramen may accept data loss. A test takes none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
     /// Set by the operator on a run that an automatic plan has started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub automatic: bool,
@@ -125,6 +129,7 @@ pub struct RecoveryRunStatus {
     /// The site that the workloads go to.
     pub target_cluster: Option<String>,
     /// The plan when the run began, with a step for each member of a DisasterGroup. Later changes of the plan do not apply.
+    /// An approval is added for each step whose engine asks for consent.
     pub plan: Option<RecoveryPlanSpec>,
     /// The field dns of each step that had one when the run began.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -214,6 +219,14 @@ pub struct Task {
     /// Whether a workload of it is on the target and does not run, because its owner keeps it off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kept_off: bool,
+    /// Of a group's unplanned failover: the witness's term in which that failover was due.
+    pub witness_term: Option<i64>,
+    /// Whether its engine has asked for consent, and got it. Its request is then a second one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forced: bool,
+    /// The VMs that have not started, although the rest of their group runs on the target.
+    #[serde(default, rename = "leftVMs", skip_serializing_if = "Vec::is_empty")]
+    pub left_vms: Vec<String>,
     /// The writes that the target lacks.
     pub data_loss: Option<DataLoss>,
     /// In a test: the copy of each namespace of the workload.

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::access::{self, Refused};
 use crate::facts::{Facts, Key, PLAN};
 use crate::graph::{self, is_in};
+use crate::steps::consent;
 use crate::{points, run, validate};
 
 /// The operations of a JSON patch, or why the request is refused.
@@ -102,7 +103,7 @@ fn annotate(object: &ObjectMeta, key: &str, value: &str) -> Option<Value> {
     (before.unwrap_or_default() != value).then(|| add("/metadata/annotations", json!(annotations)))
 }
 
-/// The webhook of runs: [`run()`], and the rules that need a clock.
+/// The webhook of runs: [`run()`], and the rules that need a clock or the permissions of an approver.
 pub fn run_at(
     change: &Change<RecoveryRun>,
     user: &User,
@@ -117,7 +118,37 @@ pub fn run_at(
         let before = new.spec.before.as_ref().map(|time| time.0);
         points::require_past(before, now).map_err(|why| invalid(&why.field, why.why))?;
     }
-    run(change, user, operator, facts)
+    let patch = run(change, user, operator, facts)?;
+    if let Change::Update { old, new } = change {
+        may_force(old, new, user, facts)?;
+    }
+    Ok(patch)
+}
+
+/// An approval that forces a step reaches further than the run's requester has chosen, so its user needs what a run with
+/// `spec.force` would.
+fn may_force(
+    old: &RecoveryRun,
+    new: &RecoveryRun,
+    user: &User,
+    facts: &Facts,
+) -> Result<(), Refusal> {
+    let status = old.status.as_ref();
+    let Some((plan, target)) =
+        status.and_then(|it| it.plan.as_ref().zip(it.target_cluster.as_ref()))
+    else {
+        return Ok(());
+    };
+    let (namespace, target) = (meta::namespace(&old.metadata), plan.pair(target).0);
+    let is_forced = |run: &RecoveryRun, step: &str| {
+        let mut given = run.spec.approvals.iter();
+        given.any(|it| consent::subject(&it.step) == Some(step))
+    };
+    let steps = plan.steps.iter();
+    let steps = steps.filter(|step| is_forced(new, &step.name) && !is_forced(old, &step.name));
+    let needed =
+        steps.flat_map(|step| access::to_run(step, namespace, old.spec.mode, target, facts));
+    authorize(user, &Vec::from_iter(needed), "spec.approvals", facts)
 }
 
 /// Records who creates, approves or aborts a run, and keeps the record from being changed. `operator` is the operator's user name.
@@ -150,6 +181,9 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
     }
     if spec.skip_undo_point && spec.mode != Mode::Restore {
         return Err(invalid("spec.skipUndoPoint", "needs the mode Restore"));
+    }
+    if spec.force && spec.mode == Mode::Test {
+        return Err(invalid("spec.force", "does not apply to a test"));
     }
     if !spec.approvals.is_empty() {
         return Err(invalid(

@@ -31,6 +31,7 @@ pub fn readiness<'a>(
         now,
         is_last_check: false,
         points: None,
+        force: false,
     };
     let mut checks = of_steps(&scope, |step| {
         is_in(step, Mode::Planned)

@@ -11,6 +11,7 @@ pub mod copies;
 mod dns;
 mod facts;
 pub mod graph;
+mod loss;
 pub mod migrate;
 pub mod needs;
 mod own_run;

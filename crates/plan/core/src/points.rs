@@ -15,6 +15,9 @@ use crate::validate::{Invalid, require};
 /// The point of each step that has one.
 pub(crate) type Chosen = BTreeMap<String, StepPoint>;
 
+/// Why a restore does not start.
+pub(crate) const NONE: &str = "No workload of the plan has a recovery point before that time.";
+
 /// A workload of any engine, read for its points.
 #[derive(Deserialize)]
 pub(crate) struct Listed {

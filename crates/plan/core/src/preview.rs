@@ -15,7 +15,7 @@ use crate::graph::{is_in, is_workload};
 use crate::steps::request::listed;
 use crate::steps::{self, Scope};
 use crate::validate::{site_namespace, workloads};
-use crate::{checks, copies, graph, points, predict, run, syncs, timeout};
+use crate::{checks, copies, graph, loss, points, predict, run, syncs, timeout};
 
 /// What a run would do.
 #[derive(Clone, Debug, Serialize)]
@@ -23,6 +23,9 @@ use crate::{checks, copies, graph, points, predict, run, syncs, timeout};
 pub struct Preview {
     pub mode: Mode,
     pub target_cluster: String,
+    /// Whether the run has `spec.force`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
     /// The same actions that the run would have.
     pub steps: Vec<Task>,
     pub checks: Vec<Check>,
@@ -85,6 +88,7 @@ pub fn preview(
     mode: Mode,
     target: Option<&str>,
     before: Option<Timestamp>,
+    force: bool,
     facts: &Facts,
     now: Timestamp,
 ) -> Result<Preview, String> {
@@ -107,6 +111,7 @@ pub fn preview(
         // A failback's resync comes between.
         is_last_check: matches!(mode, Mode::Planned | Mode::Restore),
         points: chosen.as_ref(),
+        force,
     };
     let steps = || resolved.steps.iter().filter(|step| is_in(step, mode));
     let mut checks = checks::of_steps(&scope, |step| is_in(step, mode) && is_workload(step));
@@ -139,11 +144,21 @@ pub fn preview(
     });
     let points = Points::of(&scope);
     let (mut blockers, mut cautions) = (blockers(mode, &tasks, &checks), cautions(&scope));
+    if mode == Mode::Restore && chosen.as_ref().is_none_or(|it| it.is_empty()) {
+        blockers.push(points::NONE.into());
+    }
+    if force {
+        cautions.push(forced(mode).into());
+    }
+    cautions.extend(listed(
+        "Left out, because the workloads that they follow are not restored",
+        &steps::without_workload(&scope),
+    ));
     cautions.extend(points.as_ref().and_then(Points::caution));
     cautions.extend(checks::notes(&checks));
     for other in predict::history(plan, facts) {
         let name = meta::name(&other.metadata);
-        match (other.has_ended(), run::supersedes(mode, other.spec.mode)) {
+        match (other.has_ended(), loss::overtakes(&scope, &other)) {
             (true, _) => {}
             (_, true) => cautions.push(format!("This aborts run {name}, which has not ended.")),
             (_, false) => blockers.push(format!(
@@ -157,6 +172,7 @@ pub fn preview(
     Ok(Preview {
         mode,
         target_cluster: target.name.clone(),
+        force,
         prediction,
         deadlines: deadlines(&scope, &tasks),
         steps: tasks,
@@ -174,6 +190,9 @@ fn deadlines(scope: &Scope, tasks: &[Task]) -> Vec<String> {
         let Some(step) = run::step_of(scope.plan, task) else {
             continue;
         };
+        if scope.mode == Mode::Restore && scope.point(step).is_none() {
+            continue;
+        }
         let sites = steps::locations(step, scope.facts);
         if scope.mode.is_planned() && sites.iter().all(|site| *site == scope.target.name) {
             continue;
@@ -233,6 +252,19 @@ fn blockers(mode: Mode, tasks: &[Task], checks: &[Check]) -> Vec<String> {
         all.push("No workload of the plan can be tested.".into());
     }
     all
+}
+
+/// What `spec.force` accepts.
+fn forced(mode: Mode) -> &'static str {
+    match mode {
+        Mode::Unplanned => {
+            "With force, a workload that cannot start otherwise starts on outdated, inconsistent or incomplete data. A failover of VMs may also disrupt other groups."
+        }
+        Mode::Restore => {
+            "With force, what a point lacks keeps its present data. A restore of VMs may also disrupt other groups."
+        }
+        _ => "With force, a failover of VMs may disrupt other groups.",
+    }
 }
 
 fn cautions(scope: &Scope) -> Vec<String> {

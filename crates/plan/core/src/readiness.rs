@@ -151,17 +151,15 @@ pub fn decide(
         conditions::remove(&mut out.status.conditions, condition::AUTOMATIC);
         out.status.automatic_run = None;
     } else if knows_runs {
-        let resolved = match copies::is_refusal(copied) {
-            true => Err("Another hub has taken the plan over.".into()),
-            false => resolved.as_ref().map_err(|why| format!("{why}.")),
-        };
+        let resolved = resolved.as_ref().map_err(|why| format!("{why}."));
+        let is_own = !copies::is_refusal(copied);
         let mut writes = Writes {
             conditions: &mut out.status.conditions,
             automatic_run: &mut out.status.automatic_run,
             commands: &mut out.commands,
             notes: &mut out.notes,
         };
-        trigger::decide(plan, resolved, &history, facts, &mut writes, now);
+        trigger::decide(plan, resolved, is_own, &history, facts, &mut writes, now);
     }
     let is_idle = knows_runs && history.iter().all(RecoveryRun::has_ended);
     out.commands.extend(match copies::is_refusal(copied) {

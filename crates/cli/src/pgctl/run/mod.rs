@@ -86,6 +86,9 @@ pub struct Start {
     /// For a restore: keep no point that undoes it
     #[arg(long)]
     pub skip_undo_point: bool,
+    /// Give the consent that an engine needs, such as to start on outdated, inconsistent or incomplete data
+    #[arg(long)]
+    pub force: bool,
     /// The reason, for the record
     #[arg(long)]
     pub reason: Option<String>,
@@ -169,9 +172,12 @@ impl Start {
         if self.skip_undo_point && mode != Mode::Restore {
             return Err(Exit::Usage.because("only a restore takes --skip-undo-point"));
         }
+        if self.force && mode == Mode::Test {
+            return Err(Exit::Usage.because("a test takes no --force"));
+        }
         let (to, now) = (self.to.as_deref(), host::clock().now());
         let preview = plans::decide(hub, |facts| {
-            preview::preview(&plan, mode, to, before, facts, now)
+            preview::preview(&plan, mode, to, before, self.force, facts, now)
         })
         .await;
         let mut preview = preview.map_err(|why| Exit::Refused.because(why))?;
@@ -233,7 +239,7 @@ pub async fn admitted(
     let spec = json!({
         "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
         "mode": preview.mode, "targetCluster": preview.target_cluster, "before": before, "reason": reason,
-        "skipUndoPoint": skip_undo_point,
+        "skipUndoPoint": skip_undo_point, "force": preview.force,
     });
     let run = draft(namespace, json!({ "generateName": prefix }), spec)?;
     check_admission(&hub.cluster.client, &json!(run)).await?;

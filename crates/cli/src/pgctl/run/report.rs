@@ -214,6 +214,7 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
             task.state,
             State::Running | State::Failed | State::NotTested
         ) || task.kept_off
+            || task.forced
             || (task.action == Action::Dns && task.start_time.is_some())
             || (is_recovery && task.state == State::Completed && has_drpcs(task.step.as_str()))
             || (task.action == Action::Approval && task.state == State::Completed)

@@ -2,13 +2,13 @@
 
 use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryRun;
-use farshore_plan_api::plan::{CheckResult, Mode};
-use farshore_plan_api::run::{Action, Task};
+use farshore_plan_api::plan::{CheckResult, Mode, Step};
+use farshore_plan_api::run::{Action, State, Task};
 
-use super::{Round, supersedes};
+use super::{Round, is_older};
 use crate::graph::{is_in, is_workload};
 use crate::steps::{Halt, Outcome, Scope};
-use crate::{access, checks};
+use crate::{access, checks, loss, points};
 
 /// Seconds for which a check that fails is repeated: the engines report a recent change with some delay.
 pub(super) const TIMEOUT: i32 = 60;
@@ -55,6 +55,9 @@ impl Round<'_> {
                 "No workload of the plan can be tested. {why}"
             )));
         }
+        if mode == Mode::Restore && self.scope.points.is_none_or(|it| it.is_empty()) {
+            return Err(Halt::Fail(points::NONE.into()));
+        }
         let warnings = all.len();
         all.retain(checks::blocks);
         match checks::summary(&all) {
@@ -65,6 +68,27 @@ impl Round<'_> {
                 words::count(warnings, "warning")
             )),
         }
+    }
+
+    /// An overtaken run finishes the failovers that it has begun. A second request would be refused, or undo the first.
+    pub(super) fn wait_for_overtaken(&self, task: &Task, step: &Step) -> Outcome<()> {
+        // The first may be stuck for want of force. Only Testudo's requests name no target.
+        let is_urgent = self.scope.force && step.disaster_instance.is_none();
+        if task.action != Action::Failover || task.requested || is_urgent {
+            return Ok(());
+        }
+        let others = self.others();
+        let earlier = others.present().into_iter().flatten().find(|other| {
+            is_older(other, self.run)
+                && loss::target_of(other) == Some(self.scope.target.name.as_str())
+                && loss::failover_of(other, step).is_some_and(|it| it.state == State::Running)
+        });
+        earlier.map_or(Ok(()), |other| {
+            let (namespace, name) = meta::namespace_and_name(&other.metadata);
+            Err(Halt::Wait(format!(
+                "Run {name} is failing it over. Run: pgctl -n {namespace} run status {name}"
+            )))
+        })
     }
 
     /// Of two runs of a plan, the one that supersedes the other goes first, and else the older.
@@ -78,8 +102,11 @@ impl Round<'_> {
             (!has_begun, created, run.metadata.name.clone())
         };
         let is_ahead = |other: &&RecoveryRun| {
-            let (own, theirs) = (self.scope.mode, other.spec.mode);
-            !supersedes(own, theirs) && (age(other) < age(self.run) || supersedes(theirs, own))
+            // An automatic run exists because no other meets its loss.
+            !self.run.spec.automatic
+                && !loss::overtakes(&self.scope, other)
+                && (age(other) < age(self.run)
+                    || loss::supersedes(other.spec.mode, self.scope.mode))
         };
         others.iter().find(is_ahead).map_or(Ok(()), |other| {
             let name = meta::name(&other.metadata);

@@ -7,6 +7,7 @@
 
 mod begin;
 mod check;
+mod consent;
 mod end;
 mod order;
 
@@ -29,7 +30,7 @@ use crate::steps::job::Cancelled;
 use crate::steps::request::was_on_target;
 use crate::steps::work::{self, Work};
 use crate::steps::{self, Context, Halt, Scope};
-use crate::{copies, graph, timeout};
+use crate::{copies, graph, loss, timeout};
 
 /// Sites are not watched, and timeouts wake no one.
 const POLL: Duration = Duration::from_secs(2);
@@ -100,6 +101,7 @@ pub fn decide(
         now,
         is_last_check: false,
         points: is_for_a_time.then_some(points),
+        force: run.spec.force,
     };
     let mut round = Round {
         run,
@@ -109,6 +111,7 @@ pub fn decide(
         copying: Vec::new(),
         out,
     };
+    loss::note_terms(run, &scope, &mut round.tasks);
     if round.out.status.abort_reason.is_none() {
         round.out.status.abort_reason = round.interruption();
     }
@@ -123,9 +126,10 @@ pub(crate) fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a
     plan.steps.iter().find(|step| step.name == task.step)
 }
 
-/// Whether a run of this mode ends a running one of the other.
-pub(crate) fn supersedes(new: Mode, old: Mode) -> bool {
-    (old == Mode::Test && new != Mode::Test) || (old.is_planned() && new == Mode::Unplanned)
+/// Whether the first run was created before the second.
+fn is_older(one: &RecoveryRun, other: &RecoveryRun) -> bool {
+    let (one, other) = (&one.metadata, &other.metadata);
+    (&one.creation_timestamp, &one.name) < (&other.creation_timestamp, &other.name)
 }
 
 impl<'a> Round<'a> {
@@ -172,9 +176,13 @@ impl<'a> Round<'a> {
                 .first()
                 .is_some_and(|t| t.state == State::Completed)
         };
+        // A later unplanned run passes its check only by overtaking this one.
+        let goes_first = |other: &RecoveryRun| {
+            loss::supersedes(other.spec.mode, self.scope.mode)
+                || (other.spec.mode == Mode::Unplanned && is_older(self.run, other))
+        };
         let mut others = others.present()?.iter();
-        let new = others
-            .find(|other| supersedes(other.spec.mode, self.scope.mode) && is_authorized(other))?;
+        let new = others.find(|other| goes_first(other) && is_authorized(other))?;
         Some(format!("Superseded by run {}.", meta::name(&new.metadata)))
     }
 
@@ -228,11 +236,13 @@ impl<'a> Round<'a> {
             _ if self.is_cancelled(&task) => Err(Halt::Skip("Cancelled.".into())),
             Some(step) => self
                 .authorize(&task, step)
+                .and_then(|()| self.wait_for_overtaken(&task, step))
                 .and_then(|()| steps::advance(&mut self.context(step), &mut task)),
             None => self.check(&task),
         };
         let (state, message) = match (outcome, job) {
             (Ok(message), _) => (State::Completed, message),
+            (Err(Halt::Consent(risk)), _) => self.ask_for_consent(&mut task, &risk),
             (Err(Halt::Wait(message)), _) if self.scope.now >= deadline => {
                 let message = timed_out(&mut task, &limit, &message, self.last_error);
                 // external-dns keeps trying.
@@ -261,6 +271,7 @@ impl<'a> Round<'a> {
             .start_time
             .as_ref()
             .map_or(self.scope.now, |time| time.0);
+        let began = self.consent_time(task).unwrap_or(began);
         let (timeout, work) = match step {
             Some(step) => (
                 timeout::for_task(step, task),

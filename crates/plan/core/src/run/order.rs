@@ -45,6 +45,8 @@ impl Round<'_> {
     fn policy(&self, task: &Task) -> OnFailure {
         let default = match self.scope.mode.stops_first() {
             true => OnFailure::Abort,
+            // One VM does not keep the later steps down.
+            false if !task.left_vms.is_empty() => OnFailure::Continue,
             false => OnFailure::SkipDependents,
         };
         match step_of(self.scope.plan, task) {
@@ -87,7 +89,12 @@ impl Round<'_> {
         if let Some(cause) = causes.iter().find(|cause| !self.may_follow(task, cause)) {
             return Next::End(State::Skipped, format!("{} did not complete.", cause.name));
         }
-        if !before.iter().all(|before| before.state.has_ended()) {
+        // Nor does the wait for consent to start it.
+        let is_passed = |before: &&Task| {
+            before.state.has_ended()
+                || (!before.left_vms.is_empty() && self.policy(before) == OnFailure::Continue)
+        };
+        if !before.iter().all(is_passed) {
             return Next::Wait;
         }
         match self.run.spec.paused {

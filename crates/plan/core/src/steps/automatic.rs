@@ -3,7 +3,7 @@
 
 use farshore_common::conditions;
 use farshore_plan_api::RecoveryRun;
-use farshore_plan_api::plan::{Approval, Mode, RecoveryPlanSpec, Step};
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, State, Task};
 use farshore_site_recovery_api::ProtectionGroup;
 use farshore_site_recovery_api::witness::{
@@ -11,19 +11,24 @@ use farshore_site_recovery_api::witness::{
 };
 use jiff::Timestamp;
 
+use super::consent;
 use super::request::Scope;
 use crate::facts::{Facts, GROUP, Key};
 use crate::graph::{is_in, is_workload};
 
 /// Begins the name of the approval that a workload's step gets.
-const ACCEPT_LOSS: &str = "accept-loss.";
-/// The longest timeout of a step. Its approver may be asleep.
-const APPROVAL_SECONDS: i32 = 86_400;
+pub(super) const ACCEPT_LOSS: &str = "accept-loss.";
 
 /// None if the step has no group, or that cannot be read.
 pub(crate) fn group_of(step: &Step, facts: &Facts) -> Option<ProtectionGroup> {
     let key = Key::of(GROUP, step.protection_group.as_ref()?);
     facts.get(&key).known().ok()?
+}
+
+/// Whether all members have their role on this site.
+pub(super) fn is_on(group: &ProtectionGroup, site: &str) -> bool {
+    let status = group.status.as_ref();
+    status.is_some_and(|it| it.active_cluster.as_deref() == Some(site) && it.away_vms.is_empty())
 }
 
 pub(crate) fn witness_of(group: &ProtectionGroup) -> Option<&WitnessStatus> {
@@ -57,15 +62,8 @@ pub(crate) fn add_approvals(plan: &mut RecoveryPlanSpec) {
             None => "loses the writes since its last sync",
         };
         step.depends_on.push(name.clone());
-        approvals.push(Step {
-            name,
-            timeout_seconds: APPROVAL_SECONDS,
-            approval: Some(Approval {
-                message: Some(format!("Step {} {message}.", step.name)),
-                ..Approval::default()
-            }),
-            ..Step::default()
-        });
+        let message = format!("Step {} {message}.", step.name);
+        approvals.push(consent::approval(name, message));
     }
     plan.steps.splice(..0, approvals);
 }
@@ -76,7 +74,7 @@ pub(crate) fn needless(scope: &Scope, approval: &Step) -> Option<String> {
     let step = scope.plan.steps.iter().find(|it| it.name == name)?;
     let group = group_of(step, scope.facts)?;
     let target = &scope.target.name;
-    if group.status.as_ref()?.active_cluster.as_ref() == Some(target) {
+    if is_on(&group, target) {
         return Some(format!("Not needed: the group is on {target}."));
     }
     due_since(&group).map(|_| format!("Not needed: {target} has every acknowledged write."))

@@ -1,7 +1,10 @@
 //! A ProtectionGroup of Site Recovery.
 
+use std::collections::BTreeSet;
+
 use farshore_common::hold::HELD;
-use farshore_common::{Seen, conditions, meta};
+use farshore_common::problem::split_command;
+use farshore_common::{Seen, conditions, meta, words};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_site_recovery_api::conditions::{failover, group, resource, test};
@@ -29,9 +32,18 @@ use crate::timeout;
 /// The least timeout that a FailoverRequest accepts.
 const SHORTEST_FAILOVER: i32 = 60;
 
-pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
+/// The group's site, and then the other if some members are there.
+pub(super) fn locations(at: &ObjectRef, facts: &Facts) -> Vec<String> {
     let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
-    group.present()?.status.as_ref()?.active_cluster.clone()
+    let Some(status) = group.present().and_then(|it| it.status.as_ref()) else {
+        return Vec::new();
+    };
+    let mut sites = Vec::from_iter(status.active_cluster.clone());
+    if !status.away_vms.is_empty() {
+        let all = status.clusters.iter().map(|it| it.cluster.clone());
+        sites.extend(all.filter(|it| Some(it) != status.active_cluster.as_ref()));
+    }
+    sites
 }
 
 pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
@@ -41,7 +53,7 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         Err(finding) => return vec![finding],
     };
     let status = found.status.clone().unwrap_or_default();
-    if status.active_cluster.as_ref() == Some(&scope.target.name) {
+    if automatic::is_on(&found, &scope.target.name) {
         return vec![scope.arrived(&key, running(scope, at, false))];
     }
     let clusters = Vec::from_iter(status.clusters.iter().map(|c| c.cluster.as_str()));
@@ -57,10 +69,10 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
             ("Replication", CheckResult::Warning, message)
         }
     };
-    // A planned failover attaches the disks of a drained node, so its dry run decides.
+    // A planned failover attaches the disks of a drained node, and reunites a group on two sites. So its dry run decides.
     let is_drained = conditions::get(&status.conditions, group::MEMBERS_PROTECTED)
         .is_some_and(|it| it.reason == resource::NODE_DRAINED);
-    let not_ready = match is_drained && scope.mode.is_planned() {
+    let not_ready = match (is_drained || !status.away_vms.is_empty()) && scope.mode.is_planned() {
         true => CheckResult::Warning,
         false => CheckResult::Failed,
     };
@@ -99,10 +111,10 @@ pub(super) fn gone_vms(scope: &Scope, step: &Step) -> Option<Finding> {
         return None;
     }
     let ObjectRef { namespace, name } = at;
-    let command = match scope.point(step) {
-        Some(point) => format!("restore pg/{name} --point {} --wait", point.name),
-        None => format!("points pg/{name}"),
-    };
+    let command = format!(
+        "restore pg/{name} --point {} --wait",
+        scope.point(step)?.name
+    );
     let message = format!(
         "A VM of {} is gone on both sites, and a plan does not recreate VMs. Restore the group by itself, then run the plan again. Run: kubectl dr -n {namespace} {command}",
         key.object()
@@ -137,7 +149,10 @@ fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
     if let Some(point) = cx.scope.point(cx.step) {
         request["metadata"]["annotations"][restore::POINT] = point.name.as_str().into();
     }
-    if let Some(term) = automatic::term(cx.run, &cx.scope, cx.step) {
+    // A user who has given consent has taken the decision from the witness.
+    if !task.forced
+        && let Some(term) = automatic::term(cx.run, &cx.scope, cx.step)
+    {
         request["metadata"]["annotations"][witness::TERM] = term.to_string().into();
     }
     if cx.run.spec.skip_undo_point {
@@ -148,7 +163,9 @@ fn manifest(cx: &Context, key: &Key, task: &Task, spec: Value) -> Value {
 
 /// The site on which the VMs stop. A restore may start them there again.
 fn source(scope: &Scope, at: &ObjectRef) -> String {
-    let active = scope.points.and_then(|_| location(at, scope.facts));
+    let active = scope
+        .points
+        .and_then(|_| locations(at, scope.facts).into_iter().next());
     active.unwrap_or_else(|| scope.source().into())
 }
 
@@ -173,14 +190,17 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
             ))),
         };
     }
-    let status = group.status.unwrap_or_default();
-    let is_running = status.current_state == Some(CurrentState::Running);
-    match has_moved || (is_running && status.active_cluster.as_ref() == Some(target)) {
+    match has_moved || runs_on(&group, target) {
         true => Ok(None),
         false => Err(Halt::Wait(format!(
             "The VMs of {object} are not all running on {target}. Run: pgctl -n {namespace} explain pg/{name}"
         ))),
     }
+}
+
+fn runs_on(group: &ProtectionGroup, site: &str) -> bool {
+    let state = group.status.as_ref().and_then(|it| it.current_state);
+    state == Some(CurrentState::Running) && automatic::is_on(group, site)
 }
 
 /// The nearest to a step's timeout that a FailoverRequest accepts.
@@ -246,10 +266,14 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
 }
 
 fn spec(scope: &Scope, at: &ObjectRef) -> Value {
-    json!({
+    let mut spec = json!({
         "protectionGroupRef": { "name": at.name }, "targetCluster": scope.target.name,
         "failoverType": if scope.mode == Mode::Unplanned { "unplanned" } else { "planned" },
-    })
+    });
+    if scope.force {
+        spec["force"] = true.into();
+    }
+    spec
 }
 
 pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
@@ -288,16 +312,19 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let key = cx.key(FAILOVER, &at.namespace, task.action);
     let request: FailoverRequest = cx.request(task, &key, |cx, task| {
         let group: ProtectionGroup = cx.scope.workload(&Key::of(GROUP, at))?;
+        let is_there = automatic::is_on(&group, &cx.scope.target.name);
         let status = group.status.unwrap_or_default();
         // An unplanned failover to a group's own site starts it there without its peer.
         let needs_start = cx.scope.mode == Mode::Unplanned
             && group.spec.desired_state == DesiredState::Running
             && status.current_state != Some(CurrentState::Running);
-        let is_there = status.active_cluster.as_ref() == Some(&cx.scope.target.name);
         if is_there && !needs_start && cx.scope.mode != Mode::Restore {
             return cx.scope.already_there();
         }
         let mut spec = spec(&cx.scope, at);
+        if task.forced {
+            spec["force"] = true.into();
+        }
         // A restore's clones report no progress, and the engine's default would leave them less time than the step has.
         if timeout::chosen(cx.step).is_some() || cx.scope.mode == Mode::Restore {
             spec["timeoutSeconds"] = accepted_timeout(cx.step).into();
@@ -308,19 +335,31 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let status = request.status.unwrap_or_default();
     let message = quote(&key, status.message.as_deref());
     match status.state.unwrap_or(FailoverState::Pending) {
+        FailoverState::Failed | FailoverState::Blocked if task.action == Action::Failover => {
+            let failed = conditions::get(&status.conditions, failover::FAILED);
+            let reason = failed.map_or("", |it| it.reason.as_str());
+            if reason == failover::VMS_LEFT {
+                task.left_vms = status.left_vms.iter().map(|it| it.vm.to_string()).collect();
+                note_loss(task, &status);
+            }
+            let loss = needed_consent(&status).filter(|_| !request.spec.force);
+            // A run that this one has overtaken, or a user, may have started the VMs meanwhile.
+            let is_done = || {
+                let group = automatic::group_of(cx.step, cx.scope.facts);
+                group.is_some_and(|it| runs_on(&it, &cx.scope.target.name))
+            };
+            if reason == failover::ALREADY_ACTIVE || (loss.is_some() && is_done()) {
+                task.left_vms.clear();
+                return cx.scope.already_there();
+            }
+            Err(loss.map_or_else(|| Halt::Fail(with_command(&key, &message)), Halt::Consent))
+        }
         FailoverState::Failed | FailoverState::Blocked => {
             Err(Halt::Fail(with_command(&key, &message)))
         }
         FailoverState::Completed => {
-            task.data_loss = Some(
-                match conditions::get(&status.conditions, failover::DATA_AT_RISK) {
-                    Some(risk) if risk.status != "False" => DataLoss {
-                        seconds: None,
-                        message: risk.message.clone(),
-                    },
-                    _ => no_loss(),
-                },
-            );
+            task.left_vms.clear();
+            note_loss(task, &status);
             Ok(message)
         }
         _ => {
@@ -335,6 +374,49 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
         }
     }
+}
+
+/// Adds what a request has lost. An earlier one of the same action may have started other members.
+fn note_loss(task: &mut Task, status: &FailoverRequestStatus) {
+    let risk = conditions::get(&status.conditions, failover::DATA_AT_RISK);
+    let risk = risk.filter(|it| it.status != "False").map(|it| &it.message);
+    let earlier = task.data_loss.take().filter(|it| it.seconds.is_none());
+    let message = match (earlier.map(|it| it.message), risk) {
+        (Some(earlier), Some(risk)) if !earlier.contains(risk.as_str()) => {
+            Some(format!("{earlier} {risk}"))
+        }
+        (earlier, risk) => earlier.or_else(|| risk.cloned()),
+    };
+    task.data_loss = Some(message.map_or_else(no_loss, |message| DataLoss {
+        seconds: None,
+        message,
+    }));
+}
+
+/// What `force` would accept, if it would start VMs that a request has ended without.
+fn needed_consent(status: &FailoverRequestStatus) -> Option<String> {
+    let safety = status.safety_check.as_ref();
+    if status.state == Some(FailoverState::Blocked)
+        && let Some(safety) = safety.filter(|it| !it.conflicts.is_empty())
+    {
+        return Some(format!(
+            "It can disrupt the groups {}. Force also accepts outdated or inconsistent disks.",
+            words::list(&safety.conflicts)
+        ));
+    }
+    let left = Vec::from_iter(status.left_vms.iter().filter(|it| it.needs_force));
+    if left.is_empty() {
+        return None;
+    }
+    // Each reason once, by its first VM. The request has the rest.
+    let mut reasons = BTreeSet::new();
+    let causes = left.iter().filter(|it| reasons.insert(it.reason.clone()));
+    let causes = Vec::from_iter(causes.map(|it| split_command(&it.message).0));
+    Some(format!(
+        "That concerns VM {}. {}",
+        words::list_by(&left, |it| it.vm.to_string()),
+        causes.join(" ")
+    ))
 }
 
 fn stop_progress(status: &FailoverRequestStatus) -> Stop {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hold::HELD;
+use farshore_common::problem::split_command;
 use farshore_common::{conditions, meta};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef};
@@ -103,7 +104,13 @@ pub(super) fn point_check(scope: &Scope, at: &ObjectRef, point: &str) -> Finding
     }
     let usable = match scope.mode {
         Mode::Test => found.testable(point),
-        _ => found.restorable(point, false),
+        _ => {
+            let purpose = points::Purpose::Restore {
+                force: false,
+                allow_incomplete: scope.force,
+            };
+            found.usable(point, purpose)
+        }
     };
     let claims = found
         .status
@@ -235,6 +242,14 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     let operation: DisasterOperation = cx.request(task, &key, |cx, task| {
         let own = Key::of(INSTANCE, at);
         let instance: DisasterInstance = cx.scope.workload(&own)?;
+        if task.action == Action::Failover
+            && let Some(fallback) = instance.fallback(cx.scope.source())
+        {
+            if !task.forced {
+                return Err(Halt::Consent(fallback.loss));
+            }
+            return Ok(cx.manifest(&key, task, with_timeout(cx, json!(fallback.spec))));
+        }
         // A failover names no target: it goes to whichever cluster is the secondary.
         let point = cx.scope.point(cx.step);
         match instance.roles() {
@@ -261,11 +276,18 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             if cx.run.spec.skip_undo_point {
                 spec["skipFinalSync"] = true.into();
             }
+            if cx.scope.force {
+                spec["allowIncompleteStandby"] = true.into();
+            }
             return Ok(cx.manifest(&key, task, spec));
         }
         let mut spec = spec(cx, at, "failover");
         if task.action != Action::Stop {
             spec["force"] = true.into();
+        }
+        // Not before Testudo has asked: with this field, it does not try to repair the standby.
+        if task.forced {
+            spec["allowIncompleteStandby"] = true.into();
         }
         Ok(cx.manifest(&key, task, spec))
     })?;
@@ -289,6 +311,22 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         return Ok(quote(
             &key,
             Some("The application runs. It has no standby until its undo point is taken."),
+        ));
+    }
+    if task.action == Action::Failover
+        && !task.forced
+        && operation.state() == OperationState::Failed
+        && status.reason.as_deref() == Some(operation::reason::STANDBY_INCOMPLETE)
+    {
+        // A user may have failed it over meanwhile.
+        if location(at, cx.scope.facts).as_ref() == Some(&cx.scope.target.name) {
+            return cx.scope.already_there();
+        }
+        let instance: DisasterInstance = cx.scope.workload(&Key::of(INSTANCE, at))?;
+        let lack = quote(&key, status.message.as_deref());
+        let loss = instance.fallback(cx.scope.source()).map(|it| it.loss);
+        return Err(Halt::Consent(
+            loss.unwrap_or_else(|| split_command(&lack).0.into()),
         ));
     }
     let message = outcome(&key, &operation)?;

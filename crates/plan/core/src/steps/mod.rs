@@ -1,6 +1,7 @@
 //! What each kind of step checks, requests and waits for.
 
 pub(crate) mod automatic;
+pub(crate) mod consent;
 pub(crate) mod dns;
 pub(crate) mod drpc;
 mod group;
@@ -15,11 +16,14 @@ use farshore_common::{Cause, Problem, Seen, words};
 use farshore_plan_api::plan::{Check, CheckResult, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_testudo_api::DisasterGroup;
+pub(crate) use point::without_workload;
 pub(crate) use request::{Context, Halt, Outcome, Scope};
 
 use crate::facts::{Facts, Key, LEVELS};
-use crate::graph::{is_move, is_workload};
+use crate::graph::{self, is_move, is_workload};
 use crate::validate::workloads_before;
+
+const NO_WORKLOAD: &str = "Left out: the workloads that it follows are not restored.";
 
 /// Whether the step's workload must start from a recovery point. A DisasterGroup that is still a step has no members.
 fn needs_point(scope: &Scope, step: &Step) -> bool {
@@ -47,6 +51,8 @@ fn point_checks(scope: &Scope, step: &Step) -> Vec<request::Finding> {
 pub(crate) fn checks(scope: &Scope, step: &Step) -> Vec<Check> {
     let findings = if needs_point(scope, step) {
         point_checks(scope, step)
+    } else if without_workload(scope).contains(&step.name.as_str()) {
+        vec![("Point", CheckResult::Warning, NO_WORKLOAD.into())]
     } else if let Some(group) = &step.protection_group {
         group::checks(scope, group)
     } else if let Some(instance) = &step.disaster_instance {
@@ -89,7 +95,7 @@ pub(crate) fn locations(step: &Step, facts: &Facts) -> Vec<String> {
     let groups = step
         .protection_group
         .iter()
-        .map(|at| group::location(at, facts));
+        .flat_map(|at| group::locations(at, facts));
     let instances = step
         .disaster_instance
         .iter()
@@ -98,7 +104,7 @@ pub(crate) fn locations(step: &Step, facts: &Facts) -> Vec<String> {
         .dr_placement_controls
         .iter()
         .map(|at| drpc::location(at, facts));
-    groups.chain(instances).chain(drpcs).flatten().collect()
+    groups.chain(instances.chain(drpcs).flatten()).collect()
 }
 
 /// What an unplanned failover of the workload would lose now.
@@ -154,8 +160,11 @@ pub(crate) fn advance(cx: &mut Context, task: &mut Task) -> Outcome {
         let (.., message) = point::missing(&scope, cx.step);
         return Err(match task.action {
             Action::Test => Halt::NotTested(message),
-            _ => Halt::Fail(message),
+            _ => Halt::Unchanged(message),
         });
+    }
+    if without_workload(&scope).contains(&cx.step.name.as_str()) {
+        return Err(Halt::Unchanged(NO_WORKLOAD.into()));
     }
     let message = advance_by_kind(cx, task)?;
     if let Some(point) = point.filter(|_| is_move(task)) {
@@ -192,6 +201,16 @@ fn approval(cx: &Context, task: &Task) -> Outcome {
     }
     if let Some(why) = automatic::needless(&cx.scope, step) {
         return Err(Halt::Unchanged(why));
+    }
+    let guarded = consent::subject(&step.name).or(step.name.strip_prefix(automatic::ACCEPT_LOSS));
+    let guarded = guarded.map(|it| graph::name(Action::Failover, it));
+    let mut tasks = run.tasks().iter();
+    if let Some(over) = tasks.find(|it| Some(&it.name) == guarded.as_ref() && it.state.has_ended())
+    {
+        return Err(Halt::Unchanged(format!(
+            "Not needed: {} has ended.",
+            over.name
+        )));
     }
     let question = step.approval.as_ref().and_then(|a| a.message.as_deref());
     let until = task.deadline();

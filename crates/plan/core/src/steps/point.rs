@@ -1,5 +1,7 @@
 //! A workload's recovery point in a run: whether it can be used, and the verdict of its test.
 
+use std::collections::BTreeSet;
+
 use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_plan_api::plan::{CheckResult, Mode, Step};
 use farshore_plan_api::run::{Action, Stage, State, StepPoint, Task, has_seen_guests};
@@ -9,11 +11,10 @@ use serde_json::json;
 
 use super::request::{Context, Finding, Halt, Outcome, Scope};
 use crate::facts::{Command, Key};
+use crate::graph::{is_in, is_workload};
 use crate::points::{Listed, workload};
 
-const LEAVE_OUT: &str = "To restore the others without it, set the step's modes.";
-
-/// The check of a workload without a point. A test leaves it out; a restore would leave its damage in place.
+/// The check of a workload without a point. A test leaves it out, and a restore does not touch it.
 pub(super) fn missing(scope: &Scope, step: &Step) -> Finding {
     let fact = match workload(step) {
         Some(key) => format!("{} has no recovery point before that time.", key.object()),
@@ -25,8 +26,40 @@ pub(super) fn missing(scope: &Scope, step: &Step) -> Finding {
             CheckResult::Warning,
             format!("Not tested: {fact}"),
         ),
-        _ => ("Point", CheckResult::Failed, format!("{fact} {LEAVE_OUT}")),
+        _ => (
+            "Point",
+            CheckResult::Warning,
+            format!("{fact} It is not restored, and keeps its present data."),
+        ),
     }
+}
+
+/// The Jobs, probes and DNS names that a restore leaves out. They follow only workloads without a point, and would
+/// look for those on the target, or send clients there.
+pub(crate) fn without_workload<'a>(scope: &Scope<'a>) -> Vec<&'a str> {
+    let (mut restored, mut left) = (BTreeSet::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    if scope.mode != Mode::Restore {
+        return found;
+    }
+    for step in &scope.plan.steps {
+        let follows =
+            |set: &BTreeSet<&str>| step.depends_on.iter().any(|it| set.contains(it.as_str()));
+        let is_own = is_in(step, Mode::Restore);
+        let (is_restored, is_left) = match is_own && is_workload(step) {
+            true => (scope.point(step).is_some(), true),
+            false => (follows(&restored), follows(&left)),
+        };
+        if is_restored {
+            restored.insert(step.name.as_str());
+        } else if is_left {
+            left.insert(step.name.as_str());
+            if is_own && !is_workload(step) && step.approval.is_none() {
+                found.push(step.name.as_str());
+            }
+        }
+    }
+    found
 }
 
 /// The step's point if the target holds it, or the check that it fails.

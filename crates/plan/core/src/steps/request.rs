@@ -39,6 +39,8 @@ pub(crate) struct Scope<'a> {
     pub is_last_check: bool,
     /// Only a run for a time has them.
     pub points: Option<&'a Chosen>,
+    /// The run's `spec.force`.
+    pub force: bool,
 }
 
 /// The name, result and message of a check.
@@ -52,6 +54,8 @@ pub(crate) enum Halt {
     Unchanged(String),
     NotTested(String),
     Skip(String),
+    /// The engine goes on only with consent to this loss.
+    Consent(String),
 }
 
 impl Halt {
@@ -60,7 +64,8 @@ impl Halt {
         | Self::Fail(message)
         | Self::Unchanged(message)
         | Self::NotTested(message)
-        | Self::Skip(message)) = self;
+        | Self::Skip(message)
+        | Self::Consent(message)) = self;
         message
     }
 }
@@ -285,7 +290,14 @@ impl Context<'_> {
             Action::Verify | Action::Cleanup => Action::Test,
             other => other,
         };
-        Key::new(kind, namespace, &self.unique(&self.step.name, action))
+        let step = &self.step.name;
+        let mut tasks = self.run.tasks().iter();
+        // A request is immutable, so consent takes a second one.
+        let readable = match tasks.any(|task| task.step == *step && task.forced) {
+            true => format!("force.{step}"),
+            false => step.clone(),
+        };
+        Key::new(kind, namespace, &self.unique(&readable, action))
     }
 
     /// The manifest of a request. One that stops a workload is held, and a test of a point awaits the probes.

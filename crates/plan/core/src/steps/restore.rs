@@ -49,12 +49,16 @@ impl Context<'_> {
         let has_begun = |task: &&Task| {
             task.action == Action::Start && task.start_time.is_some() && task.step != self.step.name
         };
+        // The start of a workload without a point does nothing.
+        let points = self.scope.points;
+        let has_point = |task: &&Task| points.is_some_and(|it| it.contains_key(&task.step));
         self.scope.mode == Mode::Restore
             && self
                 .run
                 .tasks()
                 .iter()
                 .filter(has_begun)
+                .filter(has_point)
                 .any(|start| !self.is_rolled_back(start))
     }
 

@@ -60,7 +60,7 @@ fn start(world: &mut World) {
     world.start_with(runs[0]["spec"].clone());
 }
 
-fn approve(world: &mut World, step: &str) {
+pub fn approve(world: &mut World, step: &str) {
     let given = serde_json::from_value(json!({ "step": step, "by": "bob" })).unwrap();
     world.run.as_mut().unwrap().spec.approvals.push(given);
     world.pass(0);
@@ -187,6 +187,120 @@ fn a_run_that_could_not_be_created_is_created_again() {
     readiness::keep_due(&mut status, stored.as_ref());
     replace_status(&mut world, &status);
     assert_eq!((first.len(), decide(&mut world).1), (1, first));
+}
+
+/// Stores the run under this name, for the plan and for other runs to read.
+fn store(world: &mut World, name: &str) {
+    let run = with(
+        json!(world.run),
+        json!({ "metadata": { "name": name, "uid": name } }),
+    );
+    world.remove_all("RecoveryRun", name);
+    world.put(&format!("hub RecoveryRun plans/{name}"), run);
+}
+
+fn end_request(world: &mut World, status: Value) {
+    world.patch_all("FailoverRequest", "", json!({ "status": status }));
+    world.pass(1);
+}
+
+#[test]
+fn an_open_run_that_has_failed_a_group_over_does_not_hide_its_next_loss() {
+    let mut world = automatic([step("db", &[], db()), step("web", &[], web())]);
+    start(&mut world);
+    end_request(&mut world, json!({ "state": "Completed" }));
+    store(&mut world, "first");
+    assert_eq!(decide(&mut world).1.len(), 0);
+
+    // The group is failed back, while the run waits for the approval of web.
+    witness(&mut world, "Armed", "False");
+    let next_term = json!({ "status": { "witness": { "term": 8 } } });
+    world.put(GROUP, next_term.clone());
+    assert!(decide(&mut world).0.starts_with("Armed"));
+    witness(&mut world, "Armed", "True");
+    world.put(GROUP, next_term);
+    let (_, runs) = decide(&mut world);
+    let first = world.run.clone();
+    world.remove_all("FailoverRequest", "");
+    world.start_with(runs[0]["spec"].clone());
+    assert_eq!(
+        world.only("FailoverRequest")["metadata"]["annotations"][TERM],
+        "8"
+    );
+
+    store(&mut world, "second");
+    world.remove_all("RecoveryRun", "first");
+    world.run = first;
+    world.pass(1);
+    assert!(
+        world.record().contains("Superseded by run second."),
+        "{}",
+        world.record()
+    );
+}
+
+#[test]
+fn a_due_failover_that_does_not_start_names_its_obstacle_and_a_command() {
+    let mut world = automatic([step("go", &[], approval()), step("db", &["go"], db())]);
+    start(&mut world);
+    store(&mut world, "now");
+    assert!(decide(&mut world).0.ends_with("run approve now go"));
+
+    world.abort();
+    store(&mut world, "now");
+    let (report, runs) = decide(&mut world);
+    assert_eq!(
+        report,
+        "FailoverStalled: A failover of step db is due, and does not start. Run now has not failed it over. spec.abort is set. \
+         Run: kubectl dr failover plan/plans/shop --to west --type unplanned"
+    );
+    assert_eq!(runs.len(), 0);
+
+    // The same decision would meet the next loss in this term.
+    witness(&mut world, "Armed", "False");
+    assert!(decide(&mut world).0.ends_with("delete recoveryrun now"));
+    world.remove_all("RecoveryRun", "now");
+    assert!(decide(&mut world).0.starts_with("Armed"));
+    world.put(
+        GROUP,
+        json!({ "status": { "witness": { "activeCluster": "north" } } }),
+    );
+    assert!(decide(&mut world).0.contains("no site of the plan"));
+}
+
+#[test]
+fn a_run_that_was_called_off_does_not_use_up_its_term() {
+    let mut world = automatic([step("go", &[], approval()), step("db", &["go"], db())]);
+    start(&mut world);
+    let name = world.plan().status.unwrap().automatic_run.unwrap();
+    let calm = [
+        condition("WitnessArmed", "True", "Armed"),
+        condition("FailoverDue", "False", "NotDue"),
+    ];
+    world.put(GROUP, json!({ "status": { "conditions": calm } }));
+    world.pass(1);
+    assert!(world.states().starts_with("Aborted"), "{}", world.record());
+    store(&mut world, &name);
+    assert!(decide(&mut world).0.starts_with("Armed"));
+    witness(&mut world, "Armed", "True");
+    assert_ne!(decide(&mut world).1[0]["metadata"]["name"], name);
+}
+
+#[test]
+fn an_automatic_run_never_forces_by_itself() {
+    let mut world = automatic([step("db", &[], db())]);
+    start(&mut world);
+    end_request(
+        &mut world,
+        crate::consent::leaves_db01("TargetInconsistent", true),
+    );
+    world.pass(3600);
+    assert_eq!(world.writes, ["create FailoverRequest on hub"]);
+    approve(&mut world, "force.db");
+    world.remove_all("FailoverRequest", "db-");
+    let request = world.only("FailoverRequest");
+    assert_eq!(request["spec"]["force"], true);
+    assert_eq!(request["metadata"]["annotations"][TERM], Value::Null);
 }
 
 #[test]

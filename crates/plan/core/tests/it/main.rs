@@ -4,6 +4,7 @@
 
 mod admission;
 mod automatic;
+mod consent;
 mod dns;
 mod points;
 mod readiness;

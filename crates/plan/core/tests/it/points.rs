@@ -55,8 +55,8 @@ fn report(world: &mut World, kind: &str, type_: &str) {
 }
 
 #[test]
-fn a_workload_without_a_point_is_left_out_of_a_test_and_blocks_a_restore() {
-    for (mode, starts) in [(Mode::Test, true), (Mode::Restore, false)] {
+fn a_workload_without_a_point_is_left_out_of_a_test_and_of_a_restore() {
+    for mode in [Mode::Test, Mode::Restore] {
         let mut world = with_points([
             step("db", &[], db()),
             step("web", &[], web()),
@@ -64,7 +64,7 @@ fn a_workload_without_a_point_is_left_out_of_a_test_and_blocks_a_restore() {
         ]);
         let (plan, before) = (world.plan(), BEFORE.parse().ok());
         let dry = world
-            .decide(|facts| preview(&plan, mode, None, before, facts, world.now))
+            .decide(|facts| preview(&plan, mode, None, before, false, facts, world.now))
             .unwrap();
         let points = dry.points.unwrap();
         assert_eq!(
@@ -73,22 +73,50 @@ fn a_workload_without_a_point_is_left_out_of_a_test_and_blocks_a_restore() {
         );
         assert_eq!(points.spread_seconds, 300);
         assert_eq!(points.without, ["app"]);
-        assert_eq!(dry.blockers.is_empty(), starts);
+        assert_eq!(dry.blockers, [""; 0]);
         start(&mut world, mode.as_str());
-        assert_eq!(
-            world.writes.len(),
-            if starts { 2 } else { 0 },
-            "{}",
-            world.record()
-        );
+        assert_eq!(world.writes.len(), 2, "{}", world.record());
     }
+}
+
+#[test]
+fn a_restore_names_what_has_no_point_and_leaves_out_what_follows_only_that() {
+    let mut world = with_points([
+        step("db", &[], db()),
+        step("app", &["db"], apps(&["one"])),
+        step("traffic", &["app"], job(json!({}))),
+    ]);
+    world.start_with(json!({ "mode": "Restore", "before": BEFORE, "force": true }));
+    assert_eq!(world.only("FailoverRequest")["spec"]["force"], true);
+    report(&mut world, "FailoverRequest", "Held");
+    world.patch_all(
+        "FailoverRequest",
+        "",
+        json!({ "status": { "state": "Completed" } }),
+    );
+    world.pass(1);
+    let record = world.record();
+    assert!(world.states().starts_with("Completed"), "{record}");
+    assert!(
+        record.contains("Restored on west: db. Without a point, and not restored: app."),
+        "{record}"
+    );
+    assert!(
+        world.writes.iter().all(|it| it.contains("FailoverRequest")),
+        "{record}"
+    );
+
+    let mut world = with_points([step("app", &[], apps(&["one"]))]);
+    start(&mut world, "Restore");
+    assert_eq!(world.task("check").state, State::Failed);
 }
 
 #[test]
 fn a_dry_run_refuses_a_time_in_the_future() {
     let world = with_points([step("db", &[], db())]);
     let (plan, later) = (world.plan(), "2026-01-01T01:00:01Z".parse().ok());
-    let dry = world.decide(|facts| preview(&plan, Mode::Restore, None, later, facts, world.now));
+    let dry =
+        world.decide(|facts| preview(&plan, Mode::Restore, None, later, false, facts, world.now));
     assert!(dry.unwrap_err().contains("future"));
 }
 

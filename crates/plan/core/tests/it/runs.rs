@@ -55,6 +55,7 @@ pub fn interrupt(world: &mut World) {
 }
 
 fn complete_failover(world: &mut World) {
+    world.put(GROUP, json!({ "status": { "activeCluster": "west" } }));
     world.patch_all(
         "FailoverRequest",
         "",
@@ -297,6 +298,60 @@ fn an_instance_on_the_target_must_run_and_is_reprotected_by_its_last_failover() 
         ),
     ];
     insta::assert_snapshot!(play(cases));
+}
+
+#[test]
+fn a_run_completes_only_where_its_workloads_are() {
+    let on = |site: &str| json!({ "status": { "activeCluster": site } });
+    for (at_the_end, phase, result) in [
+        ("west", "Completed", "On west: it."),
+        ("east", "Failed", "No longer on west: it."),
+    ] {
+        let mut world = World::new(then_dns(db()));
+        world.start("Unplanned");
+        complete_failover(&mut world);
+        world.put(GROUP, on("east"));
+        end_job(&mut world, "dns", "Complete");
+        // The group's status may lag behind its request.
+        assert_eq!(
+            world.states(),
+            "Running failover/it=Completed job/dns=Completed"
+        );
+        world.put(GROUP, on(at_the_end));
+        world.pass(60);
+        assert!(world.states().starts_with(phase), "{}", world.record());
+        assert!(
+            world.record().trim().starts_with(result),
+            "{}",
+            world.record()
+        );
+    }
+}
+
+#[test]
+fn an_unplanned_run_overtakes_only_a_run_that_cannot_do_its_work() {
+    for (old, db_state, is_forced, overtakes) in [
+        (json!({}), "Pending", false, false),
+        (json!({}), "Pending", true, true),
+        (json!({}), "Completed", false, true),
+        (json!({ "paused": true }), "Pending", false, true),
+        (json!({ "targetCluster": "east" }), "Pending", false, true),
+        (json!({ "mode": "Restore" }), "Pending", false, true),
+    ] {
+        let mut world = World::new([step("go", &[], approval()), step("db", &["go"], db())]);
+        world.start("Unplanned");
+        let mut earlier = json!(world.run);
+        earlier["metadata"] = json!({ "name": "earlier", "uid": "earlier" });
+        earlier["status"]["steps"][2]["state"] = db_state.into();
+        earlier["status"]["targetCluster"] = old["targetCluster"].as_str().unwrap_or("west").into();
+        world.put(
+            "hub RecoveryRun plans/earlier",
+            with(earlier, json!({ "spec": old })),
+        );
+        world.start_with(json!({ "mode": "Unplanned", "force": is_forced }));
+        let has_begun = world.task("check").state.has_ended();
+        assert_eq!(has_begun, overtakes, "{old} {db_state} {is_forced}");
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn copy(world: &mut World, kind: &str, rounds: i64) {
 fn planned(world: &World) -> Preview {
     let plan = world.plan();
     world
-        .decide(|facts| preview(&plan, Mode::Planned, None, None, facts, world.now))
+        .decide(|facts| preview(&plan, Mode::Planned, None, None, false, facts, world.now))
         .unwrap()
 }
 

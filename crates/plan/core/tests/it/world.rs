@@ -27,6 +27,8 @@ pub struct World {
     pub down: BTreeSet<&'static str>,
     /// Kinds that no credential may use.
     pub forbidden: BTreeSet<&'static str>,
+    /// Resources that the hub's authorizer denies to every user.
+    pub denied: BTreeSet<&'static str>,
     /// Kinds that admission refuses.
     pub refused: BTreeMap<&'static str, Cause>,
     pub run: Option<RecoveryRun>,
@@ -112,6 +114,7 @@ impl World {
             secrets: [("e", ("east", "it")), ("w", ("west", "it"))].into(),
             down: BTreeSet::new(),
             forbidden: BTreeSet::new(),
+            denied: BTreeSet::new(),
             refused: BTreeMap::new(),
             run: None,
             writes: Vec::new(),
@@ -336,6 +339,8 @@ impl World {
                 place.3 = sent["metadata"]["name"].as_str().unwrap_or_default().into();
                 let allowed =
                     key.kind.kind == "SubjectAccessReview" || !self.forbidden.contains("Pod");
+                let resource = sent["spec"]["resourceAttributes"]["resource"].as_str();
+                let allowed = allowed && !self.denied.contains(resource.unwrap_or_default());
                 let created = with(sent, json!({ "status": { "allowed": allowed } }));
                 (!self.objects.contains_key(&place)).then_some(created)
             }

@@ -5,15 +5,16 @@ pub(crate) mod test;
 
 use farshore_common::doubt::DOUBTED;
 use farshore_common::hold::{HELD, HOLD_UNTIL};
+use farshore_common::problem::split_command;
 use farshore_common::{CauseKind, Seen, conditions, meta, words};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, RECOVERABLE, ROLLED_BACK,
+    AVAILABLE, CONSENT_NEEDED, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, RECOVERABLE, ROLLED_BACK,
 };
 use farshore_ramen_api::drpc::Stage;
-use farshore_ramen_api::meta::annotations::{RELOCATION_TIMEOUT, STEP_TIMEOUT};
+use farshore_ramen_api::meta::annotations::{ACCEPT_DATA_LOSS, RELOCATION_TIMEOUT, STEP_TIMEOUT};
 use farshore_ramen_api::{Action as DrAction, DRPlacementControl, DRPolicy};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -228,6 +229,8 @@ struct Tally {
     unverified: Vec<(String, String)>,
     waiting: Vec<(String, String)>,
     failed: Vec<(String, String)>,
+    /// Those that wait for consent, each with its loss.
+    risks: Vec<(String, String)>,
 }
 
 impl Tally {
@@ -336,6 +339,7 @@ fn tally(cx: &mut Context, task: &mut Task, members: &[Member]) -> Tally {
         });
         match outcome {
             Err(Halt::Wait(why)) => tally.waiting.push((name, why)),
+            Err(Halt::Consent(risk)) => tally.risks.push((name, risk)),
             Err(halt) => tally.failed.push((name, halt.into_message())),
             Ok(Some(Pods::NotReady(why))) => {
                 let (object, target) = (key.object(), &cx.scope.target.name);
@@ -374,6 +378,10 @@ fn conclude(cx: &Context, task: &mut Task, members: &[Member], tally: Tally) -> 
         Action::Stop | Action::Rollback => source,
         _ => target,
     };
+    if let Some((_, first)) = tally.risks.first() {
+        let names = words::list_by(&tally.risks, |(name, _)| name.clone());
+        return Err(Halt::Consent(format!("That concerns {names}. {first}")));
+    }
     let report = tally.report(site, target);
     let open = |label: &str, all: &[(String, String)]| {
         let names = words::list_by(all, |(name, _)| name.clone());
@@ -486,6 +494,19 @@ fn request(cx: &mut Context, task: &Task, key: &Key, drpc: &DRPlacementControl) 
     }
     if let Some(back) = current(drpc, ROLLED_BACK).filter(|c| c.status == "True") {
         return Err(Halt::Fail(quote(key, Some(&back.message))));
+    }
+    // Only a DRPC that asks gets the consent: with it, Ramen waits for no resync.
+    if let Some(asked) = current(drpc, CONSENT_NEEDED).filter(|c| c.status == "True")
+        && task.action == Action::Failover
+        && !drpc.accepts_loss_on(target)
+    {
+        if !task.forced {
+            let risk = split_command(&asked.message).0;
+            return Err(Halt::Consent(quote(key, Some(risk))));
+        }
+        cx.accepted(key)?;
+        let consent = json!({ ACCEPT_DATA_LOSS: target });
+        patch(cx, key, drpc, consent, json!({}));
     }
     cx.steer_hold(key, &drpc.metadata, task.action);
     let is_held = current(drpc, AVAILABLE).is_some_and(|c| c.reason == HELD);
