@@ -73,9 +73,6 @@ export const ofPoint = (board: Board, subject: Subject, point: Schema["Point"]):
 export const ofResolution = (board: Board, subject: Subject): Obstacle =>
   unreachable(board, subject, subject.activeCluster, subject.standbyCluster);
 
-export const ofUnprotection = (vm: Schema["Vm"]): Obstacle =>
-  vm.group ? `Remove the VM from group ${vm.group} first.` : undefined;
-
 /** Protecting needs both clusters of a pair. */
 export function ofProtection(pair: Schema["Pair"] | undefined): Obstacle {
   const lost = pair?.sites.find((site) => site.verdict.health === "critical");

@@ -215,6 +215,4 @@ test("nothing that needs the lost site is offered", async ({ page }) => {
     await expect(page.getByRole("heading", { name: `${operation} of mail` })).toBeVisible();
     await page.goBack();
   }
-  await page.getByRole("link", { name: "vms/web01" }).first().click();
-  await isUnavailable(page, "Stop protecting", "Remove the VM from group mail first.");
 });

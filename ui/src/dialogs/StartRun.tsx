@@ -112,8 +112,11 @@ interface RunDialogProps {
   children: ReactNode;
 }
 
-function RunDialog({ plan, mode, asked, children }: RunDialogProps) {
+function RunDialog({ plan, mode, asked: chosen, children }: RunDialogProps) {
   const [reason, setReason] = useState("");
+  const [force, setForce] = useState(false);
+  const mayForce = mode === "Unplanned" || mode === "Restore";
+  const asked = chosen && mayForce && force ? { ...chosen, force } : chosen;
   const params = { path: { namespace: plan.namespace, name: plan.name } };
   const { data, error, isLoading } = useDryRun(plan, asked);
   const dryRun = error ? undefined : data;
@@ -122,6 +125,7 @@ function RunDialog({ plan, mode, asked, children }: RunDialogProps) {
       mode,
       before: asked?.before,
       skipUndoPoint: asked?.skipUndoPoint,
+      force: asked?.force,
       targetCluster: dryRun?.targetCluster ?? "",
     };
     const body = { ...run, planGeneration: dryRun?.planGeneration ?? 0, reason: reason.trim() || null };
@@ -139,6 +143,14 @@ function RunDialog({ plan, mode, asked, children }: RunDialogProps) {
       submit={start}
     >
       {children}
+      {mayForce && (
+        <Tick
+          label="Force"
+          help="Start on outdated, inconsistent or incomplete data without asking. Otherwise that step waits for an approval."
+          value={force}
+          onChange={setForce}
+        />
+      )}
       <div className="plan" aria-busy={isLoading}>
         {isLoading && (
           <p>

@@ -128,6 +128,7 @@ function Members({ of }: { of: Schema["Group"] }) {
         Delay: (member) => duration(member.startDelaySeconds),
         State: ({ row }) => row?.state,
         Protection: ({ row }) => (row ? <Verdict verdict={row.verdict} brief /> : "None"),
+        ...(of.twoSites && { Cluster: ({ row }: (typeof rows)[number]) => row?.activeCluster }),
         Node: ({ row }) => row?.node,
       }}
     />

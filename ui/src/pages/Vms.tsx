@@ -4,7 +4,6 @@ import { Opener } from "../dialogs/Dialog";
 import { ProtectButton } from "../dialogs/ProtectWizard";
 import { Unprotect } from "../dialogs/Removal";
 import { ResolveButton } from "../dialogs/SplitBrain";
-import { ofUnprotection } from "../obstacles";
 import { Disks, Synced } from "../parts/Disks";
 import { byId, Listing } from "../parts/Listing";
 import { Missing, Screen, Section, useNamed } from "../parts/Screen";
@@ -51,7 +50,7 @@ export function VmPage() {
       actions={
         <>
           {vm.splitBrain && <ResolveButton subject={vm} />}
-          <Opener needs={["protect", vm.namespace]} unavailable={ofUnprotection(vm)} dialog={<Unprotect vm={vm} />}>
+          <Opener needs={["protect", vm.namespace]} dialog={<Unprotect vm={vm} />}>
             Stop protecting
           </Opener>
         </>

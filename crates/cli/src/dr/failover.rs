@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
+use farshore_site_recovery_api::VmRef;
 use farshore_workloads::board::outages::Recovery;
+use farshore_workloads::points::parse_vm;
 use futures::{StreamExt, stream};
 use serde_json::json;
 
@@ -24,9 +26,12 @@ use crate::pgctl::session::Hub;
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("what").args(["names", "from", "selector"]).required(true).multiple(true))]
 pub struct Failover {
-    /// Groups, instances or applications; or one plan
+    /// Groups, instances or applications; VMs of one group; or one plan
     #[arg(value_name = "NAME")]
     names: Vec<Name>,
+    /// Fail over only this VM of the group; the others keep running. Can be repeated
+    #[arg(long = "vm", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = parse_vm, conflicts_with_all = ["from", "selector"])]
+    vms: Vec<VmRef>,
     /// Fail over everything that is active on this cluster: by its recovery plan if it has one
     #[arg(long, value_name = "CLUSTER", conflicts_with = "names")]
     from: Option<String>,
@@ -45,9 +50,12 @@ pub struct Failover {
 
 #[derive(clap::Args)]
 pub struct Failback {
-    /// A group, instance, application or plan
+    /// A group, VM, instance, application or plan
     #[arg(value_name = "NAME")]
     name: Name,
+    /// Fail back only this VM of the group; the others keep running. Can be repeated
+    #[arg(long = "vm", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = parse_vm)]
+    vms: Vec<VmRef>,
     /// Print the preview and change nothing; exits with 4 if the failback would be refused
     #[arg(long, conflicts_with_all = ["wait", "skip_preview"])]
     dry_run: bool,
@@ -59,27 +67,51 @@ fn fails_over(kind: Kind) -> bool {
     kind < Kind::ProtectionRequest
 }
 
+/// Replaces VMs by their group. Returns them, or those of `--vm`: the members that fail over alone.
+fn take_vms<'a>(
+    inventory: &'a Inventory,
+    objects: &mut Vec<&'a Object>,
+    mut vms: Vec<VmRef>,
+) -> anyhow::Result<Vec<VmRef>> {
+    let mut groups = BTreeSet::new();
+    let mut has_whole = false;
+    let by_flag = !vms.is_empty();
+    for object in objects.iter_mut() {
+        let named = *object;
+        match (&named.vm, inventory.parent(named)) {
+            (Some((namespace, name)), Some(group)) => {
+                vms.push(VmRef::new(namespace, name));
+                *object = group;
+            }
+            _ => has_whole = true,
+        }
+        groups.insert(object.id.clone());
+    }
+    if vms.is_empty() {
+        return Ok(vms);
+    }
+    if groups.len() > 1 || objects[0].kind != Kind::ProtectionGroup || (has_whole && !by_flag) {
+        return Err(Exit::Usage.because("select the VMs of one group, and name nothing else"));
+    }
+    objects.truncate(1);
+    vms.sort();
+    vms.dedup();
+    Ok(vms)
+}
+
 /// Refuses what cannot fail over, and flags that would have no effect.
-fn check(
-    hub: &Hub,
-    inventory: &Inventory,
-    objects: &[&Object],
-    start: &StartOptions,
-) -> anyhow::Result<()> {
+fn check(hub: &Hub, objects: &[&Object], start: &StartOptions) -> anyhow::Result<()> {
     let usage = |why: String| Err(Exit::Usage.because(why));
     if let Some(object) = objects.iter().find(|object| !fails_over(object.kind)) {
         let (name, zone) = (&object.reference, &object.namespace);
-        return usage(match (&object.vm, inventory.parent(object)) {
-            (Some(_), Some(group)) => {
-                format!("{name} fails over with its group; name {}", group.reference)
-            }
-            (Some((namespace, vm)), None) => format!(
+        return usage(match &object.vm {
+            Some((namespace, vm)) => format!(
                 "{name} cannot fail over until it is in a group. Run: {}",
                 hub.command(&format!(
                     "group create {vm} --vm {namespace}/{vm} -n {zone}"
                 ))
             ),
-            (None, _) => format!("{name} is an operation; name a workload or a plan"),
+            None => format!("{name} is an operation; name a workload or a plan"),
         });
     }
     let has = |kind| objects.iter().any(|object| object.kind == kind);
@@ -91,8 +123,9 @@ fn check(
         (_, true) => start
             .group_flag()
             .or(start.skip_preview.then_some("--skip-preview")),
+        _ if start.options.force && start.is_planned() => Some("--force for a planned failover"),
         _ => start
-            .site_recovery_flag()
+            .group_flag()
             .or(start.options.reason.as_ref().map(|_| "--reason")),
     };
     flag.map_or(Ok(()), |flag| {
@@ -103,11 +136,11 @@ fn check(
 /// What `--from` and `-l` select.
 fn select<'a>(inventory: &'a Inventory, from: Option<&str>, to: Option<&str>) -> Vec<&'a Object> {
     let is_meant = |object: &&Object| {
-        let active = object.active_cluster.as_deref();
+        let active = object.clusters();
         fails_over(object.kind)
             && object.kind != Kind::RecoveryPlan
-            && from.is_none_or(|from| active == Some(from))
-            && to.is_none_or(|to| active != Some(to))
+            && from.is_none_or(|from| active.contains(&from))
+            && to.is_none_or(|to| active != [to])
     };
     inventory.selected().filter(is_meant).collect()
 }
@@ -132,7 +165,7 @@ fn without_members<'a>(inventory: &'a Inventory, mut objects: Vec<&'a Object>) -
 }
 
 impl Failover {
-    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
+    pub async fn run(mut self, cx: &Context) -> anyhow::Result<()> {
         let inventory = cx.read_for(&self.names).await?;
         let mut objects = match self.names.as_slice() {
             [] => self.selected(&inventory),
@@ -145,6 +178,7 @@ impl Failover {
             let why = "no workload that could fail over is selected";
             return Err(cx.hub.error(Exit::Error, why, "status"));
         }
+        self.start.options.vms = take_vms(&inventory, &mut objects, self.vms)?;
         let (from, to, start) = (self.from.as_deref(), self.to.as_deref(), &self.start);
         let (selected, mode) = (objects.clone(), plans::mode(start));
         let runs = match from.filter(|_| !self.ignore_recovery_plans) {
@@ -153,13 +187,14 @@ impl Failover {
         };
         // A run takes a reason, whatever its workloads are.
         if runs.is_empty() || start.group_flag().is_some() {
-            check(&cx.hub, &inventory, &selected, start)?;
+            check(&cx.hub, &selected, start)?;
         }
         plans::warn_of_bypassed(&inventory, &objects, mode);
         let request = Request {
             hub: &cx.hub,
             inventory: &inventory,
             start,
+            from,
             dry_run: self.dry_run,
         };
         if let (&[group], [run]) = (&selected[..], &runs[..])
@@ -177,7 +212,7 @@ impl Failover {
                 }
             }
             [group] if group.kind == Kind::ProtectionGroup && runs.is_empty() => {
-                let (to, zone) = (target_of(group, to)?, cx.zone_of(group).await?);
+                let (to, zone) = (request.target_of(group, to)?, cx.zone_of(group).await?);
                 if self.dry_run {
                     return start.options.plan(&zone, &group.name, to).await;
                 }
@@ -224,9 +259,11 @@ impl Failover {
 
 impl Failback {
     pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
-        let (inventory, start) = (cx.read().await?, self.start);
-        let object = inventory.find_among(&self.name, fails_over)?;
-        check(&cx.hub, &inventory, &[object], &start)?;
+        let (inventory, mut start) = (cx.read().await?, self.start);
+        let mut objects = vec![inventory.find_among(&self.name, fails_over)?];
+        start.options.vms = take_vms(&inventory, &mut objects, self.vms)?;
+        let object = objects[0];
+        check(&cx.hub, &[object], &start)?;
         plans::warn_of_bypassed(&inventory, &[object], Mode::Failback);
         let name = &object.reference;
         let instead = cx.hub.command(&format!("failover {name} --to CLUSTER"));
@@ -234,6 +271,7 @@ impl Failback {
             hub: &cx.hub,
             inventory: &inventory,
             start: &start,
+            from: None,
             dry_run: self.dry_run,
         };
         let home = match object.kind {
@@ -266,10 +304,31 @@ impl Failback {
     }
 }
 
-fn target_of<'a>(group: &'a Object, to: Option<&'a str>) -> anyhow::Result<&'a str> {
-    let (name, target) = (&group.reference, to.or(group.standby_cluster.as_deref()));
-    let why = || format!("{name} has no active cluster yet; name the target with --to");
-    target.ok_or_else(|| Exit::Usage.because(why()))
+/// The cluster that the selected VMs are not on. A group on two sites leaves `from`, or else the one that is lost.
+fn default_target<'a>(
+    inventory: &Inventory,
+    group: &'a Object,
+    vms: &[VmRef],
+    from: Option<&str>,
+) -> anyhow::Result<&'a str> {
+    let name = &group.reference;
+    let Some(both) = &group.two_sites else {
+        let why = || format!("{name} has no active cluster yet; name the target with --to");
+        let standby = group.standby_cluster.as_deref();
+        return standby.ok_or_else(|| Exit::Usage.because(why()));
+    };
+    let is_other = |vm: &VmRef| both.other_vms.contains(&vm.to_string());
+    let lost = inventory.board.unreachable(&group.pair);
+    let (main, other) = (both.main_cluster.as_str(), both.other_cluster.as_str());
+    match from.or(lost.first().copied()) {
+        Some(source) => Ok(if source == main { other } else { main }),
+        None if !vms.is_empty() && vms.iter().all(is_other) => Ok(main),
+        None if !vms.is_empty() && !vms.iter().any(is_other) => Ok(other),
+        None => Err(Exit::Usage.because(format!(
+            "{name} is on two sites: {}. Name the target with --to",
+            both.summary()
+        ))),
+    }
 }
 
 /// A failover or failback as it was typed, and the hub that it is for.
@@ -277,10 +336,18 @@ struct Request<'a> {
     hub: &'a Hub,
     inventory: &'a Inventory,
     start: &'a StartOptions,
+    from: Option<&'a str>,
     dry_run: bool,
 }
 
 impl Request<'_> {
+    fn target_of<'a>(&self, group: &'a Object, to: Option<&'a str>) -> anyhow::Result<&'a str> {
+        match to {
+            Some(to) => Ok(to),
+            None => default_target(self.inventory, group, &self.start.options.vms, self.from),
+        }
+    }
+
     async fn run_plan(
         &self,
         plan: &Object,
@@ -387,7 +454,7 @@ impl Request<'_> {
         let aside = Request { hub, ..*self };
         let outcome = aside.fail_over(std::slice::from_ref(run), &[], None).await;
         if self.dry_run {
-            let to = target_of(group, run.target_cluster.as_deref())?;
+            let to = self.target_of(group, run.target_cluster.as_deref())?;
             let zone = cx.zone_of(group).await?;
             return outcome.and(start.options.plan(&zone, &group.name, to).await);
         }
@@ -403,11 +470,19 @@ impl Request<'_> {
 
     async fn propose(&self, objects: &[&Object], to: Option<&str>) -> Vec<Proposal> {
         let (inventory, planned) = (self.inventory, self.start.is_planned());
+        let force = self.start.options.force && !planned;
         let proposals = stream::iter(objects).map(|object| async move {
             let command = |words: &str| self.hub.command(words);
             let proposal = match object.kind {
                 Kind::ProtectionGroup => self.of_group(object, to).await,
+                Kind::Drpc if force => ramen::forced_failover(inventory, object, to),
                 Kind::Drpc => ramen::failover(inventory, object, to, planned),
+                _ if !planned
+                    && let Some(other) =
+                        testudo::fallback(inventory, object, to, force, command) =>
+                {
+                    Ok(other)
+                }
                 _ => Ok(testudo::failover(inventory, object, to, planned, command)),
             };
             let name = &object.reference;
@@ -422,7 +497,7 @@ impl Request<'_> {
     /// The zone manager's own plan.
     async fn of_group(&self, group: &Object, to: Option<&str>) -> anyhow::Result<Proposal> {
         let session = self.hub.session_in(&group.namespace).await?;
-        let (name, to, start) = (&group.reference, target_of(group, to)?, self.start);
+        let (name, to, start) = (&group.reference, self.target_of(group, to)?, self.start);
         self.check_target(group, to)?;
         let review = start.review(&session, &group.name, to).await?;
         let mut proposal = Proposal::new(name, format!("Fail over {name} to {to}"));
@@ -446,6 +521,27 @@ mod tests {
 
     use super::super::fixtures::*;
     use super::*;
+
+    #[test]
+    fn vms_fail_over_through_their_group_and_to_the_site_that_they_are_not_on() {
+        let mut all = [group("shop", 3), vec![config(), instance("wiki")]].concat();
+        all[1]["status"]["awayVMs"] = json!([{ "namespace": "shop", "name": "vm-0" }]);
+        let inventory = inventory(&all);
+        let target = |names: &str, from: Option<&str>| {
+            let find = |name: &str| inventory.find(&name.parse().unwrap()).unwrap();
+            let mut objects = Vec::from_iter(names.split(' ').map(find));
+            let vms = take_vms(&inventory, &mut objects, Vec::new()).ok()?;
+            assert_eq!((objects.len(), &*objects[0].reference), (1, "pg/shop"));
+            default_target(&inventory, objects[0], &vms, from).ok()
+        };
+        assert_eq!(target("vm-0", None), Some("east"));
+        assert_eq!(target("vm-1 vm-2", None), Some("west"));
+        assert_eq!(target("pg/shop", Some("west")), Some("east"));
+        for unclear in ["pg/shop", "vm-0 vm-1", "vm-0 wiki", "vm-0 pg/shop"] {
+            assert_eq!(target(unclear, None), None, "{unclear}");
+        }
+        assert_eq!(select(&inventory, Some("west"), None).len(), 1);
+    }
 
     #[test]
     fn a_site_fails_over_with_one_request_for_each_group() {

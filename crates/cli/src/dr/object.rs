@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use farshore_common::{meta, words};
 use farshore_testudo_api::DisasterGroup;
-use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject};
+use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject, TwoSites};
 use farshore_workloads::board::{Board, Health, Verdict};
 use farshore_workloads::unprotected::namespaces_of;
 use serde::Serialize;
@@ -108,6 +108,9 @@ pub struct Object {
     pub verdict: Verdict,
     pub active_cluster: Option<String>,
     pub standby_cluster: Option<String>,
+    /// Of a group whose members are on both clusters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub two_sites: Option<TwoSites>,
     /// What would be lost with the active cluster.
     pub exposure: Option<Exposure>,
     /// Such as `2 VMs`.
@@ -144,6 +147,7 @@ impl Object {
             verdict: verdict.clone(),
             active_cluster: None,
             standby_cluster: None,
+            two_sites: None,
             exposure: None,
             contents: String::new(),
             last_test: None,
@@ -185,6 +189,14 @@ impl Object {
 
     pub fn is_in(&self, namespace: &str) -> bool {
         self.namespace == namespace || self.protected_namespaces.iter().any(|n| n == namespace)
+    }
+
+    /// The clusters that it is active on.
+    pub fn clusters(&self) -> Vec<&str> {
+        match &self.two_sites {
+            Some(both) => vec![both.main_cluster.as_str(), both.other_cluster.as_str()],
+            None => Vec::from_iter(self.active_cluster.as_deref()),
+        }
     }
 
     pub fn is_healthy(&self) -> bool {
@@ -301,6 +313,7 @@ fn site_recovery(board: &Board) -> Vec<Object> {
         let requests = row.members.iter().filter_map(|m| m.request.as_ref());
         Object {
             protected_namespaces: namespaces,
+            two_sites: row.two_sites.clone(),
             members: requests.map(|r| vm_id(&row.subject.namespace, r)).collect(),
             ..Object::of(Kind::ProtectionGroup, &row.subject)
         }

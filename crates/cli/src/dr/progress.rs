@@ -288,6 +288,17 @@ pub async fn follow(hub: &Hub, objects: &[Value], limit: Limit, again: &str) -> 
             output::note(&hub.in_context(&format!("warning: {}", object::text(warning))));
         }
     }
+    for request in items.iter().filter(|it| it["kind"] == "FailoverRequest") {
+        for left in object::items(&request["status"]["leftVMs"]) {
+            let (namespace, name) = (&left["vm"]["namespace"], &left["vm"]["name"]);
+            output::note(&hub.in_context(&format!(
+                "VM {}/{} was left behind. {}",
+                object::text(namespace),
+                object::text(name),
+                object::text(&left["message"])
+            )));
+        }
+    }
     for test in items.iter().filter(|it| it["kind"] == "DRTest") {
         note_copy(hub, test);
     }

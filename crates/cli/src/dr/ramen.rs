@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use farshore_ramen_api::meta::annotations::SCHEDULING_DISABLED;
+use farshore_ramen_api::conditions::CONSENT_NEEDED;
+use farshore_ramen_api::meta::annotations::{ACCEPT_DATA_LOSS, SCHEDULING_DISABLED};
 
-use farshore_common::{meta, object, spelling, words};
+use farshore_common::{conditions, meta, object, spelling, words};
 use farshore_ramen_api::test::{NetworkIsolation, refusal};
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy, DRTest};
 use farshore_ramen_core::drpc::is_removed_by_user;
@@ -74,6 +75,31 @@ pub fn failover(
         let purpose =
             "You must delete the application on the old site, which still runs it if it is up.";
         proposal.next = Some((format!("explain {name}"), purpose.into()));
+    }
+    Ok(proposal)
+}
+
+/// An unplanned failover that also accepts the loss of each member which waits for that.
+pub fn forced_failover(
+    inventory: &Inventory,
+    object: &Object,
+    to: Option<&str>,
+) -> anyhow::Result<Proposal> {
+    let mut proposal = failover(inventory, object, to, false)?;
+    let all = ramen::members(&inventory.resources, inventory.resource(object)?);
+    for (drpc, write) in all.into_iter().zip(&mut proposal.writes) {
+        let target = drpc.spec.target();
+        if let Write::Patch(patch) = write
+            && patch["spec"]["failoverCluster"] == target
+            && ramen::needs_consent(drpc)
+            && let Some(loss) = conditions::get(drpc.conditions(), CONSENT_NEEDED)
+        {
+            patch["metadata"]["annotations"][ACCEPT_DATA_LOSS] = target.into();
+            let name = inventory.reference(&id_of(drpc));
+            proposal
+                .steps
+                .push(format!("Accept the loss in {name}: {}", loss.message));
+        }
     }
     Ok(proposal)
 }
@@ -260,6 +286,24 @@ mod tests {
             [("pay", spec.clone()), ("tax", spec)]
         );
         assert!(proposal.blockers.is_empty() && proposal.warnings[0].contains("drpc/tax"));
+    }
+
+    #[test]
+    fn force_accepts_only_a_loss_that_the_operator_has_named() {
+        let mut all = [policy(), drpc("pay"), drpc("tax")];
+        for member in &mut all[1..] {
+            member["metadata"]["labels"] = json!({ GLOBAL_VGR: "lun" });
+            member["spec"]["action"] = json!("Failover");
+            member["spec"]["failoverCluster"] = json!("west");
+        }
+        all[2]["status"]["conditions"][2] = condition(CONSENT_NEEDED, "True", "Any", "It is old.");
+        let inventory = inventory(&all);
+        let pay = inventory.find(&"pay".parse().unwrap()).unwrap();
+        let proposal = forced_failover(&inventory, pay, None).unwrap();
+        let accepts = proposal.writes.iter().map(|write| {
+            matches!(write, Write::Patch(it) if it["metadata"]["annotations"][ACCEPT_DATA_LOSS] == "west")
+        });
+        assert_eq!(Vec::from_iter(accepts), [false, true]);
     }
 
     #[test]

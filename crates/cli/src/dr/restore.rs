@@ -23,7 +23,7 @@ use crate::rest;
 
 #[derive(clap::Args)]
 pub struct Restore {
-    /// A group (also a deleted one), an instance or a plan
+    /// A group (also a deleted one), one of its VMs, an instance or a plan
     #[arg(value_name = "NAME")]
     name: Name,
     #[command(flatten)]
@@ -59,9 +59,20 @@ pub struct Restore {
 }
 
 impl Restore {
-    pub async fn run(self, cx: &Context) -> anyhow::Result<()> {
+    pub async fn run(mut self, cx: &Context) -> anyhow::Result<()> {
         let (hub, inventory) = (&cx.hub, cx.read().await?);
-        let object = &subject::find(cx, &inventory, &self.name).await?;
+        let named = subject::find(cx, &inventory, &self.name).await?;
+        let object = match (&named.vm, inventory.parent(&named)) {
+            (Some((namespace, name)), Some(group)) => {
+                let vm = VmRef::new(namespace, name);
+                if self.vms.iter().any(|other| *other != vm) {
+                    return Err(Exit::Usage.because("to restore several VMs, name their group"));
+                }
+                self.vms = vec![vm];
+                group
+            }
+            _ => &named,
+        };
         if object.kind == Kind::RecoveryPlan {
             return self.run_plan(hub, object).await;
         }

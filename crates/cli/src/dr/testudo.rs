@@ -49,6 +49,40 @@ fn operation(object: &Object, what: OperationType, mut spec: Value) -> Write {
     Write::Create(request::<DisasterOperation>(object, what.as_str(), spec))
 }
 
+/// The operation that replaces an unplanned failover which the operator would refuse. It needs `force`.
+pub fn fallback(
+    inventory: &Inventory,
+    object: &Object,
+    to: Option<&str>,
+    force: bool,
+    command: impl Fn(&str) -> String,
+) -> Option<Proposal> {
+    let instance: &DisasterInstance = inventory.resource(object).ok()?;
+    let (primary, standby) = instance.roles()?;
+    let lost = inventory.lost_sites();
+    let (source, target) = match (lost.contains_key(primary), lost.contains_key(standby)) {
+        (true, false) => (primary, standby),
+        (false, true) => (standby, primary),
+        // It would discard the writes of a site that is up, or has no site to start on.
+        _ => return None,
+    };
+    let found = instance
+        .fallback(source)
+        .filter(|_| to.is_none_or(|to| to == target))?;
+    let (name, what) = (&object.reference, found.spec.operation_type);
+    let mut proposal = Proposal::new(name, format!("Start {name} on {target}"));
+    if !force {
+        let again = command(&format!("failover {name} --type unplanned --force --wait"));
+        return Some(proposal.blocked(format!("{} To accept that, run: {again}", found.loss)));
+    }
+    proposal.steps = vec![
+        format!("Run a forced {what}, which does not wait for {source}."),
+        format!("Data at risk: {}", found.loss),
+    ];
+    proposal.writes = vec![operation(object, what, json!(found.spec))];
+    Some(proposal)
+}
+
 pub fn failover(
     inventory: &Inventory,
     object: &Object,
@@ -97,13 +131,19 @@ pub fn failover(
         },
         format!("Start them on {target}, and wait until their pods are ready."),
     ];
+    let mut can_start = false;
     for (member, instance) in all.iter().filter(|(_, instance)| !instance.lacks_standby()) {
         let found = assess(
             instance,
             Request::failover(planned),
             &inventory.board.unusable(&member.pair),
         );
+        can_start |= found.blockers().is_empty();
         proposal.add(&member.reference, &found);
+    }
+    // A forced failover of a group starts the members that can start.
+    if can_start && !planned {
+        proposal.warnings.append(&mut proposal.blockers);
     }
 
     let purpose = format!(
@@ -374,6 +414,22 @@ mod tests {
                 .len(),
             1
         );
+    }
+
+    #[test]
+    fn an_instance_without_a_standby_returns_to_its_former_primary_only_with_force() {
+        let mut shop = instance("shop");
+        shop["status"]["standbyLock"] = json!("FormerPrimary");
+        let proposed = |config: Value, force: bool| {
+            let inventory = inventory(&[config, shop.clone()]);
+            let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
+            fallback(&inventory, shop, None, force, |words| words.into())
+        };
+        assert!(proposed(config(), true).is_none());
+        let asked = proposed(config_without("east"), false).unwrap();
+        assert!(asked.writes.is_empty() && asked.blockers[0].contains("--force"));
+        let forced = proposed(config_without("east"), true).unwrap();
+        assert_eq!(spec(&forced)["operationType"], "undo");
     }
 
     #[test]

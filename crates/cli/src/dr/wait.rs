@@ -76,8 +76,7 @@ fn has_reached(inventory: &Inventory, object: &Object, goal: &Goal) -> bool {
         && match goal {
             Goal::Rpo(limit) => object.rpo_seconds().is_some_and(|rpo| rpo <= *limit),
             Goal::Cluster(cluster) => {
-                object.active_cluster.as_ref() == Some(cluster)
-                    && object.verdict.health > Health::Unknown
+                object.clusters() == [cluster.as_str()] && object.verdict.health > Health::Unknown
             }
             Goal::Protected | Goal::Completed => object.is_healthy() && lost.is_empty(),
         }

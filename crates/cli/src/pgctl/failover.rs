@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use farshore_common::{CauseKind, conditions};
+use farshore_common::{CauseKind, conditions, words};
 use farshore_site_recovery_api::conditions::failover::TARGET_RUNNING;
 use farshore_site_recovery_api::conditions::zone::AUTHENTICATION_FAILED;
 use farshore_site_recovery_api::failover_request::{
     FailoverRequestSpec, FailoverState, FailoverType,
 };
 use farshore_site_recovery_api::meta::annotations::FAILBACK;
-use farshore_site_recovery_api::{FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone};
+use farshore_site_recovery_api::{
+    FailoverRequest, LocalRef, ProtectionGroup, ProtectionZone, VmRef,
+};
 use farshore_site_recovery_core::failover::plan::{WHOLE, for_display};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
 use farshore_workloads::assess::Severity;
@@ -70,7 +72,7 @@ pub struct FailoverOptions {
     /// `planned` needs both sites and loses no data; `unplanned` skips a lost site and may lose its last writes
     #[arg(long = "type", value_name = "TYPE", value_parser = kind(), default_value = "planned")]
     pub kind: FailoverType,
-    /// Override the safety check; if unplanned, also accept outdated or inconsistent disks
+    /// Override the safety check; if unplanned, also accept the loss that a workload needs to start, such as inconsistent disks
     #[arg(long)]
     pub force: bool,
     /// If another group blocks this one, wait for it instead of ending as Blocked
@@ -82,6 +84,9 @@ pub struct FailoverOptions {
     /// Reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
+    /// The members that fail over; empty for all. Only `kubectl dr` selects any.
+    #[arg(skip)]
+    pub vms: Vec<VmRef>,
 }
 
 pub fn kind() -> impl TypedValueParser<Value = FailoverType> {
@@ -135,7 +140,7 @@ impl FailoverOptions {
             timeout_seconds: budget.transpose()?,
             reason: self.reason.clone(),
             point: None,
-            vms: None,
+            vms: (!self.vms.is_empty()).then(|| self.vms.clone()),
             skip_undo_point: None,
             abort: false,
         };
@@ -194,8 +199,8 @@ impl Failover {
     }
 }
 
-/// The cluster that a failback leaves, by the group's requests, the oldest first; or why there is none.
-fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
+/// The last of a group's requests, the oldest first, that has moved VMs.
+fn last_move(history: &[FailoverRequest]) -> Option<&FailoverRequest> {
     let moved = |request: &&FailoverRequest| {
         let status = request.status.as_ref();
         let runs_there = status.is_some_and(|s| conditions::is_true(&s.conditions, TARGET_RUNNING));
@@ -205,10 +210,12 @@ fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
         !is_restore_in_place
             && (runs_there || failover_status::state(request) == FailoverState::Completed)
     };
-    let last = history
-        .iter()
-        .rfind(moved)
-        .ok_or("has no completed failover on record")?;
+    history.iter().rfind(moved)
+}
+
+/// The cluster that a failback leaves, or why there is none.
+fn failback_source(history: &[FailoverRequest]) -> Result<String, String> {
+    let last = last_move(history).ok_or("has no completed failover on record")?;
     if last.annotations().contains_key(FAILBACK) {
         return Err(format!(
             "has already failed back to {}",
@@ -276,15 +283,7 @@ impl StartOptions {
         self.options.kind == FailoverType::Planned
     }
 
-    /// The first flag that was given and that only Site Recovery has.
-    pub fn site_recovery_flag(&self) -> Option<&'static str> {
-        self.options
-            .force
-            .then_some("--force")
-            .or(self.group_flag())
-    }
-
-    /// The first of those that the run of a plan does not have either.
+    /// The first flag that was given and that only a group of VMs has.
     pub fn group_flag(&self) -> Option<&'static str> {
         let options = &self.options;
         let flags = [
@@ -339,9 +338,21 @@ impl StartOptions {
         group: &str,
         dry_run: bool,
     ) -> anyhow::Result<()> {
-        session.get::<ProtectionGroup>(group).await?;
+        let found: ProtectionGroup = session.get(group).await?;
         let earlier: Vec<FailoverRequest> = history(session, Some(group)).await?;
-        let from = failback_source(&earlier).map_err(|why| {
+        let divided = found.status.filter(|status| !status.away_vms.is_empty());
+        let from = match (failback_source(&earlier), divided) {
+            // The rest follows the VMs that have failed back. Without any record, the VMs that are away return.
+            (Err(why), Some(status)) => {
+                let last = last_move(&earlier).map(|it| it.spec.target_cluster.clone());
+                match last.or(status.active_cluster) {
+                    Some(home) => Ok(session.peer_of(&home)?.to_owned()),
+                    None => Err(why),
+                }
+            }
+            (from, _) => from,
+        };
+        let from = from.map_err(|why| {
             let why = format!("cannot fail back: group {group} {why}. Choose the target yourself");
             let next = format!("failover {group} --to CLUSTER");
             session.error(Exit::Refused, &why, &next)
@@ -381,7 +392,14 @@ impl StartOptions {
                 session.command(&format!("abort {}", other.name_any()))
             ));
         }
-        self.confirm(&format!("group {group}"), to, spec.force)?;
+        let what = match &spec.vms {
+            Some(vms) => format!(
+                "VM {} of group {group}",
+                words::list_by(vms, VmRef::to_string)
+            ),
+            None => format!("group {group}"),
+        };
+        self.confirm(&what, to, spec.force)?;
         let made = session.submit(request).await;
         let made = match made.map_err(|error| session.cluster.failed(error)) {
             Err(error) if Exit::of(&error) == Exit::Unreachable => {

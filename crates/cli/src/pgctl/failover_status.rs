@@ -201,11 +201,20 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
         "is blocked by another group. Fail that group over first, or add --queue or --force"
     } else if shown_state(request) == ABORTED {
         "was aborted, so the group did not fail over"
+    } else if !status.left_vms.is_empty() {
+        anyhow::bail!(
+            "{} has left VM {} behind. For the next command, run: {}",
+            title(request),
+            words::list_by(&status.left_vms, |it| it.vm.to_string()),
+            hub.dr_command(&format!("status pg/{group}"))
+        );
     } else if status.resumable == Some(true) {
         let (to, kind) = (&spec.target_cluster, spec.failover_type);
+        let vms = request.restored_vms().unwrap_or_default();
+        let vms = String::from_iter(vms.iter().map(|vm| format!(" --vm {vm}")));
         if let Some(point) = request.point() {
             let again = hub.dr_command(&format!(
-                "restore pg/{group} --point {} --type {kind}",
+                "restore pg/{group} --point {}{vms} --type {kind}",
                 text::shell(point)
             ));
             anyhow::bail!(
@@ -213,6 +222,13 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
                 title(request)
             );
         }
+        // `pgctl` selects no VMs.
+        anyhow::ensure!(
+            vms.is_empty(),
+            "{} failed partway. Fix the cause, then resume it. Run: {}",
+            title(request),
+            hub.dr_command(&format!("failover pg/{group}{vms} --to {to} --type {kind}"))
+        );
         next = format!("failover {group} --to {to} --type {kind}");
         "failed partway. Fix the cause, then resume it"
     } else if status.rolled_back == Some(true) {

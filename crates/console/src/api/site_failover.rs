@@ -183,7 +183,8 @@ async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
     let (own, target) = (about(call, recovery), recovery.target_cluster.clone());
     let (source, target) = (call.name("cluster"), target.as_deref().unwrap_or_default());
     if recovery.engine == Engine::Plans {
-        let dry_run = dry_run::without_engines(&own, Mode::Unplanned, Some(target), None).await?;
+        let dry_run =
+            dry_run::without_engines(&own, Mode::Unplanned, Some(target), None, false).await?;
         return Ok(dry_run.into());
     }
     let mut plan = unplanned::plan(own.clone(), recovery.engine, source, target).await?;
@@ -237,6 +238,7 @@ async fn request(call: &Call, recovery: &Recovery, reason: Option<String>) -> Re
                 target_cluster: target,
                 before: None,
                 skip_undo_point: None,
+                force: None,
                 plan_generation: recovery.plan_generation.unwrap_or_default(),
                 reason,
             };

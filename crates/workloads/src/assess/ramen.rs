@@ -7,7 +7,9 @@ use farshore_common::meta::path;
 use farshore_common::progress::rounded;
 use farshore_common::spelling;
 use farshore_common::words;
-use farshore_ramen_api::conditions::{PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE};
+use farshore_ramen_api::conditions::{
+    CONSENT_NEEDED, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
+};
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::policy::DrType;
@@ -48,6 +50,12 @@ pub fn members<'a>(
 
 pub fn policy<'a>(objects: &'a HubObjects, drpc: &DRPlacementControl) -> Option<&'a DRPolicy> {
     objects.find("", drpc.spec.dr_policy_ref.name.as_deref()?)
+}
+
+/// Whether the failover that is requested now waits for the user to accept a loss.
+pub fn needs_consent(drpc: &DRPlacementControl) -> bool {
+    let observed = drpc.status.as_ref().and_then(|it| it.observed_generation);
+    observed == drpc.metadata.generation && is_true(drpc.conditions(), CONSENT_NEEDED)
 }
 
 pub(crate) fn shares_storage(policy: &DRPolicy) -> bool {
@@ -130,10 +138,20 @@ pub fn assess(
     out.check_reachable(unusable, lost_source, planned);
     // What a lost site does to the conditions adds nothing.
     if out.findings.is_empty() {
-        out.findings.extend(
-            all.iter()
-                .flat_map(|it| check_member(objects, it, asked, !unusable.is_empty())),
-        );
+        let check =
+            |it: &&DRPlacementControl| check_member(objects, it, asked, !unusable.is_empty());
+        let found = Vec::from_iter(all.iter().map(check));
+        // A failover starts the members that can start.
+        let goes_on = !planned
+            && all.iter().zip(&found).any(|(member, own)| {
+                !asked.keeps(member) && own.iter().all(|it| it.severity != Refused)
+            });
+        for mut finding in found.into_iter().flatten() {
+            if goes_on && finding.severity == Refused {
+                finding.severity = Stalls;
+            }
+            out.findings.push(finding);
+        }
     }
     if planned {
         out.findings.extend(former_members(objects, drpc));

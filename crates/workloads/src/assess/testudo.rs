@@ -79,6 +79,9 @@ pub fn assess(instance: &DisasterInstance, asked: Request, unusable: &[Unusable]
     }
     if what == Failover {
         check_standby(&mut out, instance, asked);
+        if let Some(point) = status.restoring_point.as_ref().filter(|_| asked.force) {
+            out.add(Warning, format!("The restore of point {point} has not ended. If its data has arrived, the application starts from that point."));
+        }
         // The loss of a site is its own finding, or expected.
         let is_explained = out.first(Refused).is_some() || !unusable.is_empty();
         if let Some(why) = status

@@ -53,7 +53,7 @@ impl HubObjects {
             .or_else(|| self.by_id::<RecoveryRun>(id).map(Work::of))
     }
 
-    fn by_id<K: Resource<DynamicType = ()> + 'static>(&self, id: &str) -> Option<&K> {
+    pub(crate) fn by_id<K: Resource<DynamicType = ()> + 'static>(&self, id: &str) -> Option<&K> {
         let path = id.strip_prefix(&*K::plural(&()))?.strip_prefix('/')?;
         let (namespace, name) = path.split_once('/')?;
         self.find(namespace, name)

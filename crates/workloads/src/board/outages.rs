@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_plan_api::RecoveryPlan;
-use farshore_plan_api::plan::Mode;
+use farshore_plan_api::plan::{Mode, Step};
+use farshore_plan_api::run::{Action, State};
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_testudo_api::DisasterGroup;
 use kube::ResourceExt;
 
@@ -145,7 +146,13 @@ impl<'a> Loss<'a> {
                 continue;
             }
             let mut runs = self.board.runs.iter();
-            let run = runs.find(|run| run.plan == id && run.mode == Mode::Unplanned && !run.ended);
+            let run = runs.find(|run| {
+                run.plan == id
+                    && run.mode == Mode::Unplanned
+                    && !run.ended
+                    && run.target_cluster.as_ref().is_none_or(|it| it == target)
+                    && !has_passed(objects, &run.id, &own)
+            });
             let shares = (own.len() < covered.len()).then(|| {
                 "It shares workloads with a larger plan. Run it when that one has ended.".to_owned()
             });
@@ -243,6 +250,23 @@ impl<'a> Loss<'a> {
             unconfirmed: (workloads.iter()).any(|one| !is_lost(self.board, one, self.cluster)),
         }
     }
+}
+
+/// Whether a run has failed one of these workloads over already. That one has returned since, and needs another run.
+fn has_passed(objects: &HubObjects, run: &str, workloads: &[&Subject]) -> bool {
+    let Some(run) = objects.by_id::<RecoveryRun>(run) else {
+        return false;
+    };
+    let is_done = |step: &&Step| {
+        run.tasks().iter().any(|task| {
+            (task.action, task.state) == (Action::Failover, State::Completed)
+                && task.step == step.name
+        })
+    };
+    let stored = run.status.iter().flat_map(|status| &status.plan);
+    let done = stored.flat_map(|plan| &plan.steps).filter(is_done);
+    done.flat_map(plans::named)
+        .any(|id| workloads.iter().any(|it| it.id == id))
 }
 
 /// Whether the workload's own engine reports the cluster as unreachable.

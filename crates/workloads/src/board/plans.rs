@@ -104,7 +104,7 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         name: plan.name_any(),
         primary_cluster: plan.spec.primary.name.clone(),
         recovery_cluster: plan.spec.recovery.name.clone(),
-        verdict: verdict(condition::READY),
+        verdict: stalled(plan).unwrap_or_else(|| verdict(condition::READY)),
         verification: verdict(condition::VERIFIED),
         steps: plan.spec.steps.iter().map(step).collect(),
         checks: checks(&status),
@@ -118,6 +118,13 @@ pub(super) fn row(plan: &RecoveryPlan) -> PlanRow {
         next_test_time: status.next_schedule_time,
         prediction: status.prediction,
     }
+}
+
+/// The report that a failover is due, and that no run will carry it out.
+pub fn stalled(plan: &RecoveryPlan) -> Option<Verdict> {
+    let automatic = unmet(&plan.status.as_ref()?.conditions, &[condition::AUTOMATIC])?;
+    (automatic.reason == reason::FAILOVER_STALLED)
+        .then(|| Health::Critical.is("Failover stalled").by(automatic))
 }
 
 /// The name for a plan whose checks fail as expected: during its run, and until the failback gives Testudo a standby again.

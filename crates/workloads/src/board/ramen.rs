@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::meta::path;
 use farshore_common::{conditions, words};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, STALLED, VALIDATED,
+    AVAILABLE, PEER_READY, PROTECTED, RECOVERABLE, RUNS_ON_BOTH_SITES, STALLED, VALIDATED,
 };
 use farshore_ramen_api::drpc::{Phase, Progression};
 use farshore_ramen_api::meta::UNSCHEDULED;
@@ -107,6 +107,9 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
         return Health::Busy.is(Phase::Initiating);
     };
     let (all, active) = (&status.conditions, drpc.placed_on());
+    if let Some(twice) = met(all, &[RUNS_ON_BOTH_SITES]) {
+        return Health::Critical.is("Runs on both sites").by(twice);
+    }
     let lost = active
         .map(|name| site(objects, name).verdict)
         .filter(|site| site.health == Health::Critical);

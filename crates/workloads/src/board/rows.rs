@@ -1,5 +1,6 @@
 //! The rows of the board, as the API sends them. They hold times and no ages, so they change only when an object does.
 
+use farshore_common::words;
 use farshore_ramen_api::Action;
 use farshore_testudo_api::operation::OperationType;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -184,7 +185,19 @@ response_types! {
         /// When a test failover last passed.
         pub tested: Option<Time>,
         pub witness: Option<Witness>,
+        /// Set while some members have failed over without the others. If one of its clusters is then lost, that is
+        /// `activeCluster`: it is the one to fail over from.
+        pub two_sites: Option<TwoSites>,
         pub conditions: Vec<Condition>,
+    }
+
+    /// Where the members of a group run that is on both of its clusters.
+    pub struct TwoSites {
+        /// The cluster with most members. A failover to it joins the group with the fewest restarts.
+        pub main_cluster: String,
+        pub other_cluster: String,
+        /// The members on `otherCluster`, as `namespace/name`.
+        pub other_vms: Vec<String>,
     }
 
     /// A member of a group.
@@ -292,5 +305,16 @@ response_types! {
         Partial,
         /// This version cannot read an object.
         Unreadable,
+    }
+}
+
+impl TwoSites {
+    /// Such as `VM shop/db01 is on west, and the rest on east`.
+    pub fn summary(&self) -> String {
+        let (vms, other) = (words::list(&self.other_vms), &self.other_cluster);
+        format!(
+            "VM {vms} is on {other}, and the rest on {}",
+            self.main_cluster
+        )
     }
 }

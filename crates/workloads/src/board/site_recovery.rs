@@ -1,6 +1,6 @@
 //! Zones, groups and VMs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::doubt::is_doubt;
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
@@ -15,7 +15,9 @@ use farshore_site_recovery_api::conditions::request::{
 };
 use farshore_site_recovery_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol};
-use farshore_site_recovery_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
+use farshore_site_recovery_api::protection_group::{
+    self, CurrentState, DesiredState, OnFailure, ProtectionGroupStatus,
+};
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_site_recovery_api::replication_group_status::{RpoStatus, VmReplication};
 use farshore_site_recovery_api::zone::{ZoneClusterStatus, ZonePhase};
@@ -33,7 +35,8 @@ use super::credentials::rejected_in_zone;
 use super::objects::{id_of, namespace_of};
 use super::operations::{self, Sort};
 use super::rows::{
-    Category, Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, Vm, Zone,
+    Category, Disk, Engine, Expiry, Exposure, Group, Hook, Member, Pair, Site, Subject, TwoSites,
+    Vm, Zone,
 };
 use super::witness::Witness;
 use super::{
@@ -374,6 +377,27 @@ impl<'a> ZoneView<'a> {
         }
     }
 
+    fn two_sites(&self, status: &ProtectionGroupStatus, members: &[Member]) -> Option<TwoSites> {
+        let home = status.active_cluster.as_ref()?;
+        let peer = &self.sites.iter().find(|site| site.name != *home)?.name;
+        let away = BTreeSet::from_iter(status.away_vms.iter().map(ToString::to_string));
+        let vms = members.iter().map(|member| member.vm.clone());
+        let (moved, stayed): (Vec<_>, Vec<_>) = vms.partition(|vm| away.contains(vm));
+        if moved.is_empty() || stayed.is_empty() {
+            return None;
+        }
+        let (main, other, other_vms) = if moved.len() > stayed.len() {
+            (peer, home, stayed)
+        } else {
+            (home, peer, moved)
+        };
+        Some(TwoSites {
+            main_cluster: main.clone(),
+            other_cluster: other.clone(),
+            other_vms,
+        })
+    }
+
     /// Also tells the VMs what their group knows of them.
     fn group(
         &self,
@@ -423,7 +447,18 @@ impl<'a> ZoneView<'a> {
                 worst = Some(own.clone());
             }
         }
-        let active = status.active_cluster.as_deref();
+        let two_sites = self.two_sites(&status, &members);
+        let lost = self.lost().next().filter(|_| two_sites.is_some());
+        let active = lost.map(|site| site.name.as_str());
+        let active = active.or(status.active_cluster.as_deref());
+        let divided = two_sites.as_ref().map(|it| {
+            Health::Warning.is("On two sites").because(format!(
+                "{}. Join the group when you can afford the downtime. Run: kubectl dr failover pg/{}/{name} --to {} --wait",
+                it.summary(),
+                self.namespace,
+                it.main_cluster
+            ))
+        });
         let moving = met(&status.conditions, &[FAILOVER_IN_PROGRESS]);
         // During a failover, a lost source is expected.
         let moving = moving.map(|moving| {
@@ -439,6 +474,7 @@ impl<'a> ZoneView<'a> {
                 self.by_sites(active),
                 partly,
                 worst,
+                divided,
                 own_problem(group, monitor),
                 witness.as_ref().and_then(Witness::finding),
             ]
@@ -472,6 +508,7 @@ impl<'a> ZoneView<'a> {
             out_of_sync_bytes: figures.and_then(|f| f.out_of_sync_bytes),
             hooks: hooks.collect(),
             witness,
+            two_sites,
             can_fail_back: home.is_some() && home != active,
             subject: Subject {
                 verdict,
@@ -547,7 +584,10 @@ fn exposure(request: &ProtectionRequest, in_doubt: bool) -> Exposure {
     let no_copy = standby
         .min()
         .is_some_and(|state| state < DiskState::Outdated)
-        || Skew::reported(request) == Some(Skew::ReplicatedSeparately)
+        || matches!(
+            Skew::reported(request),
+            Some(Skew::ReplicatedSeparately | Skew::Unconfirmed)
+        )
         || met(&status.conditions, &[UNREPLICATED_VOLUME, SHARED_STORAGE]).is_some()
         || unmet(&status.conditions, &[PROTECTED]).is_some_and(|c| c.reason == RESOURCE_MISSING);
     match status.phase {

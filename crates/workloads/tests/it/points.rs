@@ -278,3 +278,16 @@ fn an_earlier_point_does_not_answer_a_request() {
     assert_eq!(after_sync(12), Taking::Ready("late".into()));
     assert!(matches!(after_sync(13), Taking::Waiting(_)));
 }
+
+#[test]
+fn a_point_on_demand_is_listed_as_one_after_its_group_is_deleted() {
+    let point = |name: &str, reason: &str| json!({"name": name, "time": "2026-01-01T10:00:00Z", "reason": reason, "site": "west"});
+    let points = [point("now", "Requested"), point("hourly", "Scheduled")];
+    let deleted = Workload::ProtectionGroup(Box::new(farshore_workloads::points::Group {
+        namespace: "dr-m".into(),
+        name: "shop".into(),
+        object: None,
+        orphaned: from_value(json!([{"group": "shop", "site": "west", "points": points}])).unwrap(),
+    }));
+    assert_eq!(deleted.points().on_demand, ["now"]);
+}

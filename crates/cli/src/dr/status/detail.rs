@@ -196,9 +196,18 @@ fn disks(vm: &Object, request: &ProtectionRequest) -> Vec<Disk> {
     if all.is_empty() { vec![none] } else { all }
 }
 
+/// The command for a group on two sites, once nothing else is wrong with its members.
+pub fn join(inventory: &Inventory, group: &Object) -> Option<(&'static str, String)> {
+    let to = &group.two_sites.as_ref()?.main_cluster;
+    let is_ready =
+        group.verdict.health == Health::Warning && inventory.members(group).all(Object::is_healthy);
+    let words = format!("failover {} --to {to} --wait", group.reference);
+    is_ready.then_some(("join the group when you can afford the downtime", words))
+}
+
 /// The one most useful command, and what it is for.
 fn next(inventory: &Inventory, object: &Object, is_lost: bool) -> Option<(&'static str, String)> {
-    // A VM fails over and is tested with its group.
+    // A VM is tested with its group, and normally fails over with it.
     let group = inventory.parent(object);
     let (own, whole) = (&object.reference, group.unwrap_or(object));
     let name = &whole.reference;
@@ -215,6 +224,7 @@ fn next(inventory: &Inventory, object: &Object, is_lost: bool) -> Option<(&'stat
         _ if testudo::reprotect(inventory, object).is_some() => {
             ("give it a standby again", format!("protect {own} --wait"))
         }
+        _ if let Some(join) = join(inventory, whole) => join,
         (Health::Busy, _) => ("wait until it is protected", format!("wait {own}")),
         (_, Some((namespace, vm))) => (
             "put it into a group",

@@ -1,5 +1,6 @@
 //! What `status` reports, as data: lost sites first, then the workloads from worst to best, and each cause once.
 
+mod lost_site;
 mod next;
 
 use std::collections::BTreeSet;
@@ -9,14 +10,13 @@ use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::Mode;
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::instance::FsmState;
-use farshore_workloads::board::outages::Outage;
-use farshore_workloads::board::plans::uncopied;
-use farshore_workloads::board::rows::Engine;
+use farshore_workloads::board::plans::{stalled, uncopied};
 use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
+pub use self::lost_site::LostSite;
 use super::detail::{Detail, Next};
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
@@ -47,20 +47,6 @@ pub struct Report {
     /// Lines about the one plan that was named.
     #[serde(skip)]
     pub about_plan: Vec<String>,
-}
-
-#[derive(Serialize)]
-pub struct LostSite {
-    pub cluster: String,
-    pub since: Option<Time>,
-    /// The workloads that are active there.
-    pub workloads: Vec<String>,
-    /// How many more are, which were not asked for.
-    pub others: usize,
-    /// What cannot fail over, and why.
-    pub blocked: Vec<String>,
-    /// What recovers the others, in order. Empty while all are failing over.
-    pub commands: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -105,8 +91,9 @@ impl Report {
 
         let rest = named.is_empty().then_some(flags);
         let outages = inventory.board.outages.iter();
-        let lost_sites =
-            Vec::from_iter(outages.map(|outage| lost_site(inventory, outage, &ids, rest, command)));
+        let lost_sites = Vec::from_iter(
+            outages.map(|outage| LostSite::of(inventory, outage, &ids, rest, command)),
+        );
         let sorted = |objects: Vec<&Object>| {
             let mut all = Vec::from_iter(objects.into_iter().cloned());
             all.sort_by_key(|object| {
@@ -167,74 +154,6 @@ fn about_plan(inventory: &Inventory, named: &[&Object]) -> Option<Vec<String>> {
         format!("Predicted RTO of an unplanned run: {predicted}."),
         format!("Last run: {last}."),
     ])
-}
-
-/// Only for the workloads that are `shown`. With `rest`, `--from` and those flags may stand for their names.
-fn lost_site(
-    inventory: &Inventory,
-    outage: &Outage,
-    shown: &BTreeSet<String>,
-    rest: Option<&str>,
-    command: Command,
-) -> LostSite {
-    let cluster = &outage.id;
-    let reference = |id: &String| Some(inventory.by_id(id)?.reference.clone());
-    let (mut workloads, mut blocked, mut commands, mut names) =
-        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let mut waiting = BTreeSet::new();
-    for recovery in &outage.recoveries {
-        let own = Vec::from_iter(recovery.workloads.iter().filter(|id| shown.contains(*id)));
-        workloads.extend(own.iter().filter_map(|id| reference(id)));
-        // A global group goes by any of its members.
-        let Some(name) = own
-            .first()
-            .and_then(|first| reference(&recovery.id).or(reference(first)))
-        else {
-            continue;
-        };
-        match (
-            &recovery.running,
-            &recovery.blocker,
-            &recovery.target_cluster,
-        ) {
-            (Some(_), ..) => {}
-            (_, Some(why), _) => blocked.push(format!("{name}: {why}")),
-            (.., Some(target)) if recovery.engine == Engine::Plans => {
-                commands.push(format!("failover {name} --to {target}"));
-                waiting.extend(own);
-            }
-            _ => {
-                names.push(name);
-                waiting.extend(own);
-            }
-        }
-    }
-    // `--from` would also take what is under way, and another zone's cluster of the same name.
-    let mut there = inventory
-        .workloads()
-        .filter(|o| o.vm.is_none() && o.active_cluster.as_ref() == Some(cluster));
-    match rest {
-        _ if waiting.is_empty() => {}
-        // With flags it may select only a part of a plan, which it then does not run.
-        Some(flags)
-            if (flags.is_empty() || commands.is_empty())
-                && there.all(|object| waiting.contains(&object.id)) =>
-        {
-            commands = vec![format!("failover --from {cluster}{flags}")]
-        }
-        _ if names.is_empty() => {}
-        _ => commands.push(format!("failover {}", names.join(" "))),
-    }
-    let unplanned = |words: &String| command(&format!("{words} --type unplanned --wait"));
-    let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
-    LostSite {
-        cluster: cluster.clone(),
-        since: outage.verdict.since.clone(),
-        others: all.filter(|id| !shown.contains(*id)).count(),
-        workloads,
-        blocked,
-        commands: commands.iter().map(unplanned).collect(),
-    }
 }
 
 /// A lost site is reported by itself, so what follows from it is left out here.
@@ -331,6 +250,14 @@ fn problems(
         }
     }
     for plan in plans {
+        // A lost site does not explain why no run starts.
+        if let Some(verdict) = inventory
+            .resource::<RecoveryPlan>(plan)
+            .ok()
+            .and_then(stalled)
+        {
+            add(&mut all, &plan.reference, &verdict);
+        }
         left_behind(&mut all, inventory, plan);
     }
     // Such as a missing schedule. Scripts that wait for it to be protected do not wait for that.

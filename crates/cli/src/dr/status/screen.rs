@@ -77,6 +77,9 @@ fn head(object: &Object, detail: &Detail, verbose: bool) -> String {
         let sides = Vec::from_iter(detail.sides.iter().map(side));
         add("Sites:", sides.join(". ") + ".");
     }
+    if let Some(both) = &object.two_sites {
+        add("VMs:", both.summary());
+    }
     add("Replica:", object.replica());
     if detail.last_data_sync.is_some() || detail.last_resource_sync.is_some() {
         let [data, resources] = [&detail.last_data_sync, &detail.last_resource_sync]

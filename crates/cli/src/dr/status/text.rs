@@ -163,7 +163,7 @@ fn row(object: &Object) -> Vec<String> {
         object.reference.clone(),
         object.verdict.state.clone(),
         cell(object.verdict.since.as_ref().map(age)),
-        cell(object.active_cluster.as_ref()),
+        cell(Some(object.clusters().join(",")).filter(|names| !names.is_empty())),
         object.rpo(),
         tested(object),
         cell(object.standby_cluster.as_ref()),

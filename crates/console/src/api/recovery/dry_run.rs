@@ -41,6 +41,8 @@ pub struct DryRunRequest {
     before: Option<Time>,
     /// For a restore: keeps no points that undo it.
     skip_undo_point: Option<bool>,
+    /// Gives the consent that an engine needs, such as to start on incomplete data.
+    force: Option<bool>,
 }
 
 response_types! {
@@ -82,6 +84,7 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
         asked.mode,
         asked.target_cluster.as_deref(),
         asked.before,
+        asked.force == Some(true),
     )
     .await?;
     if asked.skip_undo_point == Some(true) {
@@ -100,11 +103,15 @@ pub async fn without_engines(
     mode: Mode,
     target: Option<&str>,
     before: Option<Time>,
+    force: bool,
 ) -> Result<DryRun> {
     let plan: RecoveryPlan = call.get().await?;
     let (hub, now) = (&call.hub().client, call.console.clock.now());
     let time = before.as_ref().map(|time| time.0);
-    let found = decide(hub, |facts| preview(&plan, mode, target, time, facts, now)).await;
+    let found = decide(hub, |facts| {
+        preview(&plan, mode, target, time, force, facts, now)
+    })
+    .await;
     let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
     if let Some(snapshot) = snapshot_if_ready(call).await {
         for risk in &mut dry_run.data_at_risk {
@@ -120,6 +127,7 @@ pub async fn without_engines(
         plan_generation: dry_run.plan_generation,
         before,
         skip_undo_point: None,
+        force: Some(force),
         reason: None,
     };
     if let Err(refusal) = run.check(call).await {
@@ -152,6 +160,7 @@ impl DryRun {
             blockers: preview.blockers,
             cautions: [preview.cautions, preview.deadlines].concat(),
             destructive: matches!(preview.mode, Mode::Unplanned | Mode::Restore)
+                || preview.force
                 || checks.iter().any(|check| check.name == RESYNC),
             steps: preview.steps.iter().map(RunStep::of).collect(),
             checks,

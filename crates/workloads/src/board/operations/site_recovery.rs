@@ -4,7 +4,7 @@ use farshore_common::conditions;
 use farshore_common::words::{list, moment};
 use farshore_site_recovery_api::conditions::{failover, test};
 use farshore_site_recovery_api::failover_request::{
-    self, FailoverState, FailoverType, FailoverVmStatus, VmFailoverPhase,
+    self, FailoverState, FailoverType, FailoverVmStatus, LeftVm, VmFailoverPhase,
 };
 use farshore_site_recovery_api::meta::annotations::FAILBACK;
 use farshore_site_recovery_api::test_failover::TestPhase;
@@ -108,7 +108,9 @@ impl OperationRecord for FailoverRequest {
             steps: (status.steps.iter().map(step))
                 .chain(ahead(&status.steps).into_iter().filter(|_| !ended))
                 .collect(),
-            workloads: status.vm_statuses.iter().map(workload).collect(),
+            workloads: (status.left_vms.iter().map(left_behind))
+                .chain(status.vm_statuses.iter().map(workload))
+                .collect(),
             facts: facts([
                 ("Recovery point", self.point().map(String::from)),
                 ("Reason", spec.reason.clone()),
@@ -190,6 +192,18 @@ fn workload(vm: &FailoverVmStatus) -> Workload {
         name: format!("{}/{}", vm.vm_namespace, vm.vm_name),
         verdict: health.is(vm.phase).because(vm.message.clone()),
         rto_seconds: seconds(vm.start_time.as_ref(), vm.end_time.as_ref()),
+        rpo_seconds: None,
+        rpo_note: None,
+    }
+}
+
+fn left_behind(left: &LeftVm) -> Workload {
+    Workload {
+        name: left.vm.to_string(),
+        verdict: Health::Critical
+            .is("Left behind")
+            .because(left.message.clone()),
+        rto_seconds: None,
         rpo_seconds: None,
         rpo_note: None,
     }

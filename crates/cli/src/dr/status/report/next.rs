@@ -8,6 +8,7 @@ use farshore_workloads::board::{Health, is_left_out};
 use super::Report;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::Object;
+use crate::dr::status::detail::join;
 use crate::dr::testudo;
 
 /// What a command is for, and its words.
@@ -54,6 +55,9 @@ fn fix(inventory: &Inventory, report: &Report) -> Option<Advice> {
     let name = &worst.reference;
     if worst.is_healthy() {
         return None;
+    }
+    if let Some(advice) = join(inventory, worst) {
+        return Some(advice);
     }
     if !lacks_standby(inventory, worst) {
         return Some(("find the cause", format!("explain {name}")));

@@ -1,0 +1,315 @@
+//! A lost site, and the commands that start its workloads.
+
+use std::collections::BTreeSet;
+
+use farshore_common::text::{line, shell};
+use farshore_site_recovery_api::VmRef;
+use farshore_workloads::board::Health;
+use farshore_workloads::board::outages::{Outage, Recovery};
+use farshore_workloads::board::rows::Engine;
+use farshore_workloads::remedy::{Remedy, remedies};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Serialize;
+
+use crate::dr::inventory::Inventory;
+use crate::dr::object::{Kind, Object};
+
+const UNPLANNED: &str = "--type unplanned --wait";
+const FORCED: &str = "--type unplanned --force --wait";
+
+#[derive(Serialize)]
+pub struct LostSite {
+    pub cluster: String,
+    pub since: Option<Time>,
+    /// The workloads that are active there.
+    pub workloads: Vec<String>,
+    /// How many more are, which were not asked for.
+    pub others: usize,
+    /// What cannot fail over, and why.
+    pub blocked: Vec<String>,
+    /// What recovers the others, in order. Empty while all are failing over.
+    pub commands: Vec<String>,
+}
+
+impl LostSite {
+    /// Only for the workloads that are `shown`. With `rest`, `--from` and those flags may stand for their names.
+    pub(super) fn of(
+        inventory: &Inventory,
+        outage: &Outage,
+        shown: &BTreeSet<String>,
+        rest: Option<&str>,
+        command: &dyn Fn(&str) -> String,
+    ) -> Self {
+        let mut advice = Advice {
+            inventory,
+            outage,
+            command,
+            plans: Vec::new(),
+            names: Vec::new(),
+            waiting: BTreeSet::new(),
+            remedies: Vec::new(),
+            blocked: Vec::new(),
+            skips_plan: false,
+        };
+        let mut workloads = Vec::new();
+        for recovery in &outage.recoveries {
+            let ids = recovery.workloads.iter().filter(|id| shown.contains(*id));
+            let own = Vec::from_iter(ids.filter_map(|id| inventory.by_id(id)));
+            workloads.extend(own.iter().map(|it| it.reference.clone()));
+            advice.add(recovery, &own);
+        }
+        // An operation may have stopped these for the lost site.
+        for instance in inventory.all().iter().filter(|it| {
+            it.kind == Kind::DisasterInstance
+                && it.standby_cluster.as_ref() == Some(&outage.id)
+                && shown.contains(&it.id)
+        }) {
+            let found = remedies(&inventory.resources, outage, &instance.id);
+            if matches!(found[..], [Remedy::Force { .. }]) {
+                advice.add_remedies(instance, &found);
+            }
+        }
+        let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
+        Self {
+            cluster: outage.id.clone(),
+            since: outage.verdict.since.clone(),
+            others: all.filter(|id| !shown.contains(*id)).count(),
+            workloads,
+            commands: advice.commands(rest),
+            blocked: advice.blocked,
+        }
+    }
+}
+
+struct Advice<'a> {
+    inventory: &'a Inventory,
+    outage: &'a Outage,
+    command: &'a dyn Fn(&str) -> String,
+    /// The plans to run, each with its target.
+    plans: Vec<String>,
+    /// The workloads for a plain failover of their own.
+    names: Vec<String>,
+    /// The ids of what `plans` and `names` fail over.
+    waiting: BTreeSet<String>,
+    /// The words of the commands for the other workloads.
+    remedies: Vec<String>,
+    blocked: Vec<String>,
+    /// Whether `names` has the workloads of a plan, which `--from` would run.
+    skips_plan: bool,
+}
+
+impl Advice<'_> {
+    fn add(&mut self, recovery: &Recovery, own: &[&Object]) {
+        let (inventory, outage) = (self.inventory, self.outage);
+        let Some(&first) = own.first() else { return };
+        // A global group goes by any of its members.
+        let name = &inventory.by_id(&recovery.id).unwrap_or(first).reference;
+        let is_plan = recovery.engine == Engine::Plans;
+        let found = own
+            .iter()
+            .map(|it| remedies(&inventory.resources, outage, &it.id));
+        let found = Vec::from_iter(own.iter().copied().zip(found));
+        if recovery.running.is_some() {
+            for (object, mut all) in found {
+                // A run asks for a consent by itself. Ramen's own failover only waits for it.
+                let is_idle = inventory.failover_target(object).is_none();
+                all.retain(|remedy| match remedy {
+                    Remedy::Force { .. } => !is_plan && object.kind == Kind::Drpc,
+                    Remedy::Restore { .. } => is_idle,
+                    Remedy::Fix(_) | Remedy::Wait => false,
+                });
+                self.add_remedies(object, &all);
+            }
+        } else if let Some(why) = &recovery.blocker {
+            self.blocked.push(format!("{name}: {why}"));
+        } else if is_plan {
+            self.add_plan(name, recovery, &found);
+        } else if found.iter().all(|(_, all)| all.is_empty()) {
+            self.names.push(name.clone());
+            self.waiting.extend(own.iter().map(|it| it.id.clone()));
+        } else {
+            for (object, all) in &found {
+                self.add_remedies(object, all);
+            }
+        }
+    }
+
+    fn add_plan(&mut self, name: &str, plan: &Recovery, found: &[(&Object, Vec<Remedy>)]) {
+        // The last run has left these behind. But a request that has completed since may have fixed the cause.
+        let tried = &self.outage.failovers;
+        let run = tried.iter().find(|it| it.id == plan.id);
+        let has_failed = run.is_some_and(|run| {
+            matches!(run.verdict.health, Health::Critical | Health::Ok)
+                && tried
+                    .iter()
+                    .all(|it| it.verdict.health != Health::Ok || !run.workloads.contains(&it.id))
+        });
+        if has_failed {
+            self.skips_plan = true;
+            for (object, all) in found {
+                if all.is_empty() {
+                    self.names.push(object.reference.clone());
+                }
+                self.add_remedies(object, all);
+            }
+            return;
+        }
+        // A run asks for a consent by itself, but it restores no point of a VM.
+        for (object, all) in found {
+            let restore = all.iter().find(|it| matches!(it, Remedy::Restore { .. }));
+            self.add_remedies(object, restore.cloned().as_slice());
+            self.waiting.insert(object.id.clone());
+        }
+        let target = plan.target_cluster.as_deref().unwrap_or_default();
+        self.plans.push(format!("{name} --to {target}"));
+    }
+
+    fn add_remedies(&mut self, object: &Object, all: &[Remedy]) {
+        let name = &object.reference;
+        let flags = |vms: &[VmRef]| String::from_iter(vms.iter().map(|vm| format!(" --vm {vm}")));
+        for remedy in all {
+            match remedy {
+                Remedy::Restore { point, vms } => {
+                    let (point, vms) = (shell(point), flags(vms));
+                    self.remedies
+                        .push(format!("restore {name} --point {point}{vms} {FORCED}"));
+                }
+                Remedy::Force { vms } => {
+                    self.remedies
+                        .push(format!("failover {name}{} {FORCED}", flags(vms)));
+                }
+                Remedy::Fix(cause) => {
+                    let again = (self.command)(&format!("failover {name} {UNPLANNED}"));
+                    let cause = line(&cause.replace('\n', " "));
+                    self.blocked
+                        .push(format!("{name}: {cause}\nWhen that is fixed, run: {again}"));
+                }
+                Remedy::Wait => {}
+            }
+        }
+    }
+
+    /// The remedies come first, because a plan needs the restores of its VMs.
+    fn commands(&self, rest: Option<&str>) -> Vec<String> {
+        let cluster = &self.outage.id;
+        // `--from` would also take what is under way, and another zone's cluster of the same name.
+        let mut there = (self.inventory.workloads())
+            .filter(|it| it.vm.is_none() && it.active_cluster.as_ref() == Some(cluster));
+        let takes_all = !self.waiting.is_empty()
+            && !self.skips_plan
+            && self.remedies.is_empty()
+            && there.all(|object| self.waiting.contains(&object.id));
+        let failover = |what: &String| format!("failover {what} {UNPLANNED}");
+        let mut all = Vec::new();
+        match rest {
+            // With flags it may select only a part of a plan, which it then does not run.
+            Some(flags) if takes_all && (flags.is_empty() || self.plans.is_empty()) => {
+                all.push(failover(&format!("--from {cluster}{flags}")));
+            }
+            _ => {
+                all.extend(self.remedies.iter().cloned());
+                all.extend(self.plans.iter().map(failover));
+                all.extend((!self.names.is_empty()).then(|| failover(&self.names.join(" "))));
+            }
+        }
+        Vec::from_iter(all.iter().map(|words| (self.command)(words)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::super::tests::report;
+    use crate::dr::fixtures::*;
+
+    const LATER: &str = "2026-01-01T00:05:00Z";
+
+    /// Group shop with two VMs, after the loss of a cluster.
+    fn without(cluster: usize) -> Vec<Value> {
+        let mut all = group("shop", 2);
+        all[0]["status"]["clusters"][cluster]["reachable"] = json!(false);
+        all
+    }
+
+    fn fail_over_first_vm(all: &mut [Value]) {
+        all[1]["status"]["awayVMs"] = json!([{ "namespace": "shop", "name": "vm-0" }]);
+        all[3]["spec"]["sourceCluster"] = json!("west");
+    }
+
+    fn failed(all: &[Value], left: Value) -> Value {
+        json!({
+            "apiVersion": all[0]["apiVersion"], "kind": "FailoverRequest", "metadata": { "name": "one", "namespace": "dr-metro" },
+            "spec": { "protectionGroupRef": { "name": "shop" }, "targetCluster": "west", "failoverType": "unplanned" },
+            "status": { "state": "Failed", "message": "A hook failed.", "completionTime": LATER, "leftVMs": left },
+        })
+    }
+
+    fn commands(all: &[Value]) -> Vec<String> {
+        report(all).lost_sites.remove(0).commands
+    }
+
+    #[test]
+    fn a_held_replica_needs_no_force_and_a_resync_gets_the_point_from_before() {
+        let mut all = without(0);
+        let point = |name: &str, reason: &str, time: &str| json!({ "name": name, "time": time, "reason": reason, "site": "west" });
+        all[1]["status"]["recoveryPoints"] = json!([
+            point("before", "BeforeResync", "2026-01-01T00:00:00Z"),
+            point("discarded", "BeforeDiscard", LATER)
+        ]);
+        degrade(&mut all[3], 1);
+        all[4]["status"]["volumes"][0]["diskState"]["target"] = json!("Inconsistent");
+        assert_eq!(
+            commands(&all),
+            ["failover --from east --type unplanned --wait"]
+        );
+
+        fail_over_first_vm(&mut all);
+        assert_eq!(
+            commands(&all),
+            ["restore pg/shop --point before --vm shop/vm-1 --type unplanned --force --wait"]
+        );
+        all[1]["status"]["recoveryPoints"] = json!([]);
+        assert_eq!(commands(&all), [""; 0]);
+    }
+
+    #[test]
+    fn the_command_that_has_just_failed_is_not_proposed_again() {
+        let left = |needs_force: bool| json!([{ "vm": { "namespace": "shop", "name": "vm-1" }, "reason": "Any", "message": "No node.", "needsForce": needs_force }]);
+        let forced = "failover pg/shop --type unplanned --force --wait";
+        for (left, command, cause) in [
+            (left(true), Some(forced), None),
+            (left(false), None, Some("pg/shop: No node.")),
+            (json!([]), None, Some("pg/shop: A hook failed.")),
+        ] {
+            let mut all = without(0);
+            fail_over_first_vm(&mut all);
+            all.push(failed(&all, left));
+            let site = report(&all).lost_sites.remove(0);
+            assert_eq!(site.commands, Vec::from_iter(command));
+            assert_eq!(site.blocked.first().and_then(|it| it.lines().next()), cause);
+        }
+    }
+
+    #[test]
+    fn a_group_on_two_sites_is_joined_or_fails_over_from_whichever_is_lost() {
+        let mut all = group("shop", 2);
+        fail_over_first_vm(&mut all);
+        let healthy = report(&all);
+        let message = &healthy.problems[0].message;
+        assert!(message.starts_with("VM shop/vm-0 is on west, and the rest on east."));
+        assert_eq!(
+            healthy.next.unwrap().command,
+            "failover pg/shop --to east --wait"
+        );
+
+        for (cluster, name) in [(0, "east"), (1, "west")] {
+            let mut all = without(cluster);
+            fail_over_first_vm(&mut all);
+            assert_eq!(
+                commands(&all),
+                [format!("failover --from {name} --type unplanned --wait")]
+            );
+        }
+    }
+}
