@@ -639,7 +639,8 @@ impl Inner {
         }
         let mirror = format!("{}/{group}", text(after, "/metadata/namespace"));
         let told = self.model.get(from, "ProtectionGroup", &mirror);
-        let stopped = told.is_some_and(|m| text(m, "/spec/desiredState") == "stopped");
+        let stopped = told
+            .is_some_and(|m| text(m, "/spec/desiredState") == "stopped" || starts::stops(m, &vm));
         let was_deleted = self
             .restoring
             .as_ref()
@@ -878,7 +879,23 @@ impl Inner {
         let wanted = self.model.get("hub", "ProtectionGroup", &mirror);
         let stopped = wanted.is_some_and(|g| text(g, "/spec/desiredState") == "stopped")
             || since(self.paused.get(group));
+        let named = |it: &Value| format!("{}/{}", text(it, "/vmNamespace"), text(it, "/vmName"));
+        let part = after["status"]["vmStatuses"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let part = Vec::from_iter(part.map(named));
         for vm in self.members(group) {
+            // An earlier request has brought it, or a restore is for other VMs.
+            let is_there =
+                |it: &Value| named(&it["spec"]) == vm && it["spec"]["sourceCluster"] == target;
+            if !part.is_empty()
+                && !part.contains(&vm)
+                && (after["status"]["point"].is_string()
+                    || self.model.all("hub", "ProtectionRequest").any(is_there))
+            {
+                continue;
+            }
             let places = self.guests.places(&vm);
             let elsewhere = places.iter().any(|c| c != target) && !self.left_behind.contains(group);
             let arrived = since(self.ran.get(&(vm.clone(), target.into())));

@@ -4,8 +4,26 @@ use serde_json::Value;
 
 use super::{Inner, key, number, peer_of, text};
 
+fn is_vm(reference: &Value, vm: &str) -> bool {
+    vm.split_once('/') == Some((text(reference, "/namespace"), text(reference, "/name")))
+}
+
+/// Whether a mirror keeps this VM stopped, whatever the others do.
+pub(super) fn stops(mirror: &Value, vm: &str) -> bool {
+    let mut all = mirror["spec"]["stoppedVMs"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    all.any(|it| is_vm(it, vm))
+}
+
+fn lists(mirror: &Value, vm: &str) -> bool {
+    let mut all = mirror["spec"]["members"].as_array().into_iter().flatten();
+    all.any(|it| is_vm(&it["vmRef"], vm))
+}
+
 impl Inner {
-    /// A failover tells a group to run only after a promotion there, which ends the rollback without a restart. A group is
+    /// A failover tells a group to run only after a promotion there, which ends the rollback without a restart. A VM is
     /// never told to run on both sides.
     pub(super) fn starts_when_primary(&mut self, cluster: &str, before: &Value, after: &Value) {
         let told = |o| text(o, "/spec/desiredState");
@@ -26,7 +44,14 @@ impl Inner {
                 .any(|it| it["spec"]["unplanned"] == true);
         let unplanned = is_unplanned_restore
             || holder.is_some_and(|f| text(f, "/spec/failoverType") == "unplanned");
-        if there.is_some_and(|m| told(m) == "running") && !unplanned {
+        // A group on both sides runs each VM on one.
+        let runs_too = |there: &Value| {
+            let is_own = |vm: &String| stops(there, vm) || stops(after, vm) || !lists(after, vm);
+            let is_divided = there["spec"]["stoppedVMs"][0].is_object()
+                && self.members(group).iter().all(is_own);
+            text(there, "/spec/desiredState") == "running" && !is_divided
+        };
+        if there.is_some_and(runs_too) && !unplanned {
             let what = format!("group {group} is set to run on {cluster} and on {peer}");
             self.broken("start-on-one-side", &what);
         }

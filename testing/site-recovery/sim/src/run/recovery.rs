@@ -130,7 +130,11 @@ impl SiteRecoveryRun<'_> {
         let last = all.filter(worked).max_by_key(ended)?;
         if !withdrawn.contains(last) {
             let resumable = last["status"]["resumable"] == json!(true);
-            return resumable.then(|| text(last, "/spec/targetCluster").to_owned());
+            // An earlier request may have left members behind. The group then asks for a failover to either side.
+            let key = format!("{}/{}", self.user.namespace(), group.name);
+            let stored = self.checker.object("hub", "ProtectionGroup", &key);
+            let is_divided = stored.is_some_and(|it| it["status"]["awayVMs"][0].is_object());
+            return (resumable || is_divided).then(|| text(last, "/spec/targetCluster").to_owned());
         }
         // A user deleted it, and its advice with it; the members tell where they are. Those that were moved
         // although others were not show the way.

@@ -270,11 +270,16 @@ async fn an_unplanned_failover_to_a_drained_node_waits_for_the_uncordon() {
         .unwrap();
     lab.set_site("east", false).await.unwrap();
     begin(&lab, "drained", json!({"failoverType": "unplanned"})).await;
-    assert_refused(
-        &ended(&lab, "drained").await,
-        "StandbyNotReady",
-        &format!("uncordon {node}"),
+    let request = ended(&lab, "drained").await;
+    let (left, failed) = (
+        &request["status"]["leftVMs"][0],
+        condition(&request, "Failed"),
     );
+    assert_eq!(left["vm"]["name"], "db01", "{request}");
+    assert_eq!(left["reason"], "StandbyNotReady", "{request}");
+    assert!(text(&failed["message"]).contains(&format!("uncordon {node}")));
+    let stayed = user(&lab).hub("ProtectionRequest").get("db01").await;
+    assert_eq!(stayed.unwrap()["spec"]["sourceCluster"], "east");
     user(&lab).cordon("west", node, false).await.unwrap();
     pass(30).await;
     // The replica has missed the writes since the drain.

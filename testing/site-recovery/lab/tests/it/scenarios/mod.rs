@@ -30,6 +30,7 @@ mod life;
 mod link_check;
 mod links;
 mod lost_hub;
+mod members;
 mod metrics;
 mod module;
 mod networks;
