@@ -172,21 +172,16 @@ impl Restore {
 /// The title of the preview, and the question if anything is at risk.
 fn wording(name: &str, asked: points::Restore, way: Way) -> (String, Option<String>) {
     let (site, point) = (&asked.point.site, describe(asked.point));
-    let (what, data) = match asked.vms {
-        [] => (name.into(), "its data".into()),
-        vms => {
-            let vms = words::list_by(vms, ToString::to_string);
-            (
-                format!("VM {vms} of {name}"),
-                format!("the data of VM {vms}"),
-            )
-        }
+    let what = match asked.vms {
+        [] => name.into(),
+        vms => format!("VM {} of {name}", words::list_by(vms, ToString::to_string)),
     };
     match (way, asked.copy) {
         (Way::Replace, _) => (
             format!("Restore {what} on {site} to {point}"),
+            // The preview names any other VM that has to stop.
             Some(format!(
-                "Stop {name}, and replace {data} with point {}?",
+                "Stop {what}, and replace its data with point {}?",
                 asked.point.name
             )),
         ),
