@@ -154,11 +154,15 @@ pub async fn propose(
         }
         Err(why) => proposal.blockers.push(why),
     }
+    if !force && workloads.iter().any(|own| !own.blockers.is_empty()) {
+        let note = "A step that needs force waits for your approval. To give it now, add --force.";
+        proposal.steps.push(note.into());
+    }
     for own in workloads {
         let fails = own
             .blockers
             .iter()
-            .map(|why| format!("{} will not fail over: {why}", own.workload));
+            .map(|why| format!("{} will not fail over as it is: {why}", own.workload));
         let warnings = own
             .warnings
             .iter()
