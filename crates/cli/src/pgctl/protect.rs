@@ -608,6 +608,17 @@ impl Unprotect {
             };
             let changed = edit_members(session, &group.name_any(), leave).await?;
             output::note(&format!("{} changed", title(&changed)));
+            // The hub could not be asked about these before. Nothing is annotated until it has agreed to all.
+            let left = Vec::from_iter(requests.iter().filter(|it| is_in(group, it)));
+            let vms = Vec::from_iter(left.iter().map(|it| it.vm().to_string())).join(",");
+            let undo = session.command(&format!("group add {} --vm {vms}", group.name_any()));
+            let advice = format!(
+                "No VM was retired, but {vms} cannot fail over without a group. Try again, or run: {undo}"
+            );
+            for request in left {
+                let checked = check_deletion(session, request).await;
+                checked.map_err(|error| advise(&error, &advice))?;
+            }
         }
         for request in &requests {
             self.annotate(session, request).await?;
