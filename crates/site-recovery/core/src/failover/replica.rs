@@ -254,14 +254,14 @@ pub fn problem(seen: &Observed, flawed: &[(VmRef, Flaw)]) -> Option<Problem> {
 
 /// Makes the restore of the point from before the resync the next command.
 ///
-/// That restore needs `force`, because the disks are promoted before they are replaced. So it must name every VM whose disks
-/// are torn, or `force` would start the others as they are.
+/// That restore needs `force`, because the disks are promoted before they are replaced. So it is offered only if it fixes
+/// every flaw: `force` would start any other flawed VM as it is.
 fn offer_point(seen: &Observed, flawed: &[(VmRef, Flaw)], problem: Problem) -> Problem {
-    let torn = flawed.iter().filter(|(_, flaw)| flaw.is_torn());
-    let vms = Vec::from_iter(torn.map(|(vm, _)| vm));
+    let vms = Vec::from_iter(flawed.iter().map(|(vm, _)| vm));
+    let are_torn = flawed.iter().all(|(_, flaw)| flaw.is_torn());
     // A source that is alive finishes the resync, and nothing needs to be lost.
     let can_catch_up = flawed.iter().any(|(vm, _)| source_has_data(seen, vm));
-    if vms.is_empty() || can_catch_up || seen.request.point().is_some() {
+    if !are_torn || can_catch_up || seen.request.point().is_some() {
         return problem;
     }
     let Some(point) = newest_point(seen, &vms) else {
