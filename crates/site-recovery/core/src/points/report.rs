@@ -166,10 +166,9 @@ fn judge(
         scheduled().rfind(|p| !p.partial)
     } else {
         // Each site takes partial points, of the VMs that run on the other.
-        let of_sites = mirrors
-            .keys()
-            .filter_map(|site| scheduled().rfind(|p| p.site == *site));
-        of_sites.min_by_key(|p| p.time.0)
+        let of_site = |site: &String| scheduled().rfind(|p| p.site == *site);
+        let of_sites: Option<Vec<_>> = mirrors.keys().map(of_site).collect();
+        of_sites.and_then(|all| all.into_iter().min_by_key(|p| p.time.0))
     };
     let late = |what: String| {
         let message = format!("{what} Check the standby's cluster and its workload manager.");
