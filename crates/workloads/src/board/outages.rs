@@ -259,7 +259,8 @@ fn has_passed(objects: &HubObjects, run: &str, workloads: &[&Subject]) -> bool {
     };
     let is_done = |step: &&Step| {
         run.tasks().iter().any(|task| {
-            (task.action, task.state) == (Action::Failover, State::Completed)
+            task.action == Action::Failover
+                && matches!(task.state, State::Completed | State::Unchanged)
                 && task.step == step.name
         })
     };

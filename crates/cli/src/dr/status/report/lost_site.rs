@@ -50,6 +50,7 @@ impl LostSite {
             remedies: Vec::new(),
             blocked: Vec::new(),
             skips_plan: false,
+            reruns: Vec::new(),
         };
         let mut workloads = Vec::new();
         for recovery in &outage.recoveries {
@@ -96,6 +97,8 @@ struct Advice<'a> {
     blocked: Vec<String>,
     /// Whether `names` has the workloads of a plan, which `--from` would run.
     skips_plan: bool,
+    /// Those plans, to run again once their workloads have arrived. Their later steps, such as DNS, have not run.
+    reruns: Vec<String>,
 }
 
 impl Advice<'_> {
@@ -144,8 +147,14 @@ impl Advice<'_> {
                     .iter()
                     .all(|it| it.verdict.health != Health::Ok || !run.workloads.contains(&it.id))
         });
+        let target = plan.target_cluster.as_deref().unwrap_or_default();
+        let words = format!("{name} --to {target}");
         if has_failed {
             self.skips_plan = true;
+            let mut all = found.iter().flat_map(|(_, all)| all);
+            if !all.any(|it| matches!(it, Remedy::Fix(_) | Remedy::Wait)) {
+                self.reruns.push(words);
+            }
             for (object, all) in found {
                 if all.is_empty() {
                     self.names.push(object.reference.clone());
@@ -160,8 +169,7 @@ impl Advice<'_> {
             self.add_remedies(object, restore.cloned().as_slice());
             self.waiting.insert(object.id.clone());
         }
-        let target = plan.target_cluster.as_deref().unwrap_or_default();
-        self.plans.push(format!("{name} --to {target}"));
+        self.plans.push(words);
     }
 
     fn add_remedies(&mut self, object: &Object, all: &[Remedy]) {
@@ -210,6 +218,7 @@ impl Advice<'_> {
                 all.extend(self.remedies.iter().cloned());
                 all.extend(self.plans.iter().map(failover));
                 all.extend((!self.names.is_empty()).then(|| failover(&self.names.join(" "))));
+                all.extend(self.reruns.iter().map(failover));
             }
         }
         Vec::from_iter(all.iter().map(|words| (self.command)(words)))

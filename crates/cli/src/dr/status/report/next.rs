@@ -17,10 +17,11 @@ type Advice = (&'static str, String);
 /// None if nothing is needed, or a lost site has its own commands.
 pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
     let plans = || report.plans.iter();
-    if let Some(advice) = plans().find_map(|plan| steer(inventory, plan)) {
+    let has_commands = report.lost_sites.iter().any(|it| !it.commands.is_empty());
+    if let Some(advice) = plans().find_map(|plan| steer(inventory, plan, has_commands)) {
         return Some(advice);
     }
-    if report.lost_sites.iter().any(|it| !it.commands.is_empty()) {
+    if has_commands {
         return None;
     }
     fix(inventory, report)
@@ -38,11 +39,14 @@ pub fn run_of<'a>(
     open.find(|(_, run)| run.spec.mode != Mode::Test)
 }
 
-fn steer(inventory: &Inventory, plan: &Object) -> Option<Advice> {
+/// With `has_commands`, a lost site's own commands come before a consent: a restore starts a VM that force would start on
+/// corrupt disks.
+fn steer(inventory: &Inventory, plan: &Object, has_commands: bool) -> Option<Advice> {
     let (object, run) = run_of(inventory, plan)?;
     let name = format!("-n {} {}", object.namespace, object.name);
     Some(match waiting_steps(run).first() {
         _ if run.spec.paused => ("continue the run", format!("run resume {name}")),
+        Some(step) if has_commands && step.starts_with("force.") => return None,
         Some(step) => ("approve", format!("run approve {name} {step}")),
         None => ("follow the run", format!("wait {}", object.reference)),
     })
