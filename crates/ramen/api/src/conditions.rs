@@ -48,7 +48,8 @@ pub const UNREPLICATED_DATA_SAVED: &str = "UnreplicatedDataSaved";
 /// DRPC: True while its failover waits for the annotation `accept-data-loss`, else absent. Also the reason of
 /// [`UNREPLICATED_DATA_SAVED`] when there is no snapshot, and the user can consent to a resync without one.
 pub const CONSENT_NEEDED: &str = "ConsentNeeded";
-/// DRPC: True while the application also runs on the cluster that it has failed over from, else absent.
+/// DRPC: True while the application also runs on the cluster that it has failed over from, and Unknown if a
+/// cluster has become unreachable since. Else absent.
 pub const RUNS_ON_BOTH_SITES: &str = "RunsOnBothSites";
 /// DRPC: True if its VRGs or its Recipe are outside its own and its protected namespaces, else absent.
 pub const REACHES_OTHER_NAMESPACE: &str = "ReachesOtherNamespace";

@@ -57,7 +57,8 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
 
 /// What keeps a member of a global group from being placed on volumes that were promoted for the others.
 pub(super) fn may_start(pass: &Pass, target: &Site) -> Outcome {
-    if target.shown().protected_pvcs.is_empty() {
+    // A hub that was rebuilt during the promotion has no record, and can only go by what the target has restored.
+    if pass.status.resource_conditions.is_some() || target.shown().protected_pvcs.is_empty() {
         has_replica(pass, target)?;
     }
     has_no_foreign_pvc(pass, target)

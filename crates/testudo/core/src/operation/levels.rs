@@ -184,11 +184,14 @@ fn advance(seen: &Observed, progress: &mut GroupProgress, out: &mut Decision, no
         );
         return out.fail(reason::OPERATION_FAILED, message, now);
     }
+    let mut may_begin = true;
     for level in levels.iter_mut().filter(|level| is_open(level)) {
-        progress.current_level_index = level.index;
-        if !advance_level(seen, level, &policy, out, now) {
+        // One that has begun goes on, even if the member that was stuck before it makes progress again.
+        if !may_begin && level.start_time.is_none() {
             break;
         }
+        progress.current_level_index = level.index;
+        may_begin &= advance_level(seen, level, &policy, out, now);
     }
 }
 

@@ -55,6 +55,8 @@ fn a_member_that_needs_a_consent_does_not_hold_its_group() {
     assert_eq!(env.run(), NOTHING);
     env.assert_says(CONSENT_NEEDED, "True", "with empty volumes");
 
+    // The store has a PVC, but nothing tells that it has all.
+    env.claims = &["data"];
     env.with_peer(|peer| peer.action = FAILOVER);
     assert_eq!(env.run(), ["west primary", "place (east)"]);
     assert!(Peer::from(&env.o.drpc).ready);
@@ -77,6 +79,9 @@ fn a_site_that_returns_with_the_application_is_reported_until_that_stops() {
     env.reports("east", [STILL_RUNNING, "True", "PVCsInUse", "Pod ns/web"]);
     env.run();
     env.assert_says(RUNS_ON_BOTH_SITES, "True", "Pod ns/web");
+    env.lose("east");
+    env.run();
+    env.assert_says(RUNS_ON_BOTH_SITES, "Unknown", "may still run");
     env.deaf.clear();
     env.run();
     assert_eq!(env.says(RUNS_ON_BOTH_SITES), "");
