@@ -25,7 +25,9 @@ use super::preflight::{self, Obstacle};
 use super::{narrow, overlap, replica, unplanned};
 
 /// How long the others wait for a member. In the first seconds after the loss of a site, its reports are still changing.
-pub const LEAVE_AFTER: SignedDuration = SignedDuration::from_secs(15);
+const PATIENCE: SignedDuration = SignedDuration::from_secs(15);
+/// How long they wait at most, for a flaw that ends by itself. That leaves them time within the preflight's limit.
+pub const LEAVE_AFTER: SignedDuration = SignedDuration::from_secs(45);
 
 /// The members of one failover.
 pub(super) struct Part {
@@ -65,19 +67,30 @@ pub(super) fn choose(whole: &Observed, now: Timestamp) -> Part {
         return part;
     }
     let since = status.and_then(|it| it.steps.last());
-    let has_waited = since.is_some_and(|it| now >= it.start_time.0 + LEAVE_AFTER);
+    let waited = since.map_or(SignedDuration::ZERO, |it| {
+        now.duration_since(it.start_time.0)
+    });
+    let force = whole.request.spec.force;
+    let is_unpromoted = |vm: &VmRef| is_primary(&whole.target, vm).is_err();
+    if force && matches!(state, State::Pending | State::Validating | State::Blocked) {
+        // An earlier request has changed their roles, and their agents may be waiting for this consent.
+        let flipped = whole.members.iter().filter(|it| whole.flipped(it));
+        let mut held = Vec::from_iter(flipped.map(|it| it.vm()));
+        held.retain(|vm| part.vms.contains(vm) && is_unpromoted(vm));
+        part.add_forced(held);
+    }
     match state {
-        State::Pending => part.judge(whole, Check::Preflight, false, now),
-        State::Validating => part.judge(whole, Check::Preflight, has_waited, now),
-        State::Blocked => part.judge(whole, Check::Preflight, true, now),
-        State::RemovingTaints => part.judge(whole, Check::Disks, has_waited, now),
-        State::PromotingTarget if whole.request.spec.force => {
-            // An agent may report a flaw only now, and does not promote those disks without consent.
+        State::Pending => part.judge(whole, Check::Preflight, SignedDuration::ZERO, now),
+        State::Validating => part.judge(whole, Check::Preflight, waited, now),
+        State::Blocked => part.judge(whole, Check::Preflight, LEAVE_AFTER, now),
+        State::RemovingTaints => part.judge(whole, Check::Disks, waited, now),
+        State::PromotingTarget if force => {
+            // An agent may find a flaw only now, even one that the hub cannot see, and does not promote without consent.
             let flawed = whole.members.iter().filter(|it| {
                 let vm = it.vm();
                 part.vms.contains(&vm)
-                    && is_primary(&whole.target, &vm).is_err()
-                    && replica::judge(whole, it).flaw(false).is_some()
+                    && is_unpromoted(&vm)
+                    && (waited >= PATIENCE || replica::judge(whole, it).flaw(false).is_some())
             });
             let flawed = Vec::from_iter(flawed.map(|it| it.vm()));
             part.add_forced(flawed);
@@ -206,7 +219,7 @@ impl Check {
 
 impl Part {
     /// Leaves the members that cannot start, and finds those that need `force`.
-    fn judge(&mut self, whole: &Observed, check: Check, has_waited: bool, now: Timestamp) {
+    fn judge(&mut self, whole: &Observed, check: Check, waited: SignedDuration, now: Timestamp) {
         let seen = narrow::to(whole, &self.vms);
         let force = whole.request.spec.force;
         let blocked = check.blocked(&seen, force, now);
@@ -227,10 +240,16 @@ impl Part {
         }
         let arrived = arrived(whole);
         let can_start_any = (self.vms.difference(&cannot)).any(|vm| !arrived.contains(vm));
+        let is_settling = |member: &ProtectionRequest| {
+            let flaw = replica::judge(whole, member).flaw(force);
+            waited < LEAVE_AFTER && flaw.is_some_and(|it| it.is_transient())
+        };
+        let settling = seen.members.iter().filter(|it| is_settling(it));
+        let settling = BTreeSet::from_iter(settling.map(|it| it.vm()));
         for mut found in blocked {
             // If none can start, all stay in: the request waits for them, and fails with their cause.
             if can_start_any {
-                if !(has_waited || found.is_refused) {
+                if !found.is_refused && (waited < PATIENCE || settling.contains(&found.vm)) {
                     continue;
                 }
                 self.vms.remove(&found.vm);

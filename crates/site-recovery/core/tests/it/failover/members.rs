@@ -12,7 +12,7 @@ use farshore_site_recovery_core::failover::plan::plan;
 use farshore_site_recovery_core::failover::{Side, Step};
 use serde_json::json;
 
-use super::world::{World, vms};
+use super::world::{World, at, vms};
 
 fn db() -> VmRef {
     vms().remove(0)
@@ -104,6 +104,41 @@ fn a_member_that_cannot_start_is_left_and_the_result_says_so() {
         assert_eq!(status.vm_statuses.len(), 1);
         assert_eq!(status.vm_statuses[0].phase, VmFailoverPhase::Running);
     }
+}
+
+#[test]
+fn a_flaw_that_ends_by_itself_is_waited_for_longer() {
+    for (ends_after, end) in [(30, Completed), (50, Failed)] {
+        let mut world = lost(DiskState::Negotiating);
+        while world.now < at(ends_after) && !world.state().is_past_flip() {
+            let decision = world.round();
+            world.pass(decision.requeue.unwrap_or_default());
+        }
+        world.seen.target.resources = lost(DiskState::Consistent).seen.target.resources;
+        assert_eq!(world.run(), end);
+        assert_eq!(
+            running(&world.seen.target).contains(&db()),
+            end == Completed
+        );
+        assert!(running(&world.seen.target).contains(&web()));
+    }
+}
+
+#[test]
+fn force_reaches_a_member_that_an_earlier_request_could_not_promote() {
+    let mut world = lost(DiskState::Consistent);
+    while !world.seen.all_flipped() {
+        let decision = world.round();
+        world.pass(decision.requeue.unwrap_or_default());
+    }
+    next_request(&mut world);
+    world.seen.request.spec.force = true;
+    while world.trace.is_empty() && !world.ended() {
+        let decision = world.round();
+        world.pass(decision.requeue.unwrap_or_default());
+    }
+    assert_eq!(world.status().forced_vms, vms());
+    assert_eq!(flips(&world), [("db01", true), ("web01", true)]);
 }
 
 #[test]
