@@ -8,9 +8,9 @@ use farshore_plan_api::plan::{Mode, Step};
 use farshore_plan_api::run::{Action, State, Task};
 use farshore_site_recovery_api::ProtectionGroup;
 
-use crate::graph::{is_in, is_workload};
+use crate::graph::{self, is_in, is_workload};
 use crate::steps::automatic::{due_since, group_of, witness_of};
-use crate::steps::{self, Scope};
+use crate::steps::{self, Scope, consent};
 use crate::validate::workloads;
 
 /// None for a run to the default site that has not begun.
@@ -43,6 +43,13 @@ fn is_unspent(task: &Task) -> bool {
     !(task.state.has_ended() || task.requested && task.witness_term.is_some())
 }
 
+/// A failover that is due loses nothing, so it must not wait behind such a one.
+fn awaits_consent(run: &RecoveryRun, task: &Task) -> bool {
+    let approval = graph::name(Action::Approval, &consent::name(&task.step));
+    let mut tasks = run.tasks().iter();
+    tasks.any(|it| it.name == approval && !it.state.has_ended())
+}
+
 fn is_still_to_come(run: &RecoveryRun, step: &Step) -> bool {
     proceeds(run) && (run.tasks().is_empty() || failover_of(run, step).is_some_and(is_unspent))
 }
@@ -54,7 +61,7 @@ pub(crate) fn note_terms(run: &RecoveryRun, scope: &Scope, tasks: &mut [Task]) {
         return;
     }
     for task in tasks {
-        if task.action != Action::Failover || !is_unspent(task) {
+        if task.action != Action::Failover || !is_unspent(task) || awaits_consent(run, task) {
             continue;
         }
         let step = scope.plan.steps.iter().find(|it| it.name == task.step);
@@ -71,14 +78,16 @@ pub(crate) fn note_terms(run: &RecoveryRun, scope: &Scope, tasks: &mut [Task]) {
 
 /// Whether a run meets the loss of a step's group in its present term, whatever the result.
 pub(crate) fn meets(run: &RecoveryRun, step: &Step, group: &ProtectionGroup, target: &str) -> bool {
-    let used = failover_of(run, step).and_then(|it| it.witness_term);
+    let failover = failover_of(run, step);
+    let used = failover.and_then(|it| it.witness_term);
+    let is_held_up = failover.is_some_and(|it| awaits_consent(run, it));
     // A group that was recreated counts its terms from the start.
     let has_used_term = used.is_some()
         && used == witness_of(group).map(|it| it.term)
         && run.metadata.creation_timestamp >= group.metadata.creation_timestamp;
     run.spec.mode == Mode::Unplanned
         && target_of(run) == Some(target)
-        && (has_used_term || is_still_to_come(run, step))
+        && (has_used_term || (is_still_to_come(run, step) && !is_held_up))
 }
 
 /// Whether a run of this mode ends a running one of the other, whatever that has done.

@@ -126,10 +126,18 @@ pub(crate) fn step_of<'a>(plan: &'a RecoveryPlanSpec, task: &Task) -> Option<&'a
     plan.steps.iter().find(|step| step.name == task.step)
 }
 
-/// Whether the first run was created before the second.
+/// Whether the first run has ended its check before the second. Creation times have only whole seconds.
 fn is_older(one: &RecoveryRun, other: &RecoveryRun) -> bool {
-    let (one, other) = (&one.metadata, &other.metadata);
-    (&one.creation_timestamp, &one.name) < (&other.creation_timestamp, &other.name)
+    let rank = |run: &RecoveryRun| {
+        let checked = run.tasks().first().and_then(|it| it.end_time.as_ref());
+        let checked = checked.map_or(Timestamp::MAX, |time| time.0);
+        (
+            checked,
+            run.metadata.creation_timestamp.clone(),
+            run.metadata.name.clone(),
+        )
+    };
+    rank(one) < rank(other)
 }
 
 impl<'a> Round<'a> {

@@ -304,6 +304,20 @@ fn an_automatic_run_never_forces_by_itself() {
 }
 
 #[test]
+fn a_run_that_waits_for_consent_does_not_hold_up_a_failover_that_becomes_due() {
+    let mut world = automatic([step("db", &[], db())]);
+    world.start("Unplanned");
+    end_request(
+        &mut world,
+        crate::consent::leaves_db01("TargetInconsistent", true),
+    );
+    witness(&mut world, "Armed", "True");
+    world.pass(1);
+    store(&mut world, "now");
+    assert_eq!(decide(&mut world).1.len(), 1);
+}
+
+#[test]
 fn a_waiting_run_makes_way_when_its_target_is_lost() {
     let mut world = automatic([step("go", &[], approval()), step("db", &["go"], db())]);
     start(&mut world);
