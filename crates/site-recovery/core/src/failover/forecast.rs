@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use farshore_common::problem::split_command;
 use farshore_common::{Cause, CauseKind, conditions, meta, words};
-use farshore_site_recovery_api::conditions::failover::COMPLETE;
+use farshore_site_recovery_api::conditions::failover::{COMPLETE, TARGET_INCONSISTENT};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::forecast::{FailoverForecast, ForecastOutcome};
 use farshore_site_recovery_api::{
@@ -82,10 +83,18 @@ fn summarize(target: String, status: &FailoverRequestStatus) -> Option<FailoverF
     use FailoverState::{Blocked, Failed, Pending, RollingBack, Validating};
     let subject = format!("An unplanned failover to {target}");
     let (outcome, reason, message) = match (status.state?, status.left_vms.first()) {
-        (Pending | Validating | Blocked | RollingBack | Failed, _) => {
+        (Pending | Validating | Blocked | RollingBack | Failed, first) => {
             let reason = conditions::get(&status.conditions, COMPLETE).map(|it| it.reason.clone());
-            let why = status.message.as_deref().unwrap_or_default();
-            let message = format!("{subject} would not begin. {why}");
+            let (whole, command) = split_command(status.message.as_deref().unwrap_or_default());
+            // A member's message lacks the sentences about the wait of a request that does not exist.
+            let why = first.map_or(whole, |it| without_command(&it.message));
+            let mut message = format!("{subject} would not begin. {why}");
+            // The way around such disks discards data, and the site may not be lost at all.
+            if reason.as_deref() != Some(TARGET_INCONSISTENT)
+                && let Some(command) = command
+            {
+                message += &format!(" Run: {command}");
+            }
             (ForecastOutcome::Blocked, reason, Some(message))
         }
         (_, Some(first)) => {

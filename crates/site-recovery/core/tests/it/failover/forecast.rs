@@ -68,6 +68,18 @@ fn the_forecast_is_what_the_failover_does_after_the_loss() {
 }
 
 #[test]
+fn a_forecast_proposes_no_way_around_inconsistent_disks() {
+    let mut world = healthy();
+    world.seen.members.truncate(1);
+    damage_first_replica(&mut world);
+    let found = forecast_for(&world).unwrap();
+    assert_eq!(found.outcome, ForecastOutcome::Blocked);
+    let message = found.message.unwrap();
+    assert!(message.contains("inconsistent disks"), "{message}");
+    assert!(!message.contains("Run: "), "{message}");
+}
+
+#[test]
 fn there_is_no_forecast_during_another_failover() {
     let mut world = healthy();
     world.hold_lock("uid-of-shop-0", world.now);
