@@ -168,6 +168,8 @@ fn a_plan_for_many_vms_is_short_and_one_that_will_be_cut_does_not_call_itself_wh
         steps: (0..200).map(flip).collect(),
         ends: FailoverState::Failed,
         obstacle: Some("a hook failed".into()),
+        vms: Default::default(),
+        left: vec![],
         if_lost: None,
         downtime: None,
         grace_warning: None,
