@@ -265,7 +265,8 @@ spec:
                       description: >-
                         What a failure does. Abort ends the run, SkipDependents leaves out the steps
                         that depend on this one, and Continue runs them too. The default is Abort in a
-                        planned run, failback or restore, and SkipDependents otherwise.
+                        planned run, failback or restore, Continue if a part of a group has started, and
+                        SkipDependents otherwise.
                       enum:
                       - Abort
                       - SkipDependents

@@ -84,6 +84,12 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              force:
+                description: >-
+                  Gives the consent that an engine needs, without an approval. Site Recovery gets
+                  `force`. In an unplanned run or a restore, Testudo may start on an incomplete
+                  standby. In an unplanned run, Ramen may accept data loss. A test takes none.
+                type: boolean
               mode:
                 description: >-
                   Planned and Failback stop the workloads first and lose no data. Unplanned does
@@ -340,7 +346,8 @@ spec:
               plan:
                 description: >-
                   The plan when the run began, with a step for each member of a DisasterGroup.
-                  Later changes of the plan do not apply.
+                  Later changes of the plan do not apply. An approval is added for each step whose
+                  engine asks for consent.
                 nullable: true
                 properties:
                   automatic:
@@ -560,7 +567,8 @@ spec:
                           description: >-
                             What a failure does. Abort ends the run, SkipDependents leaves out the steps
                             that depend on this one, and Continue runs them too. The default is Abort in a
-                            planned run, failback or restore, and SkipDependents otherwise.
+                            planned run, failback or restore, Continue if a part of a group has started, and
+                            SkipDependents otherwise.
                           enum:
                           - Abort
                           - SkipDependents
@@ -811,6 +819,11 @@ spec:
                       format: date-time
                       nullable: true
                       type: string
+                    forced:
+                      description: >-
+                        Whether its engine has asked for consent, and got it. Its request is then a
+                        second one.
+                      type: boolean
                     guestsSeen:
                       description: "In the test of a ProtectionGroup: whether every guest has passed a readiness probe or connected its agent."
                       type: boolean
@@ -819,6 +832,13 @@ spec:
                         Whether a workload of it is on the target and does not run, because its owner
                         keeps it off.
                       type: boolean
+                    leftVMs:
+                      description: >-
+                        The VMs that have not started, although the rest of their group runs on the
+                        target.
+                      items:
+                        type: string
+                      type: array
                     mayStillRun:
                       description: Whether its request or Job was not seen to end. The message names it.
                       type: boolean
@@ -883,6 +903,11 @@ spec:
                       format: int32
                       maximum: 2147483647.0
                       minimum: -2147483648.0
+                      nullable: true
+                      type: integer
+                    witnessTerm:
+                      description: "Of a group's unplanned failover: the witness's term in which that failover was due."
+                      format: int64
                       nullable: true
                       type: integer
                   required:

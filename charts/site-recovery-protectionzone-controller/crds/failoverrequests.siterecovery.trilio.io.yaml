@@ -85,8 +85,8 @@ spec:
                 default: false
                 description: >-
                   Overrides the safety check before quorum taints are removed, which can disrupt
-                  other groups. An unplanned failover then also accepts outdated or inconsistent
-                  disks on the target.
+                  other groups. An unplanned failover then also accepts inconsistent disks on the
+                  target, for the members that have no others.
                 type: boolean
               hooks:
                 description: Hooks that replace the group's for this failover.
@@ -229,7 +229,7 @@ spec:
                 nullable: true
                 type: integer
               vms:
-                description: "With a point: the VMs to restore. The other members keep their data. By default all are restored."
+                description: "The members to fail over; the others keep running where they are. With a point: the members to restore; the others keep their data. By default, all."
                 items:
                   description: A virtual machine by namespace and name.
                   properties:
@@ -427,7 +427,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, PointRestored, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
+                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, NeedsForce, PointRestored, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -487,6 +487,64 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              forcedVMs:
+                description: The members that an unplanned failover starts only because of `force`.
+                items:
+                  description: A virtual machine by namespace and name.
+                  properties:
+                    name:
+                      description: Name of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                type: array
+              leftVMs:
+                description: >-
+                  The members that an unplanned failover cannot start. If it has started the
+                  others, it ends as Failed with the reason VMsLeft.
+                items:
+                  description: A member that an unplanned failover cannot start.
+                  properties:
+                    message:
+                      description: The cause, and what to do about it.
+                      type: string
+                    needsForce:
+                      default: false
+                      description: Whether a request with `force` would start it.
+                      type: boolean
+                    reason:
+                      description: >-
+                        The reason with which a failover of this VM alone would fail, such as
+                        TargetInconsistent.
+                      type: string
+                    vm:
+                      description: The VM.
+                      properties:
+                        name:
+                          description: Name of the VirtualMachine.
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Namespace of the VirtualMachine.
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      - namespace
+                      type: object
+                  required:
+                  - message
+                  - reason
+                  - vm
+                  type: object
+                type: array
               lock:
                 description: The Lease that locks the group.
                 nullable: true
@@ -680,7 +738,7 @@ spec:
                 nullable: true
                 type: string
               vmStatuses:
-                description: Progress of each VM.
+                description: Progress of each VM that takes part.
                 items:
                   description: Progress of one VM.
                   properties:

@@ -398,6 +398,26 @@ spec:
                     minimum: 0.0
                     type: integer
                 type: object
+              stoppedVMs:
+                description: >-
+                  The members that stay stopped on this cluster while the others run (mirror
+                  only). They are on the other cluster, or a failover has stopped them.
+                items:
+                  description: A virtual machine by namespace and name.
+                  properties:
+                    name:
+                      description: Name of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                type: array
               witness:
                 description: >-
                   Lets the hub decide which site continues when the two have lost each other. It
@@ -433,9 +453,31 @@ spec:
             nullable: true
             properties:
               activeCluster:
-                description: The cluster that runs the group (hub only).
+                description: >-
+                  The cluster that runs the group (hub only). It changes when all members have
+                  failed over.
                 nullable: true
                 type: string
+              awayVMs:
+                description: >-
+                  The members that have failed over without the others, and so are not on
+                  activeCluster (hub only).
+                items:
+                  description: A virtual machine by namespace and name.
+                  properties:
+                    name:
+                      description: Name of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                    namespace:
+                      description: Namespace of the VirtualMachine.
+                      minLength: 1
+                      type: string
+                  required:
+                  - name
+                  - namespace
+                  type: object
+                type: array
               clusters:
                 description: State on each cluster (hub only).
                 items:
@@ -527,7 +569,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               currentState:
-                description: "State of the VMs: on the active cluster for the hub's group, on its own cluster for a mirror."
+                description: "State of the VMs: where each is active for the hub's group, on its own cluster for a mirror."
                 enum:
                 - running
                 - stopped
@@ -536,6 +578,38 @@ spec:
                 - null
                 nullable: true
                 type: string
+              failoverForecast:
+                description: >-
+                  What an unplanned failover would do if the active cluster were lost now (hub
+                  only). Absent during a failover.
+                nullable: true
+                properties:
+                  message:
+                    description: What is in the way, and the next command.
+                    nullable: true
+                    type: string
+                  outcome:
+                    description: >-
+                      Complete fails over every member, Partial leaves some behind, and Blocked does
+                      not begin.
+                    enum:
+                    - Complete
+                    - Partial
+                    - Blocked
+                    type: string
+                  reason:
+                    description: >-
+                      The reason that the FailoverRequest would report, unless the outcome is
+                      Complete.
+                    nullable: true
+                    type: string
+                  targetCluster:
+                    description: The cluster that it would fail over to.
+                    type: string
+                required:
+                - outcome
+                - targetCluster
+                type: object
               lastFailover:
                 description: >-
                   Name of the last FailoverRequest that passed its preflight checks and ended
@@ -956,6 +1030,9 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  lossless:
+                    description: Whether the witness would vouch that an unplanned failover now loses no write.
+                    type: boolean
                   state:
                     description: The state of the term.
                     enum:

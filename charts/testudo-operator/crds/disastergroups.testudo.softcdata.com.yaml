@@ -53,7 +53,9 @@ spec:
                 nullable: true
                 properties:
                   failPolicy:
-                    description: Whether further members start after one has failed. Default `Stop`.
+                    description: >-
+                      Whether further members start after one has failed. Default `Stop`. A forced
+                      failover or undo always continues.
                     enum:
                     - Stop
                     - Continue

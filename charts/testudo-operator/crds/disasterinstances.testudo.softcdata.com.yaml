@@ -1268,6 +1268,24 @@ spec:
                 description: The current state or problem, and what to do next.
                 nullable: true
                 type: string
+              olderCopy:
+                description: >-
+                  Present while a forced failover would be refused, although the application
+                  could start from older data.
+                nullable: true
+                properties:
+                  loss:
+                    description: Which writes that loses.
+                    type: string
+                  point:
+                    description: >-
+                      The recovery point to restore. If absent, the standby is consistent as it is,
+                      and a failover with `allowIncompleteStandby` starts it.
+                    nullable: true
+                    type: string
+                required:
+                - loss
+                type: object
               onDemandPoints:
                 additionalProperties:
                   description: >-

@@ -4417,6 +4417,8 @@ export interface components {
         DryRunRequest: {
             /** @description For a test or restore: each workload starts from its newest recovery point before this time. */
             before?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Gives the consent that an engine needs, such as to start on incomplete data. */
+            force?: boolean | null;
             mode: components["schemas"]["Mode"];
             /** @description For a restore: keeps no points that undo it. */
             skipUndoPoint?: boolean | null;
@@ -4558,6 +4560,11 @@ export interface components {
             staysStopped: boolean;
             /** @description When a test failover last passed. */
             tested: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /**
+             * @description Set while some members have failed over without the others. If one of its clusters is then lost, that is
+             *     `activeCluster`: it is the one to fail over from.
+             */
+            twoSites: components["schemas"]["TwoSites"] | null;
             verdict: components["schemas"]["Verdict"];
             witness: components["schemas"]["Witness"] | null;
             zone: string;
@@ -4772,6 +4779,8 @@ export interface components {
         NewRun: {
             /** @description For a test or restore: each workload starts from its newest recovery point before this time. */
             before?: components["schemas"]["io.k8s.apimachinery.pkg.apis.meta.v1.Time"] | null;
+            /** @description Gives the consent that an engine needs, such as to start on incomplete data. Without it, that step waits for an approval. */
+            force?: boolean | null;
             mode: components["schemas"]["Mode"];
             /**
              * Format: int64
@@ -5973,6 +5982,14 @@ export interface components {
              */
             ttlSeconds?: number | null;
         };
+        /** @description Where the members of a group run that is on both of its clusters. */
+        TwoSites: {
+            /** @description The cluster with most members. A failover to it joins the group with the fewest restarts. */
+            mainCluster: string;
+            otherCluster: string;
+            /** @description The members on `otherCluster`, as `namespace/name`. */
+            otherVms: string[];
+        };
         /** @description The text of a field. */
         Typed: {
             text: string;
@@ -6031,6 +6048,8 @@ export interface components {
             node: string | null;
             /** @description The id of its pair of clusters. */
             pair: string;
+            /** @description Whether an instance of it runs on each cluster. Its verdict has the details. */
+            runsOnBothClusters: boolean;
             splitBrain: components["schemas"]["SplitBrain"] | null;
             standbyCluster: string | null;
             standbyNode: string | null;
