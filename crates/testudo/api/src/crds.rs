@@ -1,11 +1,19 @@
 //! The CustomResourceDefinitions of Testudo. They are installed on the hub alone.
 
+use std::sync::LazyLock;
+
 use farshore_common::crds::finished;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
 /// Every CRD of Testudo.
 pub fn all() -> Vec<CustomResourceDefinition> {
+    // A copy costs far less than deriving the schemas, and a lab starts many operators in one process.
+    static ALL: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(derive);
+    ALL.clone()
+}
+
+fn derive() -> Vec<CustomResourceDefinition> {
     finished(
         "testudo",
         vec![
