@@ -413,9 +413,9 @@ async fn read_plan(
         source: source.into(),
         backup: &spec.backup_source,
     };
-    target.stored = Some(stored.import().await?);
+    let import = target.stored.insert(stored.import().await?);
     match target.backup {
-        Some(_) => clones::plan(spec, stored.contents().await?).map(Some),
+        Some(_) => clones::plan(spec, stored.contents_of(import).await?).map(Some),
         None => Ok(None),
     }
 }

@@ -54,8 +54,18 @@ impl<'a> Stored<'a> {
     }
 
     pub async fn contents(&self) -> Result<Contents, Fault> {
-        let archive = self.file(&format!("{}.tar.gz", self.backup)).await?;
+        let archive = self.archive().await?;
         unpack(&archive, self.volume_backups().await?).map_err(|why| self.damaged(why))
+    }
+
+    /// The same, without reading again what [`Self::import`] has read.
+    pub async fn contents_of(&self, import: &Import) -> Result<Contents, Fault> {
+        let archive = self.archive().await?;
+        unpack(&archive, import.volume_backups.clone()).map_err(|why| self.damaged(why))
+    }
+
+    async fn archive(&self) -> Result<Bytes, Fault> {
+        self.file(&format!("{}.tar.gz", self.backup)).await
     }
 
     async fn volume_backups(&self) -> Result<Vec<Value>, Fault> {
