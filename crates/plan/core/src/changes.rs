@@ -59,7 +59,7 @@ pub fn of_specs(specs: &[Value]) -> Fingerprint {
 }
 
 fn of_step(step: &Step, facts: &Facts) -> Fingerprint {
-    let spec = |(_, key)| Some(facts.get::<Value>(&key).present()?["spec"].clone());
+    let spec = |(_, key)| Some(facts.get_shared::<Value>(&key).present()?["spec"].clone());
     let mut all = of_specs(&Vec::from_iter(
         workloads(step).into_iter().filter_map(spec),
     ));

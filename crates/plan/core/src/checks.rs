@@ -3,6 +3,7 @@
 use farshore_common::{Cause, object, words};
 use farshore_plan_api::plan::{Check, CheckResult, Mode, RecoveryPlanSpec, Site, Step};
 use jiff::Timestamp;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use crate::facts::{DRPC, Facts, GROUP, INSTANCE, Key, LEVELS, Settings};
@@ -113,7 +114,7 @@ pub(crate) fn unreadable<'a>(
     facts: &'a Facts,
 ) -> impl Iterator<Item = (Key, Cause)> + 'a {
     let all = plan.steps.iter().flat_map(crate::validate::workloads);
-    all.filter_map(|(_, key)| Some((key.clone(), facts.get::<Value>(&key).known().err()?)))
+    all.filter_map(|(_, key)| Some((key.clone(), facts.get::<IgnoredAny>(&key).known().err()?)))
 }
 
 /// The checks of each group and application in a namespace, or in all, whether or not it is in a plan. A kind that cannot be

@@ -1,7 +1,11 @@
 //! What a decision reads, and what it writes.
 
+use std::any::{Any, TypeId};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 use farshore_common::hub::Hub;
 use farshore_common::kind::Kind;
@@ -181,25 +185,65 @@ pub enum Command {
     Delete(Key),
 }
 
+/// An answer as the type that a decision has asked for.
+type Decoded = Arc<dyn Any + Send + Sync>;
+
 /// The answers that were read so far.
 #[derive(Debug, Default)]
-pub struct Facts(farshore_common::facts::Facts<Query>);
+pub struct Facts {
+    answers: farshore_common::facts::Facts<Query>,
+    /// A query is answered once, so these hold for all rounds of a decision.
+    decoded: RefCell<BTreeMap<(Query, TypeId), Decoded>>,
+}
 
 impl Deref for Facts {
     type Target = farshore_common::facts::Facts<Query>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
+        &self.answers
     }
 }
 
 impl DerefMut for Facts {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.0
+        &mut self.answers
     }
 }
 
 impl Facts {
+    fn decode_once<T>(&self, query: Query) -> Seen<Arc<T>>
+    where
+        T: DeserializeOwned + Send + Sync + 'static,
+    {
+        let entry = (query, TypeId::of::<T>());
+        let known = self.decoded.borrow().get(&entry).cloned();
+        if let Some(known) = known.and_then(|it| it.downcast::<T>().ok()) {
+            return Seen::Present(known);
+        }
+        let seen = self.ask::<T>(entry.0.clone()).map_into(Arc::new);
+        if let Seen::Present(found) = &seen {
+            let found: Decoded = Arc::<T>::clone(found);
+            self.decoded.borrow_mut().insert(entry, found);
+        }
+        seen
+    }
+
+    /// As [`Self::get`], for an object that many decisions read. It is decoded once.
+    pub(crate) fn get_shared<T>(&self, key: &Key) -> Seen<Arc<T>>
+    where
+        T: DeserializeOwned + Send + Sync + 'static,
+    {
+        self.decode_once(Query::Get(key.clone()))
+    }
+
+    /// The same for [`Self::list`].
+    pub(crate) fn list_shared<T>(&self, kind: Kind, namespace: &str) -> Seen<Arc<Vec<T>>>
+    where
+        T: DeserializeOwned + Send + Sync + 'static,
+    {
+        self.decode_once(Query::List(Key::new(kind, namespace, "")))
+    }
+
     pub(crate) fn get<T: DeserializeOwned>(&self, key: &Key) -> Seen<T> {
         self.ask(Query::Get(key.clone()))
     }

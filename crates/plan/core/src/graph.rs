@@ -50,7 +50,7 @@ fn levels(step: &Step, facts: &Facts) -> Vec<Vec<Step>> {
     let Some(group) = &step.disaster_group else {
         return itself();
     };
-    let Seen::Present(found) = facts.get::<DisasterGroup>(&Key::of(LEVELS, group)) else {
+    let Seen::Present(found) = facts.get_shared::<DisasterGroup>(&Key::of(LEVELS, group)) else {
         return itself();
     };
     let member = |name: &String| Step {

@@ -16,8 +16,8 @@ pub const SAMPLES: usize = 3;
 /// The runs of a plan. Without them there is only no prediction.
 pub(crate) fn history(plan: &RecoveryPlan, facts: &Facts) -> Vec<RecoveryRun> {
     let (namespace, name) = meta::namespace_and_name(&plan.metadata);
-    let all = facts.list::<RecoveryRun>(RUN, namespace);
-    let all = all.present().into_iter().flatten();
+    let all = facts.list_shared::<RecoveryRun>(RUN, namespace);
+    let all = all.present().into_iter().flat_map(|it| it.iter());
     all.filter(|run| run.spec.plan_ref.name == name)
         .cloned()
         .collect()

@@ -11,7 +11,8 @@ use farshore_plan_api::plan::{
 use farshore_plan_api::run::{Action, Phase, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun, SCHEDULED};
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
+use serde_json::json;
 
 use crate::access::{self, Refused};
 use crate::dns::endpoint;
@@ -143,7 +144,7 @@ pub fn decide(
     copies::report_credentials(plan, &mut out.status.conditions, facts, now);
     permissions::report(plan, &mut out.status.conditions, facts, now);
     report_author(plan, facts, &mut out.status, now);
-    let knows_runs = facts.list::<Value>(RUN, namespace).present().is_some();
+    let knows_runs = facts.list::<IgnoredAny>(RUN, namespace).present().is_some();
     if knows_runs && !copies::is_refusal(copied) {
         test_on_schedule(plan, &history, &mut out, now);
     }

@@ -48,14 +48,18 @@ fn records(plan: &RecoveryPlanSpec, facts: &Facts) -> (Vec<Record>, Vec<Cause>) 
         }));
     };
     if uses(GROUP) {
-        let zones = facts.list::<ProtectionZone>(ZONE, "");
+        let zones = facts.list_shared::<ProtectionZone>(ZONE, "");
         unread.extend(zones.unknown().cloned());
         // Another zone may have other clusters of the same names.
         let is_used = |zone: &&ProtectionZone| {
             let namespace = meta::namespace(&zone.metadata);
             used.is_empty() || used.iter().any(|key| key.namespace == namespace)
         };
-        let zones = zones.present().into_iter().flatten().filter(is_used);
+        let zones = zones
+            .present()
+            .into_iter()
+            .flat_map(|it| it.iter())
+            .filter(is_used);
         for cluster in zones
             .flat_map(|zone| &zone.status)
             .flat_map(|s| &s.clusters)
@@ -64,9 +68,9 @@ fn records(plan: &RecoveryPlanSpec, facts: &Facts) -> (Vec<Record>, Vec<Cause>) 
         }
     }
     if uses(INSTANCE) || uses(LEVELS) {
-        let clusters = facts.list::<Cluster>(CLUSTER, "");
+        let clusters = facts.list_shared::<Cluster>(CLUSTER, "");
         unread.extend(clusters.unknown().cloned());
-        for cluster in clusters.present().into_iter().flatten() {
+        for cluster in clusters.present().into_iter().flat_map(|it| it.iter()) {
             let uid = cluster
                 .status
                 .as_ref()
@@ -75,9 +79,9 @@ fn records(plan: &RecoveryPlanSpec, facts: &Facts) -> (Vec<Record>, Vec<Cause>) 
         }
     }
     if uses(DRPC) {
-        let clusters = facts.list::<DRCluster>(DR_CLUSTER, "");
+        let clusters = facts.list_shared::<DRCluster>(DR_CLUSTER, "");
         unread.extend(clusters.unknown().cloned());
-        for cluster in clusters.present().into_iter().flatten() {
+        for cluster in clusters.present().into_iter().flat_map(|it| it.iter()) {
             let id = cluster.status.as_ref().map(|s| s.cluster_id.as_str());
             add(meta::name(&cluster.metadata), id, false);
         }

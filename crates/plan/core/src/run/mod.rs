@@ -143,18 +143,16 @@ fn is_older(one: &RecoveryRun, other: &RecoveryRun) -> bool {
 impl<'a> Round<'a> {
     /// The other runs of the plan that have not ended.
     fn others(&self) -> farshore_common::Seen<Vec<RecoveryRun>> {
-        let all = self
-            .scope
-            .facts
-            .list::<RecoveryRun>(RUN, self.scope.namespace);
-        all.map_into(|mut all| {
-            all.retain(|other| {
-                other.spec.plan_ref == self.run.spec.plan_ref
-                    && other.metadata.uid != self.run.metadata.uid
-                    && !other.has_ended()
-            });
-            all
-        })
+        let Scope {
+            facts, namespace, ..
+        } = self.scope;
+        let is_other = |other: &&RecoveryRun| {
+            other.spec.plan_ref == self.run.spec.plan_ref
+                && other.metadata.uid != self.run.metadata.uid
+                && !other.has_ended()
+        };
+        let all = facts.list_shared::<RecoveryRun>(RUN, namespace);
+        all.map_into(|all| all.iter().filter(is_other).cloned().collect())
     }
 
     fn interruption(&self) -> Option<String> {

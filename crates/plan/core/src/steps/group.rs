@@ -34,7 +34,7 @@ const SHORTEST_FAILOVER: i32 = 60;
 
 /// The group's site, and then the other if some members are there.
 pub(super) fn locations(at: &ObjectRef, facts: &Facts) -> Vec<String> {
-    let group = facts.get::<ProtectionGroup>(&Key::of(GROUP, at));
+    let group = facts.get_shared::<ProtectionGroup>(&Key::of(GROUP, at));
     let Some(status) = group.present().and_then(|it| it.status.as_ref()) else {
         return Vec::new();
     };

@@ -31,7 +31,7 @@ use crate::timeout;
 const UNDO_POINT_WAIT: SignedDuration = SignedDuration::from_mins(1);
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
-    let instance = facts.get::<DisasterInstance>(&Key::of(INSTANCE, at));
+    let instance = facts.get_shared::<DisasterInstance>(&Key::of(INSTANCE, at));
     Some(instance.present()?.roles()?.0.into())
 }
 

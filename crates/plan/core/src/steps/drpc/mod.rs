@@ -51,7 +51,7 @@ fn runs_on(drpc: &DRPlacementControl, cluster: &str) -> bool {
 }
 
 pub(super) fn location(at: &ObjectRef, facts: &Facts) -> Option<String> {
-    let drpc = facts.get::<DRPlacementControl>(&Key::of(DRPC, at));
+    let drpc = facts.get_shared::<DRPlacementControl>(&Key::of(DRPC, at));
     drpc.present()?.placed_on().map(Into::into)
 }
 
