@@ -1,6 +1,7 @@
 //! Mutation testing: each patch in `testing/mutations` breaks one decision, and the simulation must detect it.
-//! A patch whose name begins with `testudo-`, `ramen-` or `ransomware-` runs in that simulation, and with `night-` in the
-//! worst night. One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
+//! A patch whose name begins with `testudo-`, `ramen-` or `ransomware-` runs in that simulation, with `night-` in the
+//! worst night, and with `power-` among the power cuts.
+//! One with a schedule beside it (`NAME.json`) is tried on that instead of seeds. One with
 //! `NAME.test` beside it must fail the scenario of Site Recovery that this file names, or the test of `PACKAGE TEST`. One with
 //! `NAME.scope` must fail that scope of the witness's model.
 //!
@@ -78,6 +79,7 @@ pub fn apply_all(folder: &Path) -> anyhow::Result<()> {
 fn story(name: &str) -> &str {
     match name.split_once('-') {
         Some((story @ ("testudo" | "ramen" | "ransomware"), _)) => story,
+        Some(("power", _)) => "power-cut",
         Some(("night", _)) => "worst-night",
         _ => "site-recovery",
     }

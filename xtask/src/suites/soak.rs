@@ -96,6 +96,29 @@ pub(super) const PARTS: &[Part] = &[
         |shell| shell.simulate("release", &["--story ransomware --every-moment --once"]),
     ),
     Part::new(
+        "power-cuts/vms",
+        "a power cut at every state of each of Site Recovery's activities",
+        |shell| power_cuts(shell, "--flow vms-"),
+    ),
+    Part::new(
+        "power-cuts/witness",
+        "the same with an automatic witness",
+        |shell| power_cuts(shell, "--flow witness-"),
+    ),
+    Part::new("power-cuts/plan", "the same for a plan's runs", |shell| {
+        power_cuts(shell, "--flow plan-")
+    }),
+    Part::new(
+        "power-cuts/automatic",
+        "the same for the runs of an automatic plan",
+        |shell| power_cuts(shell, "--flow automatic-"),
+    ),
+    Part::new(
+        "power-cuts/others",
+        "the same for Testudo's and Ramen's operations",
+        |shell| power_cuts(shell, "--flow testudo- --flow ramen-"),
+    ),
+    Part::new(
         "seeds/site-recovery",
         "1,500 seeds, each run twice",
         |shell| shell.simulate("release", &["--seeds 0..1500"]),
@@ -225,6 +248,11 @@ const OTHER_SEEDS: [&str; 4] = [
 
 fn night(shell: &Shell, points: &str) -> Result<()> {
     let words = format!("--story worst-night --every-moment --once --seeds {points}");
+    shell.simulate("release", &[&words])
+}
+
+fn power_cuts(shell: &Shell, flows: &str) -> Result<()> {
+    let words = format!("--story power-cut --every-moment --once {flows}");
     shell.simulate("release", &[&words])
 }
 

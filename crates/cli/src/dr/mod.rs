@@ -247,6 +247,17 @@ pub async fn main() -> ExitCode {
     })
 }
 
+/// Runs a command inside another program, such as the simulation. The words are those after `kubectl dr`.
+pub async fn call(host: pgctl::Host, words: &[&str]) -> anyhow::Result<()> {
+    let words = verb_first(words.iter().map(OsString::from).collect());
+    // A time such as `--before 2h` is read with the host's clock.
+    let command = async {
+        let cli = Cli::try_parse_from(std::iter::once(OsString::from(PROGRAM)).chain(words))?;
+        Box::pin(run(cli)).await
+    };
+    host.run(command).await
+}
+
 async fn run_offline(bundle: &Path, cli: Cli) -> anyhow::Result<()> {
     let is_one_reading = match &cli.command {
         Command::Status(status) => !status.args.watch,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::Parser;
 use farshore_lab::rng::Rng;
-use farshore_plan_sim::{Ransomware, WorstNight};
+use farshore_plan_sim::{PowerCut, Ransomware, WorstNight};
 use farshore_ramen_sim::Ramen;
 use farshore_simulation::outcome::{Outcome, Violation};
 use farshore_simulation::runner::{self, Runner};
@@ -31,7 +31,7 @@ const TRIES: usize = 60;
     about = "Simulate disasters in virtual time and check the safety invariants. One seed gives one run"
 )]
 struct Cli {
-    /// The engine to simulate, the loss of the hub together with a site, or a restore after ransomware.
+    /// The engine to simulate, the loss of the hub together with a site, a restore after ransomware, or a power cut in any activity.
     #[arg(long, value_enum, default_value_t = Story::SiteRecovery)]
     story: Story,
     /// Seeds to run, as `A..B` (B is excluded). Default: 0..100. With --every-moment, the numbers of the crash points.
@@ -44,6 +44,12 @@ struct Cli {
     /// object store goes down in each state of the engine's main flows.
     #[arg(long, conflicts_with = "schedule")]
     every_moment: bool,
+    /// With --every-moment, only the flows whose names begin with this; can be repeated.
+    #[arg(long, value_name = "PREFIX", requires = "every_moment")]
+    flow: Vec<String>,
+    /// Power cuts only: run this case, such as vms-pause/east/rest.1; can be repeated. A violation prints its case.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["schedule", "every_moment", "seeds", "list"])]
+    case: Vec<String>,
     /// Site Recovery only: lose a site in every run, followed by an unplanned failover.
     #[arg(long)]
     lost_sites: bool,
@@ -83,6 +89,7 @@ enum Story {
     Ramen,
     WorstNight,
     Ransomware,
+    PowerCut,
 }
 
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -105,6 +112,10 @@ fn main() -> ExitCode {
         .without_time()
         .init();
     let passed = match cli.story {
+        Story::PowerCut if !cli.case.is_empty() => run_cases(&cli),
+        _ if !cli.case.is_empty() => {
+            Err(anyhow::anyhow!("--case applies only to --story power-cut"))
+        }
         Story::SiteRecovery if cli.lost_sites => run::<SiteRecovery>(&cli, with_a_lost_site),
         _ if cli.lost_sites => Err(anyhow::anyhow!(
             "--lost-sites applies only to Site Recovery; the other engines lose sites by default"
@@ -114,6 +125,7 @@ fn main() -> ExitCode {
         Story::Ramen => run::<Ramen>(&cli, Ramen::generate),
         Story::WorstNight => run::<WorstNight>(&cli, WorstNight::generate),
         Story::Ransomware => run::<Ransomware>(&cli, Ransomware::generate),
+        Story::PowerCut => run::<PowerCut>(&cli, PowerCut::generate),
     };
     match passed {
         Ok(true) => ExitCode::SUCCESS,
@@ -125,15 +137,30 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns whether there was no violation.
-fn run<E: Simulation>(cli: &Cli, generate: fn(u64) -> E::Schedule) -> anyhow::Result<bool> {
+/// This program, which its workers are too.
+fn program() -> anyhow::Result<PathBuf> {
     if !cfg!(target_os = "linux") {
         bail!("the simulation needs Linux: elsewhere a seed would not repeat its run");
     }
+    std::env::current_exe().context("finding this program")
+}
+
+fn run_cases(cli: &Cli) -> anyhow::Result<bool> {
+    let mut schedules = Vec::new();
+    for (number, name) in (0..).zip(&cli.case) {
+        let mut schedule = PowerCut::case(name)?;
+        schedule.set_seed(number);
+        schedules.push(schedule);
+    }
+    run_all::<PowerCut>(cli, &program()?, schedules)
+}
+
+/// Returns whether there was no violation.
+fn run<E: Simulation>(cli: &Cli, generate: fn(u64) -> E::Schedule) -> anyhow::Result<bool> {
+    let program = &program()?;
     if cli.worker {
         return Ok(serve::serve::<E>() == ExitCode::SUCCESS);
     }
-    let program = &std::env::current_exe().context("finding this program")?;
     let schedules = match &cli.schedule {
         Some(file) => return replay::<E>(cli, program, file),
         None if cli.every_moment => crash_points::<E>(cli, program)?,
@@ -171,18 +198,32 @@ fn replay<E: Simulation>(cli: &Cli, program: &Path, file: &Path) -> anyhow::Resu
 
 /// The crash points of all flows. They are numbered in a mixed order, so that any range is a sample of all flows and faults.
 fn crash_points<E: Simulation>(cli: &Cli, program: &Path) -> anyhow::Result<Vec<E::Schedule>> {
-    let mut all = Vec::new();
-    for (name, flow) in E::flows() {
-        let outcome = Worker::<E>::start(program, flow.checkpoint().clone(), "off")?.run(&flow);
+    let (mut all, mut failed, mut flows) = (Vec::new(), Vec::new(), E::flows());
+    if !cli.flow.is_empty() {
+        flows.retain(|(name, _)| cli.flow.iter().any(|it| name.starts_with(it.as_str())));
+    }
+    let mut last: Option<Worker<E>> = None;
+    for (name, flow) in flows {
+        let mut worker = match last.take() {
+            Some(worker) if worker.checkpoint() == flow.checkpoint() => worker,
+            _ => Worker::<E>::start(program, flow.checkpoint().clone(), "off")?,
+        };
+        let outcome = worker.run(&flow);
+        last = Some(worker);
         print(cli, &flow, &outcome);
         let points = E::crash_points(&flow, &outcome.lines);
-        ensure!(
-            outcome.violations.is_empty() && !points.is_empty(),
-            "{name} fails without any fault"
-        );
+        if !outcome.violations.is_empty() || points.is_empty() {
+            failed.push(name);
+            continue;
+        }
         println!("{name}: {} crash points", points.len());
         all.extend(points);
     }
+    ensure!(
+        failed.is_empty(),
+        "these fail without any fault: {}",
+        failed.join(", ")
+    );
     println!("{} crash points in total", all.len());
     let mut rng = Rng::new(0, "moments");
     all.sort_by_cached_key(|_| rng.number());

@@ -1,4 +1,4 @@
-//! Runs `pgctl` inside the lab's process, over the lab's wire and on its clock.
+//! Runs `pgctl` and `kubectl dr` inside the lab's process, over the lab's wire and on its clock.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -38,9 +38,28 @@ pub async fn run(
     args: &[&str],
     print: impl Fn(&str) + Send + Sync + 'static,
 ) -> Result<()> {
+    let host = host(lab, fence, print)?;
+    let words = [&[PGCTL, "--context", fence.who().1], args].concat();
+    futures::select_biased! {
+        () = fence.dead().fuse() => bail!("interrupted"),
+        ended = call(host, &words).fuse() => ended,
+    }
+}
+
+/// Runs `kubectl dr WORDS…` as the administrator of all clusters. Its requests meet the faults of a process on the hub.
+pub async fn dr(
+    lab: &Lab,
+    words: &[&str],
+    print: impl Fn(&str) + Send + Sync + 'static,
+) -> Result<()> {
+    let fence = Fence::of(PGCTL, "hub");
+    farshore_cli::dr::call(host(lab, &fence, print)?, words).await
+}
+
+fn host(lab: &Lab, fence: &Fence, print: impl Fn(&str) + Send + Sync + 'static) -> Result<Host> {
     let access = CLUSTERS.map(|name| (name, lab.cluster(name).token.as_str()));
     let (wire, own) = (lab.wire.clone(), fence.clone());
-    let host = Host {
+    Ok(Host {
         kubeconfig: Kubeconfig::from_yaml(&lab.wire.kubeconfig(&access)?)?,
         connect: Box::new(move |config| {
             connect(&wire, &own, config).map_err(|why| ConnectError::Invalid(format!("{why:#}")))
@@ -48,12 +67,7 @@ pub async fn run(
         connector: lab.wire.connector(fence),
         clock: lab.clock.clone(),
         print: Arc::new(print),
-    };
-    let words = [&[PGCTL, "--context", fence.who().1], args].concat();
-    futures::select_biased! {
-        () = fence.dead().fuse() => bail!("interrupted"),
-        ended = call(host, &words).fuse() => ended,
-    }
+    })
 }
 
 fn connect(wire: &Wire, fence: &Fence, config: &Config) -> Result<Client> {

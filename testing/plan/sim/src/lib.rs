@@ -1,10 +1,11 @@
 //! The simulation of the worst night: the hub and east are lost, west becomes the hub and runs the recovery plan, and then
-//! east and the old hub return. [`Ransomware`] is a second story.
+//! east and the old hub return. [`Ransomware`] and [`PowerCut`] are further stories.
 
 pub mod checker;
 mod crash_points;
 mod generate;
 pub mod network;
+mod power_cut;
 mod ransomware;
 mod run;
 pub mod schedule;
@@ -14,6 +15,7 @@ use farshore_simulation::outcome::Outcome;
 use farshore_simulation::simulation::Simulation;
 use farshore_site_recovery_api::meta::images::{PROTECTIONZONE, TSR_MANAGER};
 
+pub use power_cut::PowerCut;
 pub use ransomware::Ransomware;
 use schedule::{Checkpoint, Schedule};
 

@@ -30,7 +30,10 @@ fn what_was_fixed_in_testudo_stays_fixed() {
 #[test]
 fn the_schedule_of_a_mutation_passes_without_it() {
     replay::<SiteRecovery>("mutations", |name| {
-        !(name.starts_with("ramen-") || name.starts_with("testudo-"))
+        // The gate runs the power cuts as its sample.
+        !["ramen-", "testudo-", "power-"]
+            .iter()
+            .any(|story| name.starts_with(story))
     });
 }
 

@@ -2,6 +2,7 @@
 
 use farshore_plan_lab::workloads::{GROUP, SHOP};
 use farshore_simulation::invariant;
+use farshore_simulation::model::Model;
 use farshore_simulation::outcome::Broken;
 use farshore_workloads::board::rows::Engine;
 use farshore_workloads::board::{Board, Health, HubObjects};
@@ -11,15 +12,20 @@ use jiff::Timestamp;
 use super::{Checker, Connection, data};
 use crate::BILLING;
 
+/// What the tools would read from the hub on this cluster.
+pub(crate) fn hub_objects(model: &Model, cluster: &str) -> HubObjects {
+    let mut all = HubObjects::default();
+    for source in Engine::ALL.into_iter().flat_map(Engine::sources) {
+        for object in model.all(cluster, &source.resource.kind) {
+            all.add((source.parse)(object.clone()).expect("the API server has validated it"));
+        }
+    }
+    all
+}
+
 impl Checker {
     fn new_hub(&self) -> HubObjects {
-        let mut all = HubObjects::default();
-        for source in Engine::ALL.into_iter().flat_map(Engine::sources) {
-            for object in self.model.all("west", &source.resource.kind) {
-                all.add((source.parse)(object.clone()).expect("the API server has validated it"));
-            }
-        }
-        all
+        hub_objects(&self.model, "west")
     }
 
     /// Checks that each workload that is shown as healthy runs on its active cluster alone, and returns their number.

@@ -31,6 +31,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use farshore_agent::kernel::{KernelError, SharedKernel};
+use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_core::drbd::tls::Obstacle;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -127,6 +128,16 @@ impl Drbd {
     /// Whether the link between the clusters is up.
     pub fn link_is_up(&self) -> bool {
         self.shared.lock().link_up
+    }
+
+    /// Whether a sync has yet to complete a disk on a cluster, of the resources whose names begin with `prefix`.
+    pub fn is_inconsistent(&self, cluster: &str, prefix: &str) -> bool {
+        let state = self.shared.lock();
+        state.resources.iter().any(|((place, name), resource)| {
+            place.cluster == cluster
+                && name.starts_with(prefix)
+                && resource.disk() == DiskState::Inconsistent
+        })
     }
 
     /// Sets the time for one way over the link.

@@ -1,0 +1,98 @@
+//! The states at which the power can be cut. Each is named by its cluster and kind, and counted: `west.DRBDResource.2`.
+
+use std::collections::BTreeMap;
+
+use farshore_lab::objects::{items, name_of, text};
+use farshore_simulation::model::Model;
+use farshore_simulation::steps::Triggers;
+use farshore_simulation::trace::{Fields, Trace};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::workloads::SECOND_VM;
+
+/// The state before the first action.
+pub const START: &str = "start.1";
+
+/// An object enters a state when it is created or deleted, and when one of these fields changes.
+#[rustfmt::skip]
+const WATCHED: Fields = &[
+    ("FailoverRequest DisasterOperation DisasterDrill DataSync ResourceSync", "/status/state /status/currentStep"),
+    ("RecoveryRun TestFailover VirtualMachineInstance Backup Restore PodVolumeRestore", "/status/phase /spec/paused"),
+    ("ProtectionRequest", "/metadata/generation /status/phase"),
+    ("ProtectionGroup", "/metadata/generation /status/witness/state"),
+    ("DRBDResource", "/metadata/generation /status/role /status/connectionState /status/diskState"),
+    ("VolumeSnapshot", "/status/readyToUse"),
+    ("PersistentVolumeClaim", "/metadata/uid"),
+    ("DisasterInstance", "/status/fsmState /status/primaryCluster /status/standbyLock"),
+    ("Deployment StatefulSet", "/spec/replicas"),
+    ("DRPlacementControl", "/status/phase /status/progression"),
+    ("VolumeReplicationGroup", "/spec/replicationState /status/state"),
+];
+
+fn state_of(object: &Value) -> Option<Vec<Value>> {
+    let is_listed = |kinds: &str| kinds.split(' ').any(|kind| object["kind"] == kind);
+    let (_, fields) = WATCHED.iter().find(|(kinds, _)| is_listed(kinds))?;
+    let values = fields.split(' ').map(|at| object.pointer(at).cloned());
+    let mut state = Vec::from_iter(values.map(Option::unwrap_or_default));
+    // Only its conditions show a verification, a move or a change of disks.
+    if object["kind"] == "ProtectionRequest" {
+        state.extend(items(&object["status"]["conditions"]).map(|it| it["reason"].clone()));
+    }
+    Some(state)
+}
+
+/// What has been committed on the clusters.
+pub struct States {
+    pub model: Model,
+    pub triggers: Triggers,
+    /// When an object last entered a state.
+    pub changed: Instant,
+    /// How often each name was reached. None outside of the activity.
+    counts: Option<BTreeMap<String, u32>>,
+}
+
+impl States {
+    pub fn new(trace: Trace) -> Self {
+        Self {
+            model: Model::default(),
+            triggers: Triggers::new(trace),
+            changed: Instant::now(),
+            counts: None,
+        }
+    }
+
+    pub fn begin(&mut self) {
+        self.counts = Some(BTreeMap::new());
+        self.triggers.reach(START.into());
+    }
+
+    pub fn end(&mut self) {
+        self.counts = None;
+        self.triggers.end();
+    }
+
+    pub fn reach(&mut self, name: &str) {
+        let Some(counts) = &mut self.counts else {
+            return;
+        };
+        let count = counts.entry(name.into()).or_default();
+        *count += 1;
+        self.triggers.reach(format!("{name}.{count}"));
+    }
+
+    pub fn commit(&mut self, cluster: &str, object: &Value, deleted: bool) {
+        let before = self.model.keep(cluster, object, deleted);
+        let Some(state) = state_of(object) else {
+            return;
+        };
+        if !deleted && before.as_ref().and_then(state_of) == Some(state) {
+            return;
+        }
+        self.changed = Instant::now();
+        // It would only repeat the states of the first.
+        if !name_of(object).contains(SECOND_VM) {
+            self.reach(&format!("{cluster}.{}", text(&object["kind"])));
+        }
+    }
+}

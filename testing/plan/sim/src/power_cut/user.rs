@@ -1,0 +1,80 @@
+//! A user who knows nothing but what `kubectl dr status` prints.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use farshore_lab::objects::{items, text};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::lab::{Run, command};
+
+/// Between two looks at the status.
+const PAUSE: Duration = Duration::from_secs(20);
+/// After this time the user interrupts a command that waits, and looks at the status again.
+const PATIENCE: Duration = Duration::from_mins(3);
+/// How often the user runs a command that the status keeps printing.
+const TRIES: u32 = 4;
+/// So many of a command's last lines are reported.
+const LINES: usize = 6;
+
+/// The commands of a status, in order. With `has_fixed`, also those for after a fix.
+fn commands(status: &Value, has_fixed: bool) -> Vec<String> {
+    let mut all = Vec::new();
+    for site in items(&status["lostSites"]) {
+        all.extend(items(&site["commands"]).map(text));
+        if has_fixed {
+            let blocked = items(&site["blocked"]).map(text);
+            all.extend(blocked.filter_map(|it| Some(it.split_once("is fixed, run: ")?.1)));
+        }
+    }
+    // These two only read.
+    let acts = |it: &&str| !it.contains(" wait ") && !it.contains(" explain ");
+    all.extend(status["next"]["command"].as_str().filter(acts));
+    all.into_iter().map(String::from).collect()
+}
+
+impl Run {
+    /// Runs the commands of the status for as long as it is polled, and notes each with its result.
+    pub async fn follow_status(&self, has_fixed: bool, notes: &mut Vec<String>) {
+        let mut tries = BTreeMap::<String, u32>::new();
+        let mut note = |what: String| {
+            self.trace.event(&what);
+            notes.push(format!("{:.1} {what}", self.trace.seconds()));
+        };
+        loop {
+            sleep(PAUSE).await;
+            // It also fails after it has printed a status that is incomplete.
+            let (ended, printed) = self.dr(&command("status -o json"), PATIENCE).await;
+            let status = (printed.iter()).find_map(|it| serde_json::from_str::<Value>(it).ok());
+            let Some(status) = status else {
+                note(format!("there is no status: {ended:?}"));
+                continue;
+            };
+            // The user knows of the cut, and waits until the status does too.
+            if status["lostSites"][0].is_null() {
+                continue;
+            }
+            for line in commands(&status, has_fixed) {
+                let count = tries.entry(line.clone()).or_default();
+                *count += 1;
+                if *count > TRIES {
+                    continue;
+                }
+                note(format!("$ {line}"));
+                let (ended, printed) = self.dr(&line, PATIENCE).await;
+                let mut lines = Vec::from_iter(printed.iter().flat_map(|it| it.lines()));
+                lines.drain(..lines.len().saturating_sub(LINES));
+                let end = ended.map_or_else(|error| format!("error: {error:#}"), |()| "ok".into());
+                note(format!("{}\n{end}", lines.join("\n")));
+            }
+        }
+    }
+
+    /// The status as a person reads it.
+    pub async fn status(&self) -> String {
+        let (ended, mut printed) = self.dr(&command("status"), PATIENCE).await;
+        printed.extend(ended.err().map(|error| format!("error: {error:#}")));
+        format!("$ kubectl dr status\n{}", printed.join("\n"))
+    }
+}
