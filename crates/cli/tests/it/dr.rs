@@ -292,8 +292,12 @@ fn kubectl_dr_tests_and_fails_over_with_each_engine() {
         );
     }
     says(
-        &t.exits(2, "kubectl dr failover db01 --yes"),
-        &["pg/database"],
+        &t.does("kubectl dr failover db01 --dry-run"),
+        &["Start VM database/db01 on west"],
+    );
+    says(
+        &t.exits(2, "kubectl dr failover db01 di/shop --yes"),
+        &["VMs of one group"],
     );
     t.exits(4, "kubectl dr failback shop --yes");
     t.exits(4, "kubectl dr failover shop billing --to east --yes");
