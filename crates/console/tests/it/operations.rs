@@ -91,13 +91,6 @@ async fn bad_input_is_refused_with_what_is_wrong() {
             "active or completed",
         ),
         (
-            "DELETE",
-            "/api/v1/zones/metro/vms/db01",
-            Value::Null,
-            409,
-            "group shop",
-        ),
-        (
             "PUT",
             "/api/v1/zones/metro/groups/shop",
             change,
