@@ -63,10 +63,20 @@ pub fn keeps_waiting(seen: &Observed) -> bool {
     seen.full_at.is_some() && waits(&seen.request)
 }
 
-/// Of a group's requests, an unplanned one that waits for the lock.
-pub fn urgent(of_group: &[FailoverRequest]) -> Option<String> {
+/// Whether a request waits in its checks for what `force` would accept.
+pub(super) fn lacks_force(request: &FailoverRequest) -> bool {
+    request.status.as_ref().is_some_and(|status| {
+        status.state == Some(State::Validating)
+            && conditions::is_true(&status.conditions, reason::NEEDS_FORCE)
+    })
+}
+
+/// Of a group's other requests, an unplanned one that waits for the lock. One that would lack the same consent is not urgent.
+pub fn urgent(own: &FailoverRequest, of_group: &[FailoverRequest]) -> Option<String> {
     let found = of_group.iter().find(|request| {
         request.spec.failover_type == FailoverType::Unplanned
+            && request.metadata.name != own.metadata.name
+            && (request.spec.force || !lacks_force(own))
             && request.status.as_ref().and_then(|s| s.state) == Some(State::Pending)
             && request.metadata.deletion_timestamp.is_none()
             && !request.spec.abort
@@ -171,6 +181,21 @@ mod tests {
             "status": {"state": state, "vmStatuses": vec![vm; vms], "conditions": [condition]},
         }))
         .unwrap()
+    }
+
+    #[test]
+    fn a_request_gives_way_neither_to_itself_nor_to_one_that_also_lacks_force() {
+        let own = request("a", 1, "Validating", reason::NEEDS_FORCE);
+        for (name, force, is_urgent) in [("a", true, false), ("b", false, false), ("b", true, true)]
+        {
+            let mut other = request(name, 1, "Pending", "Locked");
+            (other.spec.failover_type, other.spec.force) = (FailoverType::Unplanned, force);
+            assert_eq!(
+                urgent(&own, &[other]).is_some(),
+                is_urgent,
+                "{name} {force}"
+            );
+        }
     }
 
     #[test]

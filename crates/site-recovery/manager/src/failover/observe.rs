@@ -117,7 +117,7 @@ pub(super) async fn observe(
     // The end of one request is the beginning of the next on the same group.
     let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
     seen.ahead = first_ahead(&seen.request, &of_group);
-    seen.urgent = turn::urgent(&of_group);
+    seen.urgent = turn::urgent(&seen.request, &of_group);
     seen.last_move = last_move(&seen.request, &of_group);
     let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
     seen.others = of_group.iter().filter_map(named).collect();

@@ -37,7 +37,7 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
     // A resync can take hours, and a second unplanned request may have force.
     let yields = Lock::held_by(&seen.request).yields_to(Activity::UnplannedFailover)
         || checked.resync().is_some()
-        || checked.reason_of(reason::NEEDS_FORCE).is_some();
+        || turn::lacks_force(&seen.request);
     let next = match &seen.urgent {
         Some(urgent) if yields => give_way(&anew, urgent),
         _ => checks(&anew, &mut checked),

@@ -272,7 +272,20 @@ fn a_planned_failover_counts_on_drained_disks_but_stops_nothing_until_they_are_b
 
 #[test]
 fn an_unplanned_failover_changes_no_role_towards_a_cordoned_or_drained_node() {
-    let drain: Spoil = |w| fault(&mut w.seen.target, "BackingReady", "NodeDrained");
+    let drain: Spoil = |w| {
+        for resource in World::each_resource(&mut w.seen.target) {
+            let all = &mut resource.status.as_mut().unwrap().conditions;
+            conditions::set(
+                all,
+                "BackingReady",
+                Truth::False,
+                "NodeDrained",
+                "It is drained.",
+                None,
+                at(0),
+            );
+        }
+    };
     for (spoil, forced) in [(cordon as Spoil, Completed), (drain, Failed)] {
         let mut world = lost();
         spoil(&mut world);

@@ -1,7 +1,7 @@
 //! Some members of a group fail over without the others.
 
 use farshore_lab::objects::{condition, items};
-use farshore_site_recovery_lab::SiteRecoveryLab;
+use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
 
 use super::{assert_no_data_loss, instance_uid, lab_with_group, pass, port, user};
@@ -26,6 +26,7 @@ async fn group_when(lab: &SiteRecoveryLab, holds: fn(&Value) -> bool) -> Value {
 async fn one_vm_fails_over_and_is_restored_while_the_other_keeps_running() {
     let (lab, vms) = lab_with_group().await;
     let (db, web) = (&vms[0], &vms[1]);
+    points::allow(&lab).await.unwrap();
     let settings = json!({"spec": {"recoveryPoints": {"schedule": "@yearly", "retention": "1h"}}});
     let groups = user(&lab).hub("ProtectionGroup");
     groups.patch("shop", settings).await.unwrap();
