@@ -47,6 +47,14 @@ spec:
       for: 15m
       labels:
         severity: critical
+    - alert: SiteRecoveryVMRunsTwice
+      annotations:
+        description: "Clients may write to either instance. Run: kubectl dr status --zone {{ $labels.zone }}"
+        runbook_url: docs/operations/monitoring.md#site-recovery
+        summary: A VM of ProtectionZone {{ $labels.zone }} runs on both clusters
+      expr: siterecovery_vms_on_both_clusters > 0
+      labels:
+        severity: critical
     - alert: SiteRecoveryFailoverStuck
       annotations:
         description: "Run: kubectl dr explain fr/{{ $labels.failover }} --zone {{ $labels.zone }}"
