@@ -68,6 +68,7 @@ charts:
         - {field: "spec.hooks.postFailover[]", needs: [runCode]}
       exempt:
         spec.members: Only VMs that a ProtectionRequest of the same namespace protects.
+        spec.stoppedVMs: Only a mirror has it, which the manager writes. It selects among the mirror's members.
     failoverrequests.siterecovery.trilio.io:
       requester: AtCreation
       checked:
