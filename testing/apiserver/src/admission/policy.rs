@@ -71,6 +71,9 @@ impl Attributes<'_> {
             let bound = bindings.iter().map(|b| &b.value);
             for binding in bound.filter(|b| meta::field_text(b, "spec.policyName") == name) {
                 let refusals = self.refusals(policy, binding, object, old).await?;
+                if refusals.is_empty() {
+                    continue;
+                }
                 let told =
                     |action: &str| list(binding, "spec.validationActions").contains(&json!(action));
                 let by = format!(
@@ -141,7 +144,6 @@ impl Attributes<'_> {
             .server
             .store
             .get(NAMESPACES, &Key::new("", self.namespace()));
-        let home = home.map_or(Value::Null, |home| home.value.clone());
         let of = |value: Option<&Value>| condition::of(value.unwrap_or(&Value::Null));
         let variables: Vec<(&str, &str)> = list(policy, "spec.variables")
             .iter()
@@ -153,7 +155,7 @@ impl Attributes<'_> {
                 ("object", of(object.as_deref())),
                 ("oldObject", of(old.as_deref())),
                 ("request", condition::of(&request)),
-                ("namespaceObject", condition::of(&home)),
+                ("namespaceObject", of(home.as_ref().map(|home| &home.value))),
                 ("params", condition::of(&parameter)),
                 ("authorizer", authorizer::of(conditions::about(&request))),
             ];

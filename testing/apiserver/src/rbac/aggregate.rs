@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::metadata;
+use super::{labels, metadata};
 use crate::selector::Labels;
 
 /// The rules an aggregated role is to have, if they are not the ones it has: those of all ClusterRoles that its
@@ -19,7 +19,7 @@ pub fn rules_to_write(role: &Value, all: &[&Value]) -> Option<Vec<Value>> {
         };
         for other in all {
             let itself = metadata(other, "name") == metadata(role, "name");
-            if itself || !selector.matches(other.pointer("/metadata/labels")) {
+            if itself || !selector.matches(labels(other)) {
                 continue;
             }
             let theirs = other.get("rules").and_then(Value::as_array);

@@ -275,12 +275,16 @@ fn rules_of<'a>(
         .filter_map(|s| Labels::from_label_selector(s).ok())
         .collect();
     for other in policy.cluster_roles {
-        let labels = other.pointer("/metadata/labels");
-        if selectors.iter().any(|s| s.matches(labels)) {
+        if selectors.iter().any(|s| s.matches(labels(other))) {
             rules_of(other, policy, seen, show)?;
         }
     }
     ControlFlow::Continue(())
+}
+
+/// Not by a JSON pointer, which allocates: an aggregated role asks this of every other.
+fn labels(role: &Value) -> Option<&Value> {
+    role.get("metadata")?.get("labels")
 }
 
 fn subject_is(subject: &Value, user: User<'_>, binding_namespace: &str) -> bool {

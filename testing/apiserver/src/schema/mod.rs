@@ -22,6 +22,8 @@ mod validate;
 #[cfg(test)]
 mod tests;
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use serde_json::Value;
 
 pub(crate) use cel::{authorizer, condition, policy};
@@ -34,10 +36,17 @@ use node::Node;
 /// Where the API server reports problems of the schema of a CRD whose versions share one schema.
 const SCHEMA_PATH: &str = "spec.validation.openAPIV3Schema";
 
+/// The valid schemas that this process has read. Every lab brings the same ones, and a server reads each more than once.
+/// Two different schemas differ early, so the search costs one comparison of the whole.
+static VALID: Mutex<Vec<Structural>> = Mutex::new(Vec::new());
+/// With more schemas, all are forgotten.
+const KEPT: usize = 256;
+
 /// A schema that has been checked to be structural, ready for use.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Structural {
-    root: Node,
+    source: Arc<Value>,
+    root: Arc<Node>,
     /// Whether all objects that are stored have passed it.
     settled: bool,
 }
@@ -59,6 +68,21 @@ impl Structural {
     /// As [`Structural::parse`].
     pub fn parse_at(path: &str, open_api_v3_schema: &Value) -> Result<Self, Vec<FieldError>> {
         let schema = open_api_v3_schema;
+        let valid = || VALID.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(known) = valid().iter().find(|known| *known.source == *schema) {
+            return Ok(known.clone());
+        }
+        let new = Self::read(path, schema)?;
+        let mut all = valid();
+        if all.len() >= KEPT {
+            all.clear();
+        }
+        all.push(new.clone());
+        Ok(new)
+    }
+
+    /// Only errors depend on `path`.
+    fn read(path: &str, schema: &Value) -> Result<Self, Vec<FieldError>> {
         if !schema.is_object() {
             return Err(vec![FieldError::required(path, "schemas are required")]);
         }
@@ -77,12 +101,18 @@ impl Structural {
         }
         if errors.is_empty() {
             Ok(Self {
-                root,
+                source: Arc::new(schema.clone()),
+                root: Arc::new(root),
                 settled: false,
             })
         } else {
             Err(errors)
         }
+    }
+
+    /// The schema as it was written.
+    pub(crate) fn source(&self) -> Arc<Value> {
+        Arc::clone(&self.source)
     }
 
     /// Says that the definition never had another schema: what was stored has passed this one.

@@ -71,8 +71,8 @@ fn walk<'a>(
         Value::Object(map) => {
             for (name, sub) in map {
                 let (known, here) = match (node.properties.get(name), &node.additional) {
-                    (Some(known), _) => (known, child(path, name)),
-                    (None, Additional::Schema(known)) => (&**known, key(path, name)),
+                    (Some(known), _) if known.ruled => (known, child(path, name)),
+                    (None, Additional::Schema(known)) if known.ruled => (&**known, key(path, name)),
                     _ => continue,
                 };
                 let before = before.of(old.and_then(|o| o.get(name)), known, sub);
@@ -80,7 +80,7 @@ fn walk<'a>(
             }
         }
         Value::Array(items) => {
-            let Some(known) = node.items.as_deref() else {
+            let Some(known) = node.items.as_deref().filter(|known| known.ruled) else {
                 return;
             };
             let earlier = OldItems::of(node, old);

@@ -220,10 +220,9 @@ pub(crate) fn resource(crd: &Value) -> Result<ResourceInfo, Vec<FieldError>> {
 
 fn version(crd: &Value, version: &Value) -> Result<VersionInfo, Vec<FieldError>> {
     let name = version["name"].as_str().unwrap_or("");
-    let schema = meta::field(version, "schema.openAPIV3Schema")
-        .cloned()
-        .unwrap_or_else(|| json!({"type": "object"}));
-    let structural = Structural::parse(&schema)?.settled(meta::generation(crd) == 1);
+    let any = json!({"type": "object"});
+    let schema = meta::field(version, "schema.openAPIV3Schema").unwrap_or(&any);
+    let structural = Structural::parse(schema)?.settled(meta::generation(crd) == 1);
     let mut subresources = Vec::new();
     if meta::field(version, "subresources.status").is_some() {
         subresources.push(kinds::status());
@@ -258,7 +257,7 @@ fn version(crd: &Value, version: &Value) -> Result<VersionInfo, Vec<FieldError>>
     Ok(VersionInfo {
         name: name.into(),
         deprecated,
-        schema: Some(Arc::new(schema)),
+        schema: Some(structural.source()),
         structural: Some(Arc::new(structural)),
         columns: Arc::new(table::custom_columns(&version["additionalPrinterColumns"])),
         subresources,

@@ -67,9 +67,8 @@ pub(crate) fn validate(crd: &Value, old: Option<&Value>) -> Vec<FieldError> {
     }
     accepted_names(crd, &mut errors);
     // The status endpoint changes the status alone, and only that is looked at.
-    let part = |o: &Value, of: &str| o.get(of).cloned();
     if old.is_some_and(|old| {
-        part(old, "spec") == part(crd, "spec") && part(old, "status") != part(crd, "status")
+        old.get("status") != crd.get("status") && old.get("spec") == crd.get("spec")
     }) {
         return errors;
     }
@@ -170,6 +169,7 @@ impl<'c> Spec<'c> {
         let first = self.versions.first().map(|v| Self::part(v, field));
         self.versions
             .iter()
+            .skip(1)
             .all(|v| Some(Self::part(v, field)) == first)
     }
 

@@ -1,6 +1,7 @@
 //! What is wrong with an expression before it is ever evaluated, and what evaluating it may cost.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kube_cel::cel::common::ast::{
     CallExpr, ComprehensionExpr, EntryExpr, Expr, IdedExpr, ListExpr, LiteralValue, SelectExpr,
@@ -30,12 +31,12 @@ pub(super) struct Checked {
 ///
 /// # Errors
 /// What is wrong with its form, in the words of the compiler.
-pub(super) fn parse(source: &str) -> Result<IdedExpr, String> {
-    static PARSED: Compiled<IdedExpr> = Compiled::new();
+pub(super) fn parse(source: &str) -> Result<Arc<IdedExpr>, String> {
+    static PARSED: Compiled<Arc<IdedExpr>> = Compiled::new();
     PARSED.get(source, parse_anew)
 }
 
-fn parse_anew(source: &str) -> Result<IdedExpr, String> {
+fn parse_anew(source: &str) -> Result<Arc<IdedExpr>, String> {
     if let Some(why) = expression::problem(source) {
         return Err(why);
     }
@@ -44,7 +45,7 @@ fn parse_anew(source: &str) -> Result<IdedExpr, String> {
         .parse(source)
         .map_err(|errors| errors.to_string().replace("\n| ", "\n | "))?;
     expand(&mut parsed)?;
-    Ok(parsed)
+    Ok(Arc::new(parsed))
 }
 
 /// Checks the types of a parsed expression; its cost is that for values which are as large as the types say.

@@ -18,6 +18,8 @@ mod types;
 mod url;
 mod value;
 
+use std::sync::Arc;
+
 use kube_cel::cel::Value as Cel;
 use kube_cel::cel::parser::Expression;
 use serde_json::{Map, Value, json};
@@ -46,13 +48,13 @@ pub(crate) struct Rules {
 
 #[derive(Debug)]
 struct Rule {
-    program: Result<Expression, String>,
+    program: Result<Arc<Expression>, String>,
     /// What errors call the rule: its message, or its text if it has none.
     name: String,
     /// What is said where it does not hold and no expression says it.
     message: String,
     /// With the source.
-    message_expression: Option<(Expression, String)>,
+    message_expression: Option<(Arc<Expression>, String)>,
     reason: Option<String>,
     field_path: String,
     optional: bool,
@@ -103,7 +105,7 @@ impl Rule {
             reason: rule["reason"].as_str().map(str::to_owned),
             field_path: text("fieldPath").trim().trim_start_matches('.').to_owned(),
             optional,
-            transition: program.as_ref().is_ok_and(is_transition),
+            transition: program.as_deref().is_ok_and(is_transition),
             dear: program
                 .as_ref()
                 .is_ok_and(|p| cost(p, source).is_none_or(|c| c > value::MOST)),
@@ -522,7 +524,7 @@ fn check_rule(
             }
         }
     }
-    let transition = program.as_ref().is_ok_and(is_transition);
+    let transition = program.as_deref().is_ok_and(is_transition);
     if transition && let Some(within) = &level.uncorrelatable {
         errors.push(FieldError::invalid(
             child(path, "rule"),
@@ -543,7 +545,7 @@ fn check_rule(
 /// What an expression gives and may cost, where the types of its variables are known.
 fn expression(
     source: &str,
-    program: &Result<Expression, String>,
+    program: &Result<Arc<Expression>, String>,
     variables: Option<&[(&str, Type); 2]>,
 ) -> Result<Option<(Type, u64)>, String> {
     let program = program.as_ref().map_err(Clone::clone)?;
