@@ -2,7 +2,7 @@
 //! A signed URL is a credential, so no error holds one.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -284,11 +284,8 @@ impl Bucket {
         body: Vec<u8>,
     ) -> Result<http::Request<Body>, String> {
         // The signer has its own version of jiff.
-        let now = self
-            .clock
-            .now()
-            .to_string()
-            .parse()
+        let now = SystemTime::from(self.clock.now())
+            .try_into()
             .map_err(|_| "the clock is out of range")?;
         let mut request = http::Request::builder().method(A::METHOD.to_str());
         if A::METHOD == Method::Put {

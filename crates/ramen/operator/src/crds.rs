@@ -4,15 +4,18 @@ use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use farshore_common::kind::Kind;
-use farshore_common::object::{items, name, namespace, text};
+use farshore_common::object::{name, namespace, text};
 use farshore_ramen_api::conditions::CRD_CURRENT;
-use farshore_ramen_api::crds;
+use farshore_ramen_api::{
+    DRCluster, DRClusterConfig, DRPlacementControl, DRPolicy, VolumeReplicationGroup, crds,
+};
 use farshore_ramen_core::crds::{Mismatch, conditions, is_ramendrs};
 use farshore_ramen_core::kinds::{DR_CLUSTER, DR_CLUSTER_CONFIG, DR_POLICY, DRPC, VRG};
 use farshore_runtime::ProcessError;
 use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{self, Controller, Frame, Own, lock};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -87,6 +90,29 @@ impl Chart {
     }
 }
 
+/// A kind whose objects show what is wrong with the CRDs. Each reconcile looks for that, so it must not serialize the object.
+pub(crate) trait Guarded: Own {
+    fn status_conditions(&self) -> &[Condition];
+}
+
+macro_rules! guarded {
+    ($($kind:ty),*) => {$(
+        impl Guarded for $kind {
+            fn status_conditions(&self) -> &[Condition] {
+                self.status.as_ref().map_or(&[], |it| &it.conditions)
+            }
+        }
+    )*};
+}
+
+guarded!(
+    DRCluster,
+    DRClusterConfig,
+    DRPlacementControl,
+    DRPolicy,
+    VolumeReplicationGroup
+);
+
 /// What is wrong with the installed CRDs.
 #[derive(Default)]
 pub(crate) struct Crds {
@@ -160,15 +186,18 @@ impl Crds {
     }
 
     /// Whether the CRDs allow the object to be reconciled. What is wrong with them is shown on it first.
-    pub async fn allow<K: Own>(&self, frame: &Frame, object: &K) -> Result<bool> {
+    pub async fn allow<K: Guarded>(&self, frame: &Frame, object: &K) -> Result<bool> {
         let mismatch = lock(&self.mismatch).clone();
         let kind = K::kind(&());
         // These are deleted without regard to their status.
         let leaves = object.meta().deletion_timestamp.is_some()
             && !matches!(&*kind, "DRPlacementControl" | "VolumeReplicationGroup");
-        let whole = json!(object);
-        let is_marked = items(&whole["status"]["conditions"]).any(|c| c["type"] == CRD_CURRENT);
+        let is_marked = object
+            .status_conditions()
+            .iter()
+            .any(|c| c.type_ == CRD_CURRENT);
         if !leaves && (mismatch.is_some() || is_marked) {
+            let whole = json!(object);
             let written = show(frame, &K::plural(&()), &whole, mismatch.as_ref()).await?;
             return Ok(!written && mismatch.is_none_or(|mismatch| !mismatch.pauses));
         }

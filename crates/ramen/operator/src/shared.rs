@@ -8,7 +8,7 @@ use farshore_common::object::text;
 use farshore_ramen_api::GROUP;
 use farshore_ramen_api::config::{self, RamenConfig};
 use farshore_ramen_core::{kinds, migrate};
-use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Own, Readable, Watch};
+use farshore_runtime::frame::{Collection, Engine, FindKubeconfig, Frame, Readable, Watch};
 use farshore_runtime::reconcile::Requeue;
 use farshore_runtime::{Process, converge};
 use futures::future::BoxFuture;
@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::crds::Crds;
+use crate::crds::{Crds, Guarded};
 use crate::store::{Buckets, Store};
 use crate::{ReconcileError, Result};
 
@@ -52,7 +52,7 @@ impl<S: Sync> Context<S> {
     }
 
     /// Reconciles an object, if the installed CRDs allow it.
-    pub fn guarded<'a, K: Own>(
+    pub fn guarded<'a, K: Guarded>(
         &'a self,
         object: K,
         reconcile: fn(&'a Self, K) -> BoxFuture<'a, Result<Requeue>>,

@@ -194,12 +194,12 @@ fn mode(o: &Observed, primary: &str) -> (Option<PeerClasses>, Option<AsyncSpec>)
     let Some(policy) = &o.policy else {
         return (None, None);
     };
-    let status = policy.status.clone().unwrap_or_default();
+    let status = policy.status.as_ref();
     if is_metro(o) {
         let old = old.and_then(|spec| spec.sync.clone()).unwrap_or_default();
         return (
             Some(PeerClasses {
-                peer_classes: merged(old.peer_classes, status.sync),
+                peer_classes: merged(old.peer_classes, status.and_then(|it| it.sync.clone())),
             }),
             None,
         );
@@ -209,7 +209,7 @@ fn mode(o: &Observed, primary: &str) -> (Option<PeerClasses>, Option<AsyncSpec>)
         replication_class_selector: policy.spec.replication_class_selector.clone(),
         volume_snapshot_class_selector: volsync::snapshot_class_selector(o),
         scheduling_interval: policy.spec.interval(),
-        peer_classes: merged(old.peer_classes, status.async_),
+        peer_classes: merged(old.peer_classes, status.and_then(|it| it.async_.clone())),
         ..AsyncSpec::default()
     };
     (None, Some(spec))

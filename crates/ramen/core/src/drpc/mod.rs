@@ -515,7 +515,8 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
             message: available.message.clone(),
         });
     }
-    if status_differs(&old, &status) {
+    // Most decisions change nothing, which shows without serializing both.
+    if old != status && status_differs(&old, &status) {
         status.last_update_time = Some(Time(whole_second(now)));
     }
     Decision {

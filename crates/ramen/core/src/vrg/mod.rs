@@ -602,7 +602,8 @@ pub fn decide(o: &Observed, now: Timestamp) -> Decision {
     }
     status.observed_spec = spec.checksum();
     status.s3_profiles = profiles_so_far(o);
-    if !same_but_for(UNDATED, &json!(old), &json!(status)) {
+    // Most decisions change nothing, which shows without serializing both.
+    if old != status && !same_but_for(UNDATED, &json!(old), &json!(status)) {
         status.last_update_time = Some(Time(whole_second(now)));
     }
     Decision {
