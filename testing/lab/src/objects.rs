@@ -1,13 +1,20 @@
 //! Objects of any kind as plain JSON, as kubectl shows them. No kind costs compile time this way.
 
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
+use kube::api::{
+    ApiResource, DynamicObject, GroupVersionKind, ListParams, Object, ObjectMeta, Patch,
+    PatchParams,
+};
 use kube::core::Request;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, Resource};
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
 /// Group, version, whether namespaced, kinds.
@@ -68,15 +75,34 @@ const KINDS: [(&str, &str, bool, &str); 46] = [
     ("apps.openshift.io", "v1", true, "DeploymentConfig"),
 ];
 
+/// An object that is read only for its metadata. A CRD's spec, above all, takes long to parse.
+pub(crate) type MetadataOnly = Object<Option<IgnoredAny>, IgnoredAny>;
+
 /// The group, version and plural of a kind, and whether it is namespaced. Panics on a kind that `KINDS` lacks.
 pub fn resource(kind: &str) -> (ApiResource, bool) {
-    let known = KINDS.iter().find(|k| k.3.split(' ').any(|k| k == kind));
-    let (group, version, namespaced, _) =
-        known.unwrap_or_else(|| panic!("add the kind {kind} to KINDS in {}", file!()));
-    (
-        ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind)),
-        *namespaced,
-    )
+    // The simulators ask before each request.
+    static BY_KIND: LazyLock<BTreeMap<&str, (ApiResource, bool)>> = LazyLock::new(|| {
+        let mut all = BTreeMap::new();
+        for (group, version, namespaced, kinds) in KINDS {
+            for kind in kinds.split_whitespace() {
+                let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+                all.entry(kind).or_insert((resource, namespaced));
+            }
+        }
+        all
+    });
+    let known = BY_KIND.get(kind).cloned();
+    known.unwrap_or_else(|| panic!("add the kind {kind} to KINDS in {}", file!()))
+}
+
+/// As `json!(object)`, without a copy of its spec and status.
+fn into_json(mut object: DynamicObject) -> Value {
+    let data = std::mem::replace(&mut object.data, json!({}));
+    let mut all = json!(object);
+    if let (Value::Object(all), Value::Object(data)) = (&mut all, data) {
+        all.extend(data);
+    }
+    all
 }
 
 /// The objects of one kind on one cluster.
@@ -255,12 +281,27 @@ impl Objects {
 
     /// Each object of all namespaces as it is now and after every change, and whether it is gone.
     pub fn changes(&self) -> BoxStream<'static, (Value, bool)> {
-        let api: Api<DynamicObject> = Api::all_with(self.client.clone(), &self.resource);
+        self.changes_as(into_json)
+    }
+
+    /// The same, for a reader that needs only the metadata.
+    pub(crate) fn metadata_changes(&self) -> BoxStream<'static, (ObjectMeta, bool)> {
+        self.changes_as(|object: MetadataOnly| object.metadata)
+    }
+
+    fn changes_as<K, T>(&self, convert: fn(K) -> T) -> BoxStream<'static, (T, bool)>
+    where
+        K: Resource<DynamicType = ApiResource> + Clone + Debug + DeserializeOwned + Send + 'static,
+        T: Send + 'static,
+    {
+        let api: Api<K> = Api::all_with(self.client.clone(), &self.resource);
         let events = watcher::watcher(api, watcher::Config::default().timeout(60));
-        let changes = events.filter_map(|event| async move {
+        let changes = events.filter_map(move |event| async move {
             match event {
-                Ok(Event::Apply(object) | Event::InitApply(object)) => Some((json!(object), false)),
-                Ok(Event::Delete(object)) => Some((json!(object), true)),
+                Ok(Event::Apply(object) | Event::InitApply(object)) => {
+                    Some((convert(object), false))
+                }
+                Ok(Event::Delete(object)) => Some((convert(object), true)),
                 Ok(Event::Init | Event::InitDone) => None,
                 Err(_) => {
                     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -279,7 +320,7 @@ impl Objects {
         };
         let plain = |mut object: DynamicObject| {
             object.metadata.managed_fields = None;
-            json!(object)
+            into_json(object)
         };
         let events = watcher::watcher(api, watcher::Config::default().timeout(60));
         let events = events.filter_map(move |event| async move {

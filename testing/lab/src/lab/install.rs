@@ -1,5 +1,6 @@
 //! Installs things into a lab: manifests, charts and object stores.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -7,12 +8,15 @@ use farshore_chart::{Chart, Release};
 use farshore_velero_sim::S3;
 use futures::future::BoxFuture;
 use kube::api::{ApiResource, DynamicObject, Patch, PatchParams};
-use kube::{Api, Client};
+use kube::core::DynamicResourceScope;
+use kube::{Api, Client, Resource};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use super::Lab;
-use crate::objects::condition;
+use crate::objects::{MetadataOnly, condition};
 use crate::simulators::MANAGER;
 use crate::wait::eventually;
 
@@ -22,7 +26,7 @@ pub const STORE_ACCESS_KEY: &str = "lab-access-key";
 impl Lab {
     /// Applies a manifest on a cluster.
     pub async fn apply(&self, cluster: &str, manifest: &Value) -> Result<()> {
-        apply(&self.cluster(cluster).admin, manifest)
+        apply_unread(&self.cluster(cluster).admin, manifest)
             .await
             .map(drop)
     }
@@ -120,8 +124,22 @@ pub fn apply<'a>(client: &'a Client, manifest: &'a Value) -> BoxFuture<'a, Resul
     Box::pin(apply_any(client, manifest))
 }
 
-async fn apply_any(client: &Client, manifest: &Value) -> Result<DynamicObject> {
-    let object: DynamicObject = serde_json::from_value(manifest.clone())?;
+/// The same without parsing the result. It is boxed here, so that this optimized crate compiles it.
+fn apply_unread<'a>(
+    client: &'a Client,
+    manifest: &'a Value,
+) -> BoxFuture<'a, Result<MetadataOnly>> {
+    Box::pin(apply_any(client, manifest))
+}
+
+async fn apply_any<K>(client: &Client, manifest: &Value) -> Result<K>
+where
+    K: Resource<DynamicType = ApiResource, Scope = DynamicResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned,
+{
+    let object = MetadataOnly::deserialize(manifest)?;
     let types = object
         .types
         .clone()
@@ -134,7 +152,7 @@ async fn apply_any(client: &Client, manifest: &Value) -> Result<DynamicObject> {
     let gvk = kube::core::GroupVersionKind::try_from(&types)?;
     let (resource, capabilities): (ApiResource, _) =
         kube::discovery::pinned_kind(client, &gvk).await?;
-    let api: Api<DynamicObject> = match (&object.metadata.namespace, capabilities.scope) {
+    let api: Api<K> = match (&object.metadata.namespace, capabilities.scope) {
         (Some(namespace), kube::discovery::Scope::Namespaced) => {
             Api::namespaced_with(client.clone(), namespace, &resource)
         }

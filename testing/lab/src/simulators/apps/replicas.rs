@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use serde_json::{Value, json};
 
-use crate::objects::{Objects, condition, items, name_of, namespace_of, resource, selects};
+use crate::objects::{Objects, condition, items, name_of, resource, selects};
 use crate::simulators::{Sim, SimError, present_is_fine};
 use crate::simulators::{TEMPLATE_HASH, crds, hash_of};
 
@@ -34,7 +34,7 @@ pub fn definition(kind: &str) -> Value {
 /// Looks after each namespace in which something changes.
 pub(in crate::simulators) async fn run(sim: Arc<Sim>) {
     let watch = |kind: &'static str| {
-        let changes = Objects::new(&sim.client, kind, "").changes();
+        let changes = Objects::new(&sim.client, kind, "").metadata_changes();
         changes
             .map(move |(object, gone)| (kind, object, gone))
             .boxed()
@@ -55,12 +55,12 @@ pub(in crate::simulators) async fn run(sim: Arc<Sim>) {
         for (kind, object, gone) in changed {
             if kind != "CustomResourceDefinition" {
                 used.insert(kind);
-                due.insert(namespace_of(&object).to_owned());
+                due.insert(object.namespace.unwrap_or_default());
                 continue;
             }
             for (kind, ..) in DEPLOYERS {
                 let (api, _) = resource(kind);
-                if name_of(&object) != format!("{}.{}", api.plural, api.group) {
+                if object.name != Some(format!("{}.{}", api.plural, api.group)) {
                     continue;
                 }
                 if gone {
