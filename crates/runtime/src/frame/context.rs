@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use farshore_common::kind::{Kind, SECRET};
-use farshore_common::{Cause, Note, ObjectRef, status_differs};
+use farshore_common::{Cause, Note, ObjectRef, status_change};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -392,12 +392,16 @@ impl Frame {
     where
         K: Own + HasStatus<Status: Clone + Serialize>,
     {
-        if status_differs(&object.status(), &Some(status)) {
-            let mut whole = json!(object);
-            whole["status"] = json!(status);
-            *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
-            *object.status_mut() = Some(status.clone());
-        }
+        let Some([_, new]) = status_change(&object.status(), &Some(status)) else {
+            return Ok(());
+        };
+        // The old status is most of the object, and would be serialized only to be replaced.
+        let old = object.status_mut().take();
+        let mut whole = json!(object);
+        *object.status_mut() = old;
+        whole["status"] = new;
+        *object.meta_mut() = self.beside(object).replace(&whole, Some("status")).await?;
+        *object.status_mut() = Some(status.clone());
         Ok(())
     }
 

@@ -60,7 +60,7 @@ impl Format<'_> {
             }
             out.extend([",\"", key, "\":"]);
             let has_unused = below.any(|rest| rest.starts_with('/'));
-            match has_unused.then(|| raw::fields(value)) {
+            match has_unused.then(|| raw::split(value)) {
                 Some(Ok(inner)) => {
                     let mut part = String::new();
                     self.write(&mut part, &format!("{path}/{key}"), &inner, &[]);
@@ -87,23 +87,31 @@ impl Format<'_> {
 
 impl Object {
     pub fn new(json: &str, format: Format) -> Result<Arc<Self>, Cause> {
-        let top = raw::fields(json)?;
+        Self::opened(json, &raw::fields(json)?, format)
+    }
+
+    /// From a part of a list or an event, which has been validated as a whole.
+    pub fn from_part(json: &str, format: Format) -> Result<Arc<Self>, Cause> {
+        Self::opened(json, &raw::split(json)?, format)
+    }
+
+    fn opened(json: &str, top: &Fields, format: Format) -> Result<Arc<Self>, Cause> {
         // A bookmark has only metadata, and so has the answer to a read of metadata.
-        if raw::field(&top, "spec").is_some()
+        if raw::field(top, "spec").is_some()
             && let Some(opened) = migrate::open_text(format.steps, &format.collection.kind, json)
         {
-            return Self::current(&raw::fields(&opened.to_string())?, format, true);
+            return Self::current(&raw::split(&opened.to_string())?, format, true);
         }
-        Self::current(&top, format, false)
+        Self::current(top, format, false)
     }
 
     /// The same object, with what another cache keeps of it.
     pub fn reduced(&self, format: Format) -> Result<Arc<Self>, Cause> {
-        Self::current(&raw::fields(&self.json())?, format, self.needs_migration)
+        Self::current(&raw::split(&self.json())?, format, self.needs_migration)
     }
 
     fn current(top: &Fields, format: Format, needs_migration: bool) -> Result<Arc<Self>, Cause> {
-        let metadata = raw::fields(raw::field(top, "metadata").unwrap_or("{}"))?;
+        let metadata = raw::split(raw::field(top, "metadata").unwrap_or("{}"))?;
         let of = |key| raw::field(&metadata, key);
         let text = |key| of(key).map(raw::text).unwrap_or_default();
         let length: usize = top

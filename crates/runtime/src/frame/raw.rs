@@ -1,4 +1,6 @@
 //! Finds fields in JSON text. That takes a fraction of the time and memory that a parsed tree takes.
+//!
+//! [`fields`] validates a response, once. All else takes valid text, and only looks for where its values end.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -35,6 +37,75 @@ pub(super) fn fields(json: &str) -> Result<Fields<'_>, String> {
     split.map_err(|why| format!("the response is not a JSON object: {why}"))
 }
 
+/// As [`fields`], for text that is known to be valid JSON.
+pub(super) fn split(json: &str) -> Result<Fields<'_>, String> {
+    if !json.starts_with('{') {
+        return fields(json);
+    }
+    let (mut parts, mut all) = (Parts::within(json, '{'), Vec::with_capacity(12));
+    all.extend(std::iter::from_fn(|| parts.next_field()));
+    Ok(all)
+}
+
+/// What is left of a list's items, or of an object's keys and values.
+struct Parts<'a>(&'a str);
+
+impl<'a> Parts<'a> {
+    /// None unless the text opens with this bracket.
+    fn within(json: &'a str, bracket: char) -> Self {
+        let inside = json.trim_ascii_start().strip_prefix(bracket);
+        Self(inside.unwrap_or_default())
+    }
+
+    fn next_field(&mut self) -> Option<(&'a str, &'a str)> {
+        let key = self.next()?;
+        Some((key.get(1..key.len() - 1)?, self.next()?))
+    }
+}
+
+impl<'a> Iterator for Parts<'a> {
+    type Item = &'a str;
+
+    fn next(&mut self) -> Option<&'a str> {
+        let is_between = |byte: u8| byte == b',' || byte == b':' || byte.is_ascii_whitespace();
+        let rest = &self.0[self.0.bytes().position(|byte| !is_between(byte))?..];
+        let (part, rest) = rest.split_at(end_of_value(rest.as_bytes()));
+        self.0 = rest;
+        (!part.is_empty()).then_some(part)
+    }
+}
+
+/// The length of the value with which the text begins; 0 at a closing bracket.
+fn end_of_value(json: &[u8]) -> usize {
+    let (mut at, mut depth) = (0, 0_usize);
+    while let Some(byte) = json.get(at) {
+        match byte {
+            b'"' if depth == 0 => return end_of_string(json, at),
+            b'"' => at = end_of_string(json, at) - 1,
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' if depth > 1 => depth -= 1,
+            b'}' | b']' if depth == 1 => return at + 1,
+            b'}' | b']' | b',' | b' ' | b'\n' | b'\r' | b'\t' if depth == 0 => return at,
+            _ => {}
+        }
+        at += 1;
+    }
+    json.len()
+}
+
+/// The position after the string whose quote opens at `start`.
+fn end_of_string(json: &[u8], start: usize) -> usize {
+    let mut at = start + 1;
+    while let Some(byte) = json.get(at) {
+        match byte {
+            b'"' => return at + 1,
+            b'\\' => at += 2,
+            _ => at += 1,
+        }
+    }
+    json.len()
+}
+
 /// The value of a key.
 pub(super) fn field<'a>(fields: &Fields<'a>, key: &str) -> Option<&'a str> {
     let found = fields.iter().find(|(name, _)| *name == key);
@@ -43,8 +114,7 @@ pub(super) fn field<'a>(fields: &Fields<'a>, key: &str) -> Option<&'a str> {
 
 /// The items of a list; none of anything else.
 pub(super) fn items(json: &str) -> Vec<&str> {
-    let all: Vec<&RawValue> = serde_json::from_str(json).unwrap_or_default();
-    all.into_iter().map(RawValue::get).collect()
+    Parts::within(json, '[').collect()
 }
 
 /// The content of a string, or a number as it is written. Empty for null.
@@ -62,10 +132,10 @@ pub(super) fn text(json: &str) -> Cow<'_, str> {
     }
 }
 
-/// A JSON text, of which each object is split at most once.
+/// A valid JSON text, of which each object is split at most once, and only as far as a key is looked for.
 pub(super) struct Outline<'a> {
     root: &'a str,
-    split: Vec<(&'a str, Fields<'a>)>,
+    split: Vec<(&'a str, Fields<'a>, Parts<'a>)>,
 }
 
 impl<'a> Outline<'a> {
@@ -77,16 +147,28 @@ impl<'a> Outline<'a> {
     }
 
     fn child(&mut self, parent: &'a str, key: &str) -> Option<&'a str> {
-        let known = (self.split.iter()).position(|(text, _)| std::ptr::eq(*text, parent));
+        let known = (self.split.iter()).position(|(text, ..)| std::ptr::eq(*text, parent));
         let at = known.unwrap_or_else(|| {
-            self.split
-                .push((parent, fields(parent).unwrap_or_default()));
+            let parts = Parts::within(parent, '{');
+            self.split.push((parent, Vec::with_capacity(12), parts));
             self.split.len() - 1
         });
-        match key.contains('~') {
-            true => field(&self.split[at].1, &key.replace("~1", "/")),
-            false => field(&self.split[at].1, key),
+        let key: Cow<str> = if key.contains('~') {
+            key.replace("~1", "/").into()
+        } else {
+            key.into()
+        };
+        let (_, passed, rest) = &mut self.split[at];
+        if let Some(value) = field(passed, &key) {
+            return Some(value);
         }
+        while let Some((name, value)) = rest.next_field() {
+            passed.push((name, value));
+            if name == key {
+                return Some(value);
+            }
+        }
+        None
     }
 
     /// The text at a JSON pointer. If that has a `*`, the list before it.
@@ -109,5 +191,47 @@ impl<'a> Outline<'a> {
     /// The [`text`] at a JSON pointer; empty if there is none.
     pub fn text(&mut self, pointer: &str) -> Cow<'a, str> {
         self.at(pointer).map(text).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn awkward() -> Value {
+        json!({
+            "": "", "a\"}": "\\", "b": "],:{\"ä\\\"", "empty": {}, "list": [1, [], {"c": [null]}, "]", true],
+            "number": -1.5e30, "z": null,
+        })
+    }
+
+    #[test]
+    fn valid_text_is_split_as_the_parser_splits_it() {
+        for json in [awkward().to_string(), format!("{:#}", awkward())] {
+            let all = fields(&json).unwrap();
+            assert_eq!(split(&json).unwrap(), all);
+            let list = field(&all, "list").unwrap();
+            let parsed: Vec<&RawValue> = serde_json::from_str(list).unwrap();
+            assert_eq!(
+                items(list),
+                Vec::from_iter(parsed.iter().map(|it| it.get()))
+            );
+            assert!(items(&json).is_empty());
+            assert_eq!(split(list), fields(list));
+        }
+    }
+
+    #[test]
+    fn an_outline_finds_keys_in_any_order() {
+        let json = awkward().to_string();
+        let mut outline = Outline::new(&json);
+        assert_eq!(outline.at("/empty"), Some("{}"));
+        assert_eq!(outline.text("/b"), "],:{\"ä\\\"");
+        assert_eq!(outline.at("/missing"), None);
+        assert_eq!(outline.at("/z"), Some("null"));
+        assert_eq!(outline.at("/list/c"), None);
+        assert_eq!(outline.values("/list/*/c"), ["[null]"]);
     }
 }

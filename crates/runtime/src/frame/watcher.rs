@@ -183,7 +183,7 @@ impl<'a> Watcher<'a> {
                 &["BadRequest"]
             };
             let mut keep = |json: &str| {
-                listed.event(Object::new(json, requests.format(watch.kept))?, false);
+                listed.event(Object::from_part(json, requests.format(watch.kept))?, false);
                 Ok(())
             };
             match requests
@@ -232,7 +232,7 @@ impl<'a> Watcher<'a> {
             if kind == "ERROR" {
                 return Err(Outline::new(json).text("/message").into_owned().into());
             }
-            let object = Object::new(json, requests.format(watch.kept))?;
+            let object = Object::from_part(json, requests.format(watch.kept))?;
             *version = object.resource_version();
             if kind != "BOOKMARK" {
                 self.caches(|caches, source| {

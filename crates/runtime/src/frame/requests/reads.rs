@@ -121,14 +121,22 @@ impl Requests {
 
     /// An object from a response, which the caches get too.
     pub(super) fn learn(&self, json: &str) -> Result<Arc<Object>, Cause> {
+        Ok(self.share(Object::new(json, self.format(Kept::default()))?))
+    }
+
+    /// The same for an item of a list.
+    fn learn_item(&self, json: &str) -> Result<Arc<Object>, Cause> {
+        Ok(self.share(Object::from_part(json, self.format(Kept::default()))?))
+    }
+
+    fn share(&self, object: Arc<Object>) -> Arc<Object> {
         let format = self.format(Kept::default());
-        let object = Object::new(json, format)?;
         // A replaced kubeconfig may have led to another server, with versions of its own.
         let replaced = (self.connection.as_ref()).is_ok_and(|c| c.replaced.is_cancelled());
-        Ok(match replaced {
+        match replaced {
             true => object,
             false => lock(&self.scope.shared.caches).learn(self.cluster.as_deref(), object, format),
-        })
+        }
     }
 
     pub(super) fn outdate(&self, name: &str, may_exist: bool) {
@@ -311,13 +319,13 @@ impl Requests {
     ) -> Result<bool, Cause> {
         let params = ListParams::default().labels(selector);
         if self.max_age.is_none() {
-            let mut keep = |json: &str| keep(self.learn(json)?);
+            let mut keep = |json: &str| keep(self.learn_item(json)?);
             let version = self.pages(params, false, expected, &mut keep).await?;
             return Ok(version.is_some());
         }
         let live = async {
             let mut all = Vec::new();
-            let mut push = |json: &str| Ok(self.learn(json).map(|object| all.push(object))?);
+            let mut push = |json: &str| Ok(self.learn_item(json).map(|object| all.push(object))?);
             let version = self.pages(params, false, expected, &mut push).await?;
             Ok(version.map(|_| all))
         };
