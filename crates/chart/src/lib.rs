@@ -5,6 +5,7 @@
 //! charts use are offered (see [`functions`]); a test fails on any other.
 
 pub mod functions;
+mod memo;
 pub mod order;
 pub mod record;
 mod render;
@@ -36,8 +37,7 @@ struct Embedded;
 /// the zone's kubeconfig authenticates as, and its rights.
 pub fn zone_access() -> Result<Vec<Value>, ChartError> {
     let text = include_str!("../charts/zone-access.yaml");
-    serde_saphyr::from_multiple(text)
-        .map_err(|why| unusable("zone-access", "zone-access.yaml", &why))
+    render::documents(text).map_err(|why| unusable("zone-access", "zone-access.yaml", &why))
 }
 
 /// A chart: its metadata, its default values and its templates.

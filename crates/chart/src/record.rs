@@ -15,6 +15,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 
+use crate::memo::Memo;
 use crate::{Chart, Release};
 
 /// The status of the revision that runs.
@@ -233,19 +234,27 @@ impl Record {
 
 /// Manifests as `helm get manifest` prints them.
 fn text(manifests: &[Value]) -> String {
+    static TEXTS: Memo<String> = Memo::new();
     let document = |manifest: &Value| {
-        // JSON is YAML, too: what cannot be said in block style is said so.
-        let text = serde_saphyr::to_string(manifest).unwrap_or_else(|_| manifest.to_string());
-        format!("---\n{}\n", text.trim_end())
+        let json = manifest.to_string();
+        TEXTS.get(json.as_bytes(), || {
+            // JSON is YAML, too: what cannot be said in block style is said so.
+            let text = serde_saphyr::to_string(manifest).unwrap_or_else(|_| json.clone());
+            format!("---\n{}\n", text.trim_end())
+        })
     };
     manifests.iter().map(document).collect()
 }
 
 fn pack(release: &Value) -> String {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::best());
-    // Writing into memory does not fail.
-    let _ = packed.write_all(release.to_string().as_bytes());
-    BASE64_STANDARD.encode(packed.finish().unwrap_or_default())
+    static PACKED: Memo<String> = Memo::new();
+    let json = release.to_string();
+    PACKED.get(json.as_bytes(), || {
+        let mut packed = GzEncoder::new(Vec::new(), Compression::best());
+        // Writing into memory does not fail.
+        let _ = packed.write_all(json.as_bytes());
+        BASE64_STANDARD.encode(packed.finish().unwrap_or_default())
+    })
 }
 
 /// Releases that were written by Helm 2's converter are not compressed.

@@ -6,6 +6,7 @@ use gotmpl::parse::{DefineNode, ListNode, Parser};
 use gotmpl::{Template, TemplateError};
 use serde_json::{Value, json};
 
+use crate::memo::Memo;
 use crate::{Chart, ChartError, Release, functions, order};
 
 /// What Go prints for a value that is not there. Helm turns it into nothing.
@@ -62,8 +63,7 @@ pub(crate) fn render(
             .execute_template_fmt(&mut text, path, &context)
             .map_err(|e| failed(path, e.to_string()))?;
         let text = text.replace(NO_VALUE, "");
-        let documents: Vec<Value> =
-            serde_saphyr::from_multiple(&text).map_err(|e| failed(path, e.to_string()))?;
+        let documents = documents(&text).map_err(|why| failed(path, why))?;
         manifests.extend(documents.into_iter().filter(|document| !document.is_null()));
     }
     for manifest in &mut manifests {
@@ -74,7 +74,18 @@ pub(crate) fn render(
 }
 
 fn parse(path: &str, text: &str) -> gotmpl::Result<(ListNode, Vec<DefineNode>)> {
-    Parser::with_name(Some(path), text, "{{", "}}")?.parse()
+    static TREES: Memo<(ListNode, Vec<DefineNode>)> = Memo::new();
+    TREES.try_get(format!("{path}\0{text}").as_bytes(), || {
+        Parser::with_name(Some(path), text, "{{", "}}")?.parse()
+    })
+}
+
+/// The documents of a YAML text.
+pub(crate) fn documents(text: &str) -> Result<Vec<Value>, String> {
+    static DOCUMENTS: Memo<Vec<Value>> = Memo::new();
+    DOCUMENTS.try_get(text.as_bytes(), || {
+        serde_saphyr::from_multiple(text).map_err(|e| e.to_string())
+    })
 }
 
 /// What templates see as `.`.

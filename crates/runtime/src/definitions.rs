@@ -1,7 +1,7 @@
 //! Keeps an operator's CustomResourceDefinitions current. Helm installs them once, and never upgrades them.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use farshore_common::crds::{dropped_fields, is_managed_by_olm};
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The definitions of one operator. Keep them: deriving schemas from types is expensive.
 pub struct Definitions {
-    wanted: Vec<Value>,
+    wanted: Arc<[Value]>,
     has_other_owner: fn(&Value) -> bool,
     /// The generation at which each was last found current, by its UID.
     current: Mutex<BTreeMap<String, Value>>,
@@ -49,6 +49,16 @@ impl Definitions {
         }
     }
 
+    /// The same definitions for another user, who has found none of them current yet.
+    #[must_use]
+    pub fn share(&self) -> Self {
+        Self {
+            wanted: self.wanted.clone(),
+            has_other_owner: self.has_other_owner,
+            current: Mutex::default(),
+        }
+    }
+
     /// Only compares the installed definitions for which this is true, as it does those of OLM.
     #[must_use]
     pub fn unless(self, has_other_owner: fn(&Value) -> bool) -> Self {
@@ -65,7 +75,7 @@ impl Definitions {
         let known = known.wake_on(&["/metadata/generation"]);
         let live = cluster.live().unwatched().json(DEFINITION, "");
         let mut due = Vec::new();
-        for wanted in &self.wanted {
+        for wanted in self.wanted.iter() {
             let installed = match known.get(name(wanted)).await? {
                 Some(crd) if self.is_current(&crd) => continue,
                 // A cache may lack the schema.
@@ -133,7 +143,7 @@ impl Definitions {
     async fn ensure_served(&self, cluster: &ClusterClient) -> Result<(), ReconcileError> {
         let mut problems = self.apply(cluster).await?.outdated;
         let live = cluster.live().unwatched().json(DEFINITION, "");
-        for wanted in &self.wanted {
+        for wanted in self.wanted.iter() {
             if true_condition(&live.require(name(wanted)).await?, "Established").is_none() {
                 problems.push(format!("CRD {} is not established", name(wanted)));
             }

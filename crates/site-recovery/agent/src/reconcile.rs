@@ -128,7 +128,9 @@ async fn report(
     seen: &Observed,
     decision: &Decision,
 ) -> Result<Requeue, ReconcileError> {
-    let (live, status) = (json!(seen.resource), json!(decision.status));
+    // The spec is large, and has no part in the comparison.
+    let live = json!({"metadata": seen.resource.metadata, "status": seen.resource.status});
+    let status = json!(decision.status);
     if agent
         .beside(&seen.resource)
         .ensure_status(&live, status)

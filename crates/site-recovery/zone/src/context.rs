@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use farshore_chart::ChartError;
 use farshore_common::Note;
@@ -27,6 +27,9 @@ use crate::certificate::Trusted;
 use crate::cycles::Cycles;
 use crate::values::StackValues;
 use crate::wanted::Wanted;
+
+/// Derived once, also in a process that starts many controllers, as the lab does.
+static DEFINITIONS: LazyLock<Definitions> = LazyLock::new(|| Definitions::new(crds::all()));
 
 /// The value of [`LABEL`] on what the zone creates.
 pub const PRODUCT: &str = "site-recovery";
@@ -105,7 +108,7 @@ impl Zones {
         let needed =
             required_permissions().map_err(|error| ProcessError::new(error.to_string()))?;
         let state = State {
-            definitions: Definitions::new(crds::all()),
+            definitions: DEFINITIONS.share(),
             renewals: Renewals::default(),
             cycles: Cycles::default(),
             needed,

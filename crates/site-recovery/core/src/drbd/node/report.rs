@@ -610,6 +610,10 @@ fn pace(
     plan: &mut Plan,
     now: Timestamp,
 ) {
+    // Most looks find nothing new, and need not serialize both statuses to know it.
+    if *before == *status {
+        return;
+    }
     let mut as_before = status.clone();
     numbers(before, &mut as_before);
     if status_differs(before, &as_before) || !status_differs(before, status) {
