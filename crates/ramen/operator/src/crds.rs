@@ -42,17 +42,35 @@ pub(crate) struct Chart {
 
 impl Chart {
     pub fn hub() -> Self {
-        static ALL: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(crds::hub);
-        Self::new("ramen-hub", &ALL, &[DR_POLICY, DR_CLUSTER, DRPC])
+        static HUB: LazyLock<Chart> =
+            LazyLock::new(|| Chart::new("ramen-hub", crds::hub(), &[DR_POLICY, DR_CLUSTER, DRPC]));
+        HUB.share()
     }
 
     pub fn cluster() -> Self {
-        static ALL: LazyLock<Vec<CustomResourceDefinition>> = LazyLock::new(crds::cluster);
-        Self::new("ramen-dr-cluster", &ALL, &[DR_CLUSTER_CONFIG, VRG])
+        static CLUSTER: LazyLock<Chart> = LazyLock::new(|| {
+            Chart::new(
+                "ramen-dr-cluster",
+                crds::cluster(),
+                &[DR_CLUSTER_CONFIG, VRG],
+            )
+        });
+        CLUSTER.share()
     }
 
-    fn new(name: &'static str, all: &[CustomResourceDefinition], kinds: &'static [Kind]) -> Self {
-        let (essential, others) = (all.iter().cloned())
+    /// A lab starts many operators in one process, and each would serialize all schemas again.
+    fn share(&self) -> Self {
+        Self {
+            name: self.name,
+            kinds: self.kinds,
+            essential: self.essential.share(),
+            others: self.others.share(),
+        }
+    }
+
+    fn new(name: &'static str, all: Vec<CustomResourceDefinition>, kinds: &'static [Kind]) -> Self {
+        let (essential, others) = all
+            .into_iter()
             .partition(|crd| kinds.iter().any(|it| it.kind == crd.spec.names.kind));
         let [essential, others] =
             [essential, others].map(|crds| Definitions::new(crds).unless(is_ramendrs));

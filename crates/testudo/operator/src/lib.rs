@@ -36,6 +36,8 @@ mod store;
 mod sync;
 mod velero_install;
 
+use std::sync::LazyLock;
+
 use context::{Context, Velero};
 use farshore_runtime::definitions::Definitions;
 use farshore_runtime::frame::{self, ClusterClient, Controller};
@@ -93,7 +95,9 @@ pub fn run(process: Process) -> BoxFuture<'static, Result<(), ProcessError>> {
             Metrics::new(move || read_metrics(asked.clone())),
         );
         let led = Box::pin(leader::lead(&process, LEASE, async {
-            Box::pin(Definitions::new(crds::all()).bootstrap(&cx)).await?;
+            // A lab starts many operators in one process, and each would serialize all schemas again.
+            static CRDS: LazyLock<Definitions> = LazyLock::new(|| Definitions::new(crds::all()));
+            Box::pin(CRDS.share().bootstrap(&cx)).await?;
             runtime_config::load(&cx).await;
             tokio::select! {
                 biased;
