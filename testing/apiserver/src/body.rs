@@ -89,11 +89,11 @@ pub(crate) fn decode(content_type: &str, body: &[u8]) -> ApiResult<Value> {
 
 /// Decodes an object of a kind by its media type.
 pub(crate) fn decode_as(kind: &str, content_type: &str, body: &[u8]) -> ApiResult<Value> {
-    let json = content_type == "application/json";
-    let why = match serde_json::from_slice::<Value>(body) {
-        _ if !json => None,
-        Ok(Value::Null) => None,
-        Ok(Value::Object(object)) => ["apiVersion", "kind"].iter().find_map(|field| {
+    let parsed =
+        (content_type == "application/json").then(|| serde_json::from_slice::<Value>(body));
+    let why = match &parsed {
+        None | Some(Ok(Value::Null)) => None,
+        Some(Ok(Value::Object(object))) => ["apiVersion", "kind"].iter().find_map(|field| {
             let value = object
                 .get(*field)
                 .filter(|v| !v.is_null() && !v.is_string())?;
@@ -102,8 +102,8 @@ pub(crate) fn decode_as(kind: &str, content_type: &str, body: &[u8]) -> ApiResul
                 "json: cannot unmarshal {found} into Go struct field .{field} of type string"
             ))
         }),
-        Ok(other) => Some(no_object(&other)),
-        Err(error) => Some(go_json::problem(body).unwrap_or_else(|| error.to_string())),
+        Some(Ok(other)) => Some(no_object(other)),
+        Some(Err(error)) => Some(go_json::problem(body).unwrap_or_else(|| error.to_string())),
     };
     if content_type == PROTOBUF && !body.starts_with(b"k8s\0") {
         return Err(ApiError::bad_request(format!(
@@ -122,7 +122,10 @@ pub(crate) fn decode_as(kind: &str, content_type: &str, body: &[u8]) -> ApiResul
                 summary(body)
             ))
         }),
-        None => decode(content_type, body),
+        None => match parsed {
+            Some(Ok(object)) => Ok(object),
+            _ => decode(content_type, body),
+        },
     }
 }
 

@@ -3,10 +3,12 @@
 //! JSON tells the path of each (`duplicate field "spec.size"`), YAML the line of the repeated value and the key, as
 //! the decoders of kube-apiserver do.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
 use granit_parser::{Event, Parser};
+use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
 /// Most problems reported for one body.
@@ -31,12 +33,16 @@ impl Duplicates {
     }
 }
 
-enum Step {
-    Field(String),
+/// The name of a field. Every body is scanned, so a name is copied only if it has an escape.
+#[derive(Deserialize)]
+struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
+
+enum Step<'de> {
+    Field(Cow<'de, str>),
     Index(usize),
 }
 
-fn path(steps: &[Step]) -> String {
+fn path(steps: &[Step<'_>]) -> String {
     let mut text = String::new();
     for step in steps {
         match step {
@@ -72,13 +78,13 @@ fn scan(text: &[u8], found: &mut Duplicates, order: bool) {
     let _ = walk.deserialize(&mut json);
 }
 
-struct Walk<'a> {
-    steps: Vec<Step>,
+struct Walk<'a, 'de> {
+    steps: Vec<Step<'de>>,
     found: &'a mut Duplicates,
     order: bool,
 }
 
-impl<'de> DeserializeSeed<'de> for &mut Walk<'_> {
+impl<'de> DeserializeSeed<'de> for &mut Walk<'_, 'de> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -86,7 +92,7 @@ impl<'de> DeserializeSeed<'de> for &mut Walk<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for &mut Walk<'_> {
+impl<'de> Visitor<'de> for &mut Walk<'_, 'de> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -132,7 +138,7 @@ impl<'de> Visitor<'de> for &mut Walk<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let mut seen = BTreeSet::new();
-        while let Some(name) = map.next_key::<String>()? {
+        while let Some(Name(name)) = map.next_key::<Name<'de>>()? {
             let first = seen.insert(name.clone());
             self.steps.push(Step::Field(name));
             if self.order {
@@ -231,6 +237,7 @@ mod tests {
             in_json(br#"{"a": 1, "b": {"a": 1}}"#),
             Duplicates::default()
         );
+        assert_eq!(in_json(br#"{"a": 1, "\u0061": 2}"#).paths, ["a"]);
         assert_eq!(in_json(b"{").paths, Vec::<String>::new());
     }
 

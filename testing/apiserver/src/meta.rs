@@ -67,6 +67,42 @@ pub(crate) fn carry(from: &Value, to: &mut Value, field: &str) {
     }
 }
 
+/// As [`carry`], but moves the field.
+pub(crate) fn hand_over(from: &mut Value, to: &mut Value, field: &str) {
+    match take(from, field) {
+        Some(value) if !value.is_null() => set(to, field, value),
+        _ => unset(to, field),
+    }
+}
+
+/// Removes a metadata field and returns it. Unlike [`unset`], this never creates `metadata`.
+pub(crate) fn take(object: &mut Value, field: &str) -> Option<Value> {
+    object.get_mut("metadata")?.as_object_mut()?.remove(field)
+}
+
+/// A copy without managedFields, which are often half of an object, and without these top-level fields.
+pub(crate) fn copy_without_managers(object: &Value, left_out: &[&str]) -> Value {
+    let Some(fields) = object.as_object() else {
+        return object.clone();
+    };
+    let mut copy = Map::new();
+    for (name, value) in fields {
+        let value = match value {
+            _ if left_out.contains(&name.as_str()) => continue,
+            Value::Object(metadata) if name == "metadata" => {
+                let kept = metadata.iter().filter(|(name, _)| *name != "managedFields");
+                Value::Object(
+                    kept.map(|(name, value)| (name.clone(), value.clone()))
+                        .collect(),
+                )
+            }
+            _ => value.clone(),
+        };
+        copy.insert(name.clone(), value);
+    }
+    Value::Object(copy)
+}
+
 pub(crate) fn metadata_mut(object: &mut Value) -> &mut Map<String, Value> {
     if !object.is_object() {
         *object = json!({});

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
+use serde::Serializer as _;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
@@ -89,11 +90,10 @@ impl Stored {
         self.item
             .get_or_init(|| {
                 let rest = self.value.as_object().into_iter().flatten();
-                let rest: serde_json::Map<String, Value> = rest
-                    .filter(|(k, _)| !matches!(k.as_str(), "kind" | "apiVersion"))
-                    .map(|(k, v)| (k.clone(), v.clone()))
-                    .collect();
-                Bytes::from(Value::Object(rest).to_string())
+                let rest = rest.filter(|(k, _)| !matches!(k.as_str(), "kind" | "apiVersion"));
+                let mut text = serde_json::Serializer::new(Vec::new());
+                text.collect_map(rest).expect("keys are strings");
+                Bytes::from(text.into_inner())
             })
             .clone()
     }
@@ -107,7 +107,8 @@ impl Stored {
 
     pub fn json(&self) -> Bytes {
         self.json
-            .get_or_init(|| Bytes::from(self.value.to_string()))
+            // `to_string` would send each token through a formatter.
+            .get_or_init(|| Bytes::from(serde_json::to_vec(&self.value).expect("keys are strings")))
             .clone()
     }
 }

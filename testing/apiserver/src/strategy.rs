@@ -76,12 +76,14 @@ pub(crate) fn prepare_update(
             }
         }
         Endpoint::Status | Endpoint::Approval => {
-            let mut kept = old.clone();
-            restore(&mut kept, new, "status");
+            let mut kept = meta::copy_without_managers(old, &["status"]);
+            if let Some(status) = new.get_mut("status") {
+                kept["status"] = status.take();
+            }
             if resource.table == certificates::TABLE {
                 certificates::keep_status(endpoint, &mut kept, old);
             }
-            meta::carry(new, &mut kept, "managedFields");
+            meta::hand_over(new, &mut kept, "managedFields");
             for field in builtin::written_with_status(resource) {
                 meta::carry(new, &mut kept, field);
             }

@@ -137,6 +137,11 @@ impl Attributes<'_> {
         !self.exempt() && (hook::any(self.server) || policy::any(self.server))
     }
 
+    /// Whether the server has a mutating webhook. Without one, nothing needs a copy of the object for [`Self::mutate`].
+    pub fn may_mutate(&self) -> bool {
+        !hook::mutating(self.server).is_empty()
+    }
+
     /// Both phases, for an object with nothing between them.
     pub async fn admit(
         &self,

@@ -28,6 +28,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::request::Parts;
 use http::{HeaderMap, Method};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tower::BoxError;
@@ -420,11 +421,22 @@ async fn answer(
             body: ReplyBody::Whole(bytes),
             ..
         }) = &reply
-        && let Ok(made) = serde_json::from_slice::<Value>(bytes)
+        && let Ok(made) = serde_json::from_slice::<Named>(bytes)
     {
-        entry.name = meta::name(&made).to_owned();
+        entry.name = made.metadata.name;
     }
     reply
+}
+
+/// The part of a created object that the log needs. The rest, which can be a whole CRD, is skipped.
+#[derive(Deserialize)]
+struct Named {
+    metadata: Name,
+}
+
+#[derive(Deserialize)]
+struct Name {
+    name: String,
 }
 
 /// Shows what is no object of its own, as scales, tokens and reviews are, as its metadata where that is asked for, and a

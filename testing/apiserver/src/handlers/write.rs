@@ -195,7 +195,7 @@ impl Writer<'_> {
             if attributes.is_some() || self.grants() {
                 self.namespace_takes(namespace, &new)?;
             }
-            if let Some(attributes) = &attributes {
+            if let Some(attributes) = attributes.as_ref().filter(|it| it.may_mutate()) {
                 new = self
                     .mutate_new(attributes, &object, managed, new, &now)
                     .await?;
@@ -325,7 +325,8 @@ impl Writer<'_> {
             &key.name,
             Operation::Update,
         );
-        let sent = (attributes.is_some() || self.grants()).then(|| new.clone());
+        let may_mutate = attributes.as_ref().is_some_and(Attributes::may_mutate);
+        let sent = (may_mutate || self.grants()).then(|| new.clone());
         // Who sends metadata along with the status of a custom resource counts as their writer, though they stay as they are.
         let status = self.resource.is_custom() && endpoint == Endpoint::Status;
         let said = new
@@ -342,11 +343,16 @@ impl Writer<'_> {
         match said {
             _ if managed == Managed::Done => {}
             Some(metadata) => {
-                let mut sent = new.clone();
-                sent["metadata"] = metadata;
-                meta::tidy(&mut sent);
-                self.track(Some(&old), &mut sent, subresource, &now).await;
-                meta::carry(&sent, &mut new, "managedFields");
+                // Tracking changes only managedFields, so the object need not be copied for it.
+                let kept = std::mem::replace(&mut new["metadata"], metadata);
+                meta::tidy(&mut new);
+                self.track(Some(&old), &mut new, subresource, &now).await;
+                let managers = meta::take(&mut new, "managedFields");
+                new["metadata"] = kept;
+                match managers {
+                    Some(managers) => meta::set(&mut new, "managedFields", managers),
+                    None => meta::unset(&mut new, "managedFields"),
+                }
             }
             None => self.track(Some(&old), &mut new, subresource, &now).await,
         }
@@ -411,7 +417,12 @@ impl Writer<'_> {
         // A custom resource that is stored in another version, or without a default, is written anew by any write.
         let value = match unchanged {
             true if self.resource.is_custom() => self.to_storage(old.into_owned()).await?,
-            true => stored.value.clone(),
+            true => {
+                return Ok(Some(Written {
+                    object: stored.clone(),
+                    changed: false,
+                }));
+            }
             false => self.to_storage(new).await?,
         };
         // What was told apart until it is stored, such as an empty list from null, may come to the same.

@@ -1,6 +1,6 @@
 //! The part of a write that webhooks have a say in: what they see, and what becomes of what they return.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::write::{Managed, Unknown, Writer, in_namespace};
 use crate::admission::{Admission, Attributes, Operation};
@@ -39,7 +39,8 @@ impl Writer<'_> {
 
     /// Refuses a creation in a namespace that is missing or going, before any webhook hears of it.
     pub(super) fn namespace_takes(&self, namespace: &str, new: &Value) -> ApiResult<()> {
-        let (key, value) = (Key::of(new), new.clone());
+        // Only the key decides that.
+        let (key, value) = (Key::of(new), json!({}));
         let rehearsed =
             self.server
                 .store

@@ -33,9 +33,9 @@ impl PathElement {
 
     fn serialise(&self) -> String {
         match self {
-            PathElement::Field(name) => format!("f:{name}"),
-            PathElement::Key(json) => format!("k:{json}"),
-            PathElement::Value(json) => format!("v:{json}"),
+            PathElement::Field(name) => ["f:", name.as_str()].concat(),
+            PathElement::Key(json) => ["k:", json.as_str()].concat(),
+            PathElement::Value(json) => ["v:", json.as_str()].concat(),
             PathElement::Index(i) => format!("i:{i}"),
         }
     }
@@ -233,6 +233,21 @@ impl Set {
         )
     }
 
+    /// [`Self::difference`] in place. It takes time only for the other set, which in most writes is empty.
+    pub fn subtract(&mut self, other: &Set) {
+        for member in &other.members {
+            self.members.remove(member);
+        }
+        for (element, below) in &other.children {
+            if let Some(child) = self.children.get_mut(element) {
+                child.subtract(below);
+                if child.is_empty() {
+                    self.children.remove(element);
+                }
+            }
+        }
+    }
+
     /// The paths of this set that are neither in the other one nor below a member of it.
     pub fn recursive_difference(&self, other: &Set) -> Set {
         Set::from_parts(
@@ -288,19 +303,17 @@ impl Set {
     /// entry `"."` beside them.
     pub fn to_fields_v1(&self) -> Value {
         let mut object = Map::new();
-        let elements: BTreeSet<&PathElement> =
-            self.members.iter().chain(self.children.keys()).collect();
-        for element in elements {
-            let mut inner = Map::new();
-            if let Some(child) = self.children.get(element) {
-                if self.members.contains(element) {
-                    inner.insert(".".into(), Value::Object(Map::new()));
-                }
-                if let Value::Object(fields) = child.to_fields_v1() {
-                    inner.extend(fields);
-                }
+        for element in &self.members {
+            if !self.children.contains_key(element) {
+                object.insert(element.serialise(), Value::Object(Map::new()));
             }
-            object.insert(element.serialise(), Value::Object(inner));
+        }
+        for (element, child) in &self.children {
+            let mut inner = child.to_fields_v1();
+            if self.members.contains(element) {
+                inner["."] = Value::Object(Map::new());
+            }
+            object.insert(element.serialise(), inner);
         }
         Value::Object(object)
     }
@@ -319,7 +332,11 @@ impl Set {
             let inner = below
                 .as_object()
                 .ok_or_else(|| format!("fieldsV1: {text:?} must hold an object"))?;
-            if inner.is_empty() || inner.contains_key(".") {
+            if inner.is_empty() {
+                set.members.insert(element);
+                continue;
+            }
+            if inner.contains_key(".") {
                 set.members.insert(element.clone());
             }
             let child = Set::from_fields_v1(below)?;
@@ -493,6 +510,9 @@ mod tests {
             prop_assert_eq!(plain(&a.difference(&b)), pa.difference(&pb).cloned().collect());
             let under = |p: &Path| (1..=p.len()).any(|n| pb.contains(&p[..n]));
             prop_assert_eq!(plain(&a.recursive_difference(&b)), pa.iter().filter(|p| !under(p)).cloned().collect());
+            let mut rest = a.clone();
+            rest.subtract(&b);
+            prop_assert_eq!(rest, a.difference(&b));
             prop_assert_eq!(a.difference(&a), Set::default());
             prop_assert_eq!(a.difference(&b).union(&a.intersection(&b)), a.clone());
             prop_assert!(pa.iter().all(|p| has(&a, p)));

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
-use crate::{merge_rules, patch};
+use crate::{merge_rules, meta, patch};
 use serde_json::{Map, Value, json};
 
 use fieldset::{PathElement, Set, path_text};
@@ -233,8 +233,7 @@ pub fn track_update(
         },
         _ => old.map(decode_live).unwrap_or_default(),
     };
-    let sent = sent.cloned();
-    remove_managed_fields(new);
+    let sent = meta::take(new, "managedFields");
     let tracked = if old.is_some() && managers.entries.is_empty() {
         managers
     } else {
@@ -334,13 +333,18 @@ impl Request<'_> {
 
     /// Fits the entries to schemas that have changed since they were written.
     fn reconcile(&self, managers: &Managers, base: &Value) -> Result<Managers, ApplyError> {
-        let mut managers = managers.clone();
-        for entry in managers.entries.values_mut() {
+        let mut fitted = Managers::default();
+        for (id, entry) in &managers.entries {
             self.versions.view(&entry.api_version, self.kind)?;
             let view = self.versions.view(self.version_of(entry), self.kind)?;
-            entry.set = walk::reconcile(&entry.set, &*view.of(base)?, view.shape);
+            let entry = Entry {
+                set: walk::reconcile(&entry.set, &*view.of(base)?, view.shape),
+                api_version: entry.api_version.clone(),
+                time: entry.time.clone(),
+            };
+            fitted.entries.insert(id.clone(), entry);
         }
-        Ok(managers)
+        Ok(fitted)
     }
 
     /// How the write changes the object, as one version shows it.
@@ -455,10 +459,10 @@ impl Request<'_> {
             let change = others.get(version).unwrap_or(&own);
             let conflict = entry.set.intersection(&change.written);
             if !conflict.is_empty() {
-                entry.set = entry.set.difference(&conflict);
+                entry.set.subtract(&conflict);
                 taken.push((other.clone(), conflict));
             }
-            entry.set = entry.set.difference(&change.removed);
+            entry.set.subtract(&change.removed);
         }
         Ok((own, taken))
     }
@@ -474,7 +478,7 @@ impl Request<'_> {
         // The updater's own older fields stay its own when it changes them again.
         let (change, _) = self.take_over(managers, &id, old, new)?;
         if let Some(entry) = managers.entries.get_mut(&id) {
-            entry.set = entry.set.difference(&change.removed);
+            entry.set.subtract(&change.removed);
         }
         let own = change.written.difference(&NEVER_OWNED);
         if !own.is_empty() {
@@ -628,15 +632,7 @@ fn is_reset(fields: &Value) -> bool {
 }
 
 fn without_managed_fields(object: &Value) -> Value {
-    let mut copy = object.clone();
-    remove_managed_fields(&mut copy);
-    copy
-}
-
-fn remove_managed_fields(object: &mut Value) {
-    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.remove("managedFields");
-    }
+    meta::copy_without_managers(object, &[])
 }
 
 fn set_managed_fields(object: &mut Value, managers: &Managers) {
