@@ -46,15 +46,22 @@ pub fn finish(result: anyhow::Result<()>) -> ExitCode {
 
 /// Adds to the help of a command, and of each subcommand, the lines of `examples` that begin with its words.
 pub fn with_examples(command: clap::Command, parent: &str, examples: &str) -> clap::Command {
-    let words = format!("{parent}{} ", command.get_name());
-    let command = command.mut_subcommands(|sub| with_examples(sub, &words, examples));
+    let words = format!("{parent}{}", command.get_name());
+    let own = examples.lines().filter(|line| {
+        let rest = line.strip_prefix(words.as_str());
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+    });
+    // Every start pays for this, so a subcommand searches only its parent's lines.
+    let (own, parent) = (Vec::from_iter(own), format!("{words} "));
+    let examples = own.join("\n");
+    let command = command.mut_subcommands(|sub| with_examples(sub, &parent, &examples));
     if command.get_after_help().is_some() {
         return command;
     }
-    let own = examples
-        .lines()
-        .filter(|line| format!("{line} ").starts_with(&words));
-    command.after_help(own.fold("Examples:".to_owned(), |all, line| all + "\n  " + line))
+    let help = own
+        .into_iter()
+        .fold("Examples:".to_owned(), |all, line| all + "\n  " + line);
+    command.after_help(help)
 }
 
 /// Asserts that the command and each subcommand has an example, and that each example is valid.

@@ -4,29 +4,36 @@
 use std::collections::BTreeSet;
 use std::sync::{Condvar, Mutex};
 
-/// A lab on embedded API servers and its commands use about a quarter of a core.
-const EMBEDDED_LABS_PER_CORE: usize = 4;
+/// A lab on embedded API servers and its commands use about a sixth of a core.
+const EMBEDDED_LABS_PER_CORE: usize = 6;
 
-/// How the names of the tests of about a minute or more begin, the longest first. The order affects only the duration of a run.
-const LONGEST: [&str; 18] = [
+/// How the names of the tests of about half a minute or more begin, the longest first. The order affects only the duration of a run.
+const LONGEST: [&str; 25] = [
     "night::",
     "tools::pgctl::",
     "runbook::",
-    "plans::",
-    "setup::the_",
-    "dr::",
-    "witness::",
+    "plans::the_commands_of_the_plans_page",
     "points::",
-    "link::",
-    "five_commands::",
+    "setup::the_",
     "testudo::",
-    "ramen::",
-    "whatif::whatif_predicts_the_losses_of_a_zone",
-    "tools::wrong_input::",
+    "witness::",
+    "ramen::the_commands_",
+    "dr::",
     "tools::install::the_installation_page",
-    "lost_hub::",
+    "tools::wrong_input::",
+    "lost_hub::testudos_",
     "quickstart::",
+    "lost_hub::",
+    "ramen::",
+    "testudo_defaults::",
+    "link::",
     "tools::tsrctl::",
+    "whatif::whatif_predicts_the_losses_of_a_zone",
+    "five_commands::",
+    "plans::",
+    "tools::gather::a_bundle_",
+    "installed::",
+    "tools::kubeconfigs::kubeconfigs_",
 ];
 
 struct Queue {
