@@ -117,8 +117,8 @@ pub(super) const PARTS: &[Part] = &[
     }),
     Part::new(
         "upgrade",
-        "today's operators on the state that each release has stored",
-        |shell| shell.tests(&["upgrade::", "one_hub::"], &["--include-ignored"]),
+        "today's operators on the state that each release has stored, also if they die at each write of a migration",
+        upgrade,
     )
     .tools(&["kubectl"]),
     Part::new(
@@ -182,6 +182,13 @@ const SEEDS: [&str; 5] = [
     "--story worst-night --seeds 0..3",
     "--story ransomware --seeds 0..2",
 ];
+
+fn upgrade(shell: &mut Shell) -> Result<()> {
+    let tests = ["upgrade::", "one_hub::"];
+    shell.tests(&tests, &["--include-ignored"])?;
+    shell.set("FARSHORE_CRASH_MIGRATIONS", "1");
+    shell.tests(&tests, &["--ignored"])
+}
 
 fn differential(shell: &mut Shell) -> Result<()> {
     shell.kube_assets()?;
