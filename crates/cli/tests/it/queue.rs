@@ -40,14 +40,14 @@ struct Queue {
     /// The rank and the name of each test.
     waiting: BTreeSet<(usize, String)>,
     running: usize,
-    /// A start takes a whole core, so labs start one at a time.
-    is_starting: bool,
+    /// A start takes a whole core, so at most one lab starts on each.
+    starting: usize,
 }
 
 static QUEUE: Mutex<Queue> = Mutex::new(Queue {
     waiting: BTreeSet::new(),
     running: 0,
-    is_starting: false,
+    starting: 0,
 });
 static CHANGED: Condvar = Condvar::new();
 
@@ -70,7 +70,7 @@ impl Drop for Slot {
 
 impl Drop for Starting {
     fn drop(&mut self) {
-        update(|queue| queue.is_starting = false);
+        update(|queue| queue.starting -= 1);
     }
 }
 
@@ -88,11 +88,16 @@ pub fn wait_for_turn(engine: &str) -> (Slot, Starting) {
 
     let mut queue = QUEUE.lock().unwrap();
     queue.waiting.insert(ticket.clone());
-    while queue.is_starting || queue.running >= limit || queue.waiting.first() != Some(&ticket) {
+    while queue.starting >= cores
+        || queue.running >= limit
+        || queue.waiting.first() != Some(&ticket)
+    {
         queue = CHANGED.wait(queue).unwrap();
     }
     queue.waiting.remove(&ticket);
     queue.running += 1;
-    queue.is_starting = true;
+    queue.starting += 1;
+    // The next in line may start too.
+    CHANGED.notify_all();
     (Slot(()), Starting(()))
 }
