@@ -10,6 +10,7 @@ use farshore_common::meta;
 use farshore_runtime::reconcile::ReconcileError;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::meta::managers;
+use farshore_site_recovery_api::witness::WitnessState;
 use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
@@ -109,8 +110,18 @@ async fn round(
     let Some(zone) = watching.read_zone().await? else {
         return Ok(Some(PERIOD));
     };
-    let seen = observe::observe(watching, &zone, name).await?;
-    let decision = decide(&seen, memory, hub.now());
+    let mut seen = observe::observe(watching, &zone, name).await?;
+    let mut decision = decide(&seen, memory, hub.now());
+    // A site that has just been lost still looks healthy in the caches, and a release would forfeit its failover.
+    let state = decision.status.as_ref().map(|it| it.state);
+    if seen
+        .status()
+        .is_some_and(|it| it.state == WitnessState::Armed)
+        && state == Some(WitnessState::Released)
+        && observe::has_lost_primary(watching, &zone, &mut seen).await
+    {
+        decision = decide(&seen, memory, hub.now());
+    }
     if let Some(group) = &seen.group {
         let conditions = group.status.as_ref().map_or(&[][..], |it| &it.conditions);
         let before = json!({"witness": seen.status(), "conditions": conditions});

@@ -106,6 +106,24 @@ async fn both(
     [primary, standby]
 }
 
+/// Asks the primary's site live, and makes it unknown if that fails. One with suspended guests has just been asked.
+pub async fn has_lost_primary(hub: &Hub, zone: &ProtectionZone, seen: &mut Observed) -> bool {
+    let Some(cluster) = seen.primary_of_open_term().and_then(|it| zone.cluster(it)) else {
+        return false;
+    };
+    let Some(site) = seen.sites.get_mut(&cluster.name) else {
+        return false;
+    };
+    if site.resources.unknown().is_some() || site.has_suspended() {
+        return false;
+    }
+    let Err(cause) = hub.cluster(zone, cluster).await.at("/version").await else {
+        return false;
+    };
+    *site = Site::unknown(cause);
+    true
+}
+
 fn resources(cluster: &ClusterClient) -> Objects<Arc<DRBDResource>> {
     cluster.objects::<DRBDResource>("").shared()
 }
