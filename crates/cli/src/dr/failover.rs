@@ -415,8 +415,14 @@ impl Request<'_> {
         let ready = Vec::from_iter(proposals.iter().filter(|p| p.blockers.is_empty()));
         let names = words::list_by(&ready, |proposal| proposal.workload.clone());
         let all = runs.iter().flat_map(members).chain(objects.iter().copied());
+        // What returns to the cluster where it last ran leaves the other one.
         let sources =
-            BTreeSet::from_iter(all.filter_map(|object| object.active_cluster.as_deref()));
+            BTreeSet::from_iter(
+                all.filter_map(|object| match object.active_cluster.as_deref() {
+                    active if to.is_some() && active == to => object.standby_cluster.as_deref(),
+                    active => active,
+                }),
+            );
         let lost = inventory.lost_sites();
         if let Some(source) = sources.iter().find(|it| planned && lost.contains_key(**it)) {
             output::note(&format!(

@@ -1,6 +1,6 @@
 //! A lost site, and the commands that start its workloads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::text::{line, shell};
 use farshore_site_recovery_api::VmRef;
@@ -70,6 +70,7 @@ impl LostSite {
                 advice.add_remedies(instance, &found);
             }
         }
+        advice.add_stranded(shown);
         let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
         Self {
             cluster: outage.id.clone(),
@@ -134,6 +135,38 @@ impl Advice<'_> {
             for (object, all) in &found {
                 self.add_remedies(object, all);
             }
+        }
+    }
+
+    /// Ramen's applications that were on their way to the lost site. A failover returns them to where they last ran.
+    fn add_stranded(&mut self, shown: &BTreeSet<String>) {
+        let (inventory, lost) = (self.inventory, self.outage.id.as_str());
+        let unreachable = inventory.lost_sites();
+        let mut names = BTreeMap::<(&str, &str), Vec<&str>>::new();
+        for object in inventory.all() {
+            let is_meant = object.kind == Kind::Drpc
+                && object.standby_cluster.as_deref() == Some(lost)
+                && shown.contains(&object.id);
+            let home = object.active_cluster.as_deref();
+            let Some(home) = home.filter(|it| is_meant && !unreachable.contains_key(it)) else {
+                continue;
+            };
+            let flags = if inventory.failover_target(object) == Some(Some(lost)) {
+                UNPLANNED
+            } else if !remedies(&inventory.resources, self.outage, &object.id).is_empty() {
+                FORCED
+            } else {
+                continue;
+            };
+            names
+                .entry((home, flags))
+                .or_default()
+                .push(&object.reference);
+        }
+        for ((home, flags), names) in names {
+            let names = names.join(" ");
+            self.remedies
+                .push(format!("failover {names} --to {home} {flags}"));
         }
     }
 
@@ -298,6 +331,17 @@ mod tests {
             assert_eq!(site.commands, Vec::from_iter(command));
             assert_eq!(site.blocked.first().and_then(|it| it.lines().next()), cause);
         }
+    }
+
+    #[test]
+    fn an_application_that_was_relocating_to_the_lost_site_returns() {
+        let mut all = [config_without("west"), policy(), drpc("pay"), drpc("wiki")];
+        all[2]["spec"]["action"] = json!("Relocate");
+        all[2]["spec"]["preferredCluster"] = json!("west");
+        assert_eq!(
+            commands(&all),
+            ["failover drpc/pay --to east --type unplanned --wait"]
+        );
     }
 
     #[test]
