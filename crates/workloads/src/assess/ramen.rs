@@ -119,7 +119,7 @@ pub fn assess(
     }
     if all
         .iter()
-        .all(|it| asked.keeps(it) && it.spec.target() == target)
+        .all(|it| asked.keeps(it) && it.spec.target() == target && !needs_consent(it))
     {
         return Err(format!("It is already placed on {target}."));
     }
