@@ -8,7 +8,7 @@ use farshore_site_recovery_api::drbd_resource::DRBDResourcePhase;
 use farshore_site_recovery_api::meta::annotations::REPLACE_NODE;
 use farshore_site_recovery_api::witness::{OrderMode, reasons};
 use farshore_site_recovery_witness::Term;
-use farshore_site_recovery_witness::hub::Need;
+use farshore_site_recovery_witness::hub::{Need, Side};
 use jiff::Timestamp;
 
 use super::lost_node::{has_lost_node, is_off};
@@ -140,7 +140,12 @@ fn of_data(pair: &Pair) -> Option<Obstacle> {
 
 fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Obstacle> {
     let (primary, standby) = (pair.primary.seen(), pair.standby.seen());
-    let running = Activities::on_hub(lock, pair.request?, primary, standby, now).disarming()?;
+    let mut all = Activities::on_hub(lock, pair.request?, primary, standby, now);
+    // A deletion that has changed nothing yet waits for that site, and must not cost the group its failover.
+    if pair.primary.side() == Side::Unreachable && all.begun(Activity::Unprotect).is_none() {
+        all.remove(Activity::Unprotect);
+    }
+    let running = all.disarming()?;
     Some(Obstacle {
         need: witness_need(running.activity),
         reason: match running.activity {
