@@ -7,7 +7,7 @@ use farshore_site_recovery_api::conditions::failover::TARGET_INCONSISTENT;
 use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
 use farshore_site_recovery_api::forecast::ForecastOutcome;
-use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
+use farshore_site_recovery_api::protection_group::{CurrentState, ProtectionGroupStatus};
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_site_recovery_core::drbd::restore::STANDBY_PREDATES_RESTORE;
 use farshore_site_recovery_core::drbd::skew::Skew;
@@ -44,6 +44,40 @@ pub fn remedies(objects: &HubObjects, outage: &Outage, id: &str) -> Vec<Remedy> 
     let drpc = objects.by_id::<DRPlacementControl>(id);
     let waiting = drpc.filter(|it| needs_consent(it) && it.spec.target() != outage.id);
     Vec::from_iter(waiting.map(|_| Remedy::Force { vms: Vec::new() }))
+}
+
+/// The planned failover or restore that has stopped this group's VMs, and cannot start them without the lost site. The same
+/// request, but unplanned, finishes it. The group is on the other site by then, so no recovery of the outage has it.
+pub fn interrupted_request<'a>(
+    objects: &'a HubObjects,
+    outage: &Outage,
+    id: &str,
+) -> Option<&'a FailoverRequest> {
+    use FailoverState::{Failed, PromotingTarget, RemovingTaints, StoppingOnSource};
+    let group = objects.by_id::<ProtectionGroup>(id)?;
+    let last = newest_request(objects, group)?;
+    let status = last.status.as_ref()?;
+    let is_stuck = match status.state? {
+        StoppingOnSource | RemovingTaints | PromotingTarget => true,
+        Failed => {
+            let state = group.status.as_ref()?.current_state;
+            status.resumable == Some(true) && state != Some(CurrentState::Running)
+        }
+        _ => false,
+    };
+    let spec = &last.spec;
+    let is_planned = spec.failover_type == FailoverType::Planned;
+    (is_stuck && is_planned && spec.target_cluster != outage.id).then_some(last)
+}
+
+fn newest_request<'a>(
+    objects: &'a HubObjects,
+    group: &'a ProtectionGroup,
+) -> Option<&'a FailoverRequest> {
+    let name = group.metadata.name.as_ref();
+    let all = objects.within::<FailoverRequest>(namespace_of(group));
+    let own = all.filter(|it| Some(&it.spec.protection_group_ref.name) == name);
+    own.max_by_key(|it| it.metadata.creation_timestamp.clone())
 }
 
 /// An earlier failure says nothing about this outage.
@@ -87,10 +121,7 @@ fn failed_request<'a>(
     outage: &Outage,
     group: &'a ProtectionGroup,
 ) -> Option<&'a FailoverRequest> {
-    let all = objects.within::<FailoverRequest>(namespace_of(group));
-    let own =
-        all.filter(|it| Some(&it.spec.protection_group_ref.name) == group.metadata.name.as_ref());
-    let last = own.max_by_key(|it| it.metadata.creation_timestamp.clone())?;
+    let last = newest_request(objects, group)?;
     let status = last.status.as_ref()?;
     let has_failed = status.state == Some(FailoverState::Failed)
         && last.spec.failover_type == FailoverType::Unplanned

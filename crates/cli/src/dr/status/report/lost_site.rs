@@ -6,8 +6,8 @@ use farshore_common::text::{line, shell};
 use farshore_site_recovery_api::VmRef;
 use farshore_workloads::board::Health;
 use farshore_workloads::board::outages::{Outage, Recovery};
-use farshore_workloads::board::rows::Engine;
-use farshore_workloads::remedy::{Remedy, remedies};
+use farshore_workloads::board::rows::{Engine, Exposure};
+use farshore_workloads::remedy::{Remedy, interrupted_request, remedies};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
@@ -71,6 +71,13 @@ impl LostSite {
             }
         }
         advice.add_stranded(shown);
+        for group in inventory.all().iter().filter(|it| {
+            it.kind == Kind::ProtectionGroup
+                && it.standby_cluster.as_ref() == Some(&outage.id)
+                && shown.contains(&it.id)
+        }) {
+            advice.add_interrupted(group);
+        }
         let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
         Self {
             cluster: outage.id.clone(),
@@ -126,6 +133,14 @@ impl Advice<'_> {
             }
         } else if let Some(why) = &recovery.blocker {
             self.blocked.push(format!("{name}: {why}"));
+            // A VM is a recovery of its own only outside of a group.
+            if let Some((namespace, vm)) = &first.vm
+                && first.exposure != Some(Exposure::Everything)
+            {
+                let zone = &first.namespace;
+                self.remedies
+                    .push(format!("group create {vm} --vm {namespace}/{vm} -n {zone}"));
+            }
         } else if is_plan {
             self.add_plan(name, recovery, &found);
         } else if found.iter().all(|(_, all)| all.is_empty()) {
@@ -168,6 +183,29 @@ impl Advice<'_> {
             self.remedies
                 .push(format!("failover {names} --to {home} {flags}"));
         }
+    }
+
+    /// Repeats a group's interrupted request as an unplanned one, with its other options.
+    fn add_interrupted(&mut self, group: &Object) {
+        let resources = &self.inventory.resources;
+        let Some(request) = interrupted_request(resources, self.outage, &group.id) else {
+            return;
+        };
+        let name = &group.reference;
+        let mut words = match request.point() {
+            Some(point) => format!("restore {name} --point {}", shell(point)),
+            None => format!("failover {name} --to {}", request.spec.target_cluster),
+        };
+        for vm in request.restored_vms().unwrap_or_default() {
+            words += &format!(" --vm {vm}");
+        }
+        if request.point().is_some() && request.skips_undo_point() {
+            words += " --skip-undo-point";
+        }
+        // In a planned failover, force has accepted no loss.
+        let is_forced = request.spec.force && request.point().is_some();
+        let flags = if is_forced { FORCED } else { UNPLANNED };
+        self.remedies.push(format!("{words} {flags}"));
     }
 
     fn add_plan(&mut self, name: &str, plan: &Recovery, found: &[(&Object, Vec<Remedy>)]) {
@@ -341,6 +379,36 @@ mod tests {
         assert_eq!(
             commands(&all),
             ["failover drpc/pay --to east --type unplanned --wait"]
+        );
+    }
+
+    #[test]
+    fn a_planned_failover_that_has_lost_its_source_after_the_role_change_is_finished() {
+        let mut all = without(0);
+        all[1]["status"]["activeCluster"] = json!("west");
+        all[1]["status"]["currentState"] = json!("stopped");
+        let mut request = failed(&all, json!([]));
+        request["spec"]["failoverType"] = json!("planned");
+        let again = "failover pg/shop --to west --type unplanned --wait";
+        for (status, command) in [
+            (json!({ "state": "PromotingTarget" }), Some(again)),
+            (json!({ "state": "Failed", "resumable": true }), Some(again)),
+            (json!({ "state": "Completed" }), None),
+        ] {
+            request["status"] = status;
+            let all = [all.clone(), vec![request.clone()]].concat();
+            assert_eq!(commands(&all), Vec::from_iter(command));
+        }
+    }
+
+    #[test]
+    fn a_vm_without_a_group_gets_one_first() {
+        let mut all = without(0);
+        all[1]["spec"]["members"] = json!([{ "protectionRequestRef": "vm-0" }]);
+        let create = "group create vm-1 --vm shop/vm-1 -n dr-metro";
+        assert_eq!(
+            commands(&all),
+            [create, "failover pg/shop --type unplanned --wait"]
         );
     }
 
