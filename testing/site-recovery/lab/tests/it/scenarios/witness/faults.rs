@@ -419,3 +419,22 @@ async fn no_failover_is_due_from_a_node_whose_agent_was_known_to_be_down() {
     pass(120).await;
     assert_eq!(failovers(&lab).await, [Value::Null; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn what_would_disarm_the_witness_ends_no_term_while_the_caches_still_show_a_lost_site() {
+    for is_deletion in [false, true] {
+        let (lab, vms) = with_witness(lab_without_guards().await, "Automatic").await;
+        cut(&lab, "--on hub --to east").await;
+        if is_deletion {
+            let requests = user(&lab).hub("ProtectionRequest");
+            requests.delete("db01").await.unwrap();
+        } else {
+            change_group(&lab, json!({"witness": {"holdDownSeconds": 40}})).await;
+        }
+        pass(2).await;
+        lab.drbd.link(false);
+        says(&lab, "WitnessArmed", "TakenOver").await;
+        user(&lab).vm_runs("west", &vms[1]).await.unwrap();
+        assert_no_data_loss(&lab, "west", &vms[1..]).await;
+    }
+}
