@@ -54,7 +54,19 @@ pub(crate) struct ContextError(NewCondition);
 
 impl<'a> RequestContext<'a> {
     pub fn new(seen: &'a Observed, now: Timestamp) -> Result<Self, ContextError> {
-        let past_validation = !seen.request.volumes().is_empty();
+        Self::resolve(seen, now, seen.request.volumes().is_empty())
+    }
+
+    /// Also while the zone is not validated. Nothing may be created then, so use it only to report.
+    pub fn for_report(seen: &'a Observed, now: Timestamp) -> Option<Self> {
+        Self::resolve(seen, now, false).ok()
+    }
+
+    fn resolve(
+        seen: &'a Observed,
+        now: Timestamp,
+        needs_validated_zone: bool,
+    ) -> Result<Self, ContextError> {
         let request = meta::name(&seen.request.metadata);
         if !names::fits_label(request) {
             return Err(ContextError(NewCondition::unmet(
@@ -73,7 +85,7 @@ impl<'a> RequestContext<'a> {
                 "This namespace has no ProtectionZone. Create one.",
             )));
         };
-        if let Some(message) = zone_refusal(zone).filter(|_| !past_validation) {
+        if needs_validated_zone && let Some(message) = zone_refusal(zone) {
             return Err(ContextError(NewCondition::unknown(
                 condition::ZONE_NOT_VALIDATED,
                 message,

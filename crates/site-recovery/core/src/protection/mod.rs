@@ -432,7 +432,12 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
                 }
                 two_instances::report(&ctx, &mut decision);
             }
-            Err(wait) => wait.report(&mut decision, phase, seen, now),
+            Err(wait) => {
+                wait.report(&mut decision, phase, seen, now);
+                if let Some(ctx) = RequestContext::for_report(seen, now) {
+                    two_instances::report(&ctx, &mut decision);
+                }
+            }
         }
     } else {
         decision.status.phase = Some(ProtectionPhase::Pending);
