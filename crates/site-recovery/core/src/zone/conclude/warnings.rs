@@ -254,30 +254,40 @@ impl Writer<'_> {
         let requested: BTreeSet<String> = requested
             .map(|vm| names::drbd_resource(&identity, vm))
             .collect();
-        let mut held = self
-            .observed
-            .clusters
-            .iter()
-            .filter(|c| c.claim() == Some(&Claim::Held));
-        held.find_map(|cluster| {
-            let orphans: Vec<_> = cluster
-                .details
-                .replicas
-                .iter()
-                .filter(|(_, name)| !requested.contains(name))
-                .collect();
-            let cause = format!(
-                "no ProtectionRequest exists for DRBDResource {} on cluster {}",
-                words::list_by(&orphans, |(namespace, name)| format!("{namespace}/{name}")),
-                cluster.name
-            );
-            let problem = Problem::new("Some replicated VMs cannot fail over", cause)
-                .advise("Create their ProtectionRequests again; they adopt the replicas")
-                .run(format!(
-                    "kubectl --context {} get drbdresources -A",
+        let clusters = &self.observed.clusters;
+        let held = || clusters.iter().filter(|c| c.claim() == Some(&Claim::Held));
+        let find = |is_meant: &dyn Fn(&(String, String)) -> bool| {
+            held().find_map(|cluster| {
+                let replicas = cluster.details.replicas.iter();
+                let orphans = replicas.filter(|it| !requested.contains(&it.1) && is_meant(it));
+                let orphans = Vec::from_iter(orphans);
+                let cause = format!(
+                    "no ProtectionRequest exists for DRBDResource {} on cluster {}",
+                    words::list_by(&orphans, |(namespace, name)| format!("{namespace}/{name}")),
                     cluster.name
-                ));
-            (!orphans.is_empty()).then(|| NewCondition::unmet(types::REQUESTS_MISSING, problem))
-        })
+                );
+                (!orphans.is_empty()).then_some((cluster.name.clone(), cause))
+            })
+        };
+        // It may be what `abandon-standby` has left, or the last replica. Nothing here tells them apart.
+        let lacks_peer = |replica: &(String, String)| {
+            let mut all = clusters.iter();
+            all.any(|c| c.details.replicas.binary_search(replica).is_err())
+        };
+        let (cluster, problem) = if let Some((cluster, cause)) = find(&lacks_peer) {
+            let problem = Problem::new("Some replicas have no peer", cause)
+                .advise(format!(
+                    "If you unprotected their VMs with abandon-standby, their data is stale and they may run on both clusters: stop and delete them on {cluster}"
+                ))
+                .advise("Otherwise, create their ProtectionRequests again");
+            (cluster, problem)
+        } else {
+            let (cluster, cause) = find(&|_| true)?;
+            let problem = Problem::new("Some replicated VMs cannot fail over", cause)
+                .advise("Create their ProtectionRequests again; they adopt the replicas");
+            (cluster, problem)
+        };
+        let problem = problem.run(format!("kubectl --context {cluster} get drbdresources -A"));
+        Some(NewCondition::unmet(types::REQUESTS_MISSING, problem))
     }
 }

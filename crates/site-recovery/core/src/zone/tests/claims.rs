@@ -119,3 +119,22 @@ fn a_hub_leaves_its_cluster_to_a_newer_one_and_with_an_equal_one_touches_neither
         assert_eq!(found, [yields, deploys], "{west:?}");
     }
 }
+
+#[test]
+fn a_replica_that_has_lost_its_request_and_its_peer_may_be_stale() {
+    let mut observed = world("", [(Claim::Held, 1), (Claim::Held, 1)]);
+    observed.zone.status = Some(ready());
+    let message = |observed: &Observed| {
+        let status = conclude(observed, &success(observed, &plan(observed)), at(0)).status;
+        let found = farshore_common::conditions::get(&status.conditions, "ReplicasAdopted");
+        found.unwrap().message.clone()
+    };
+    let replicas = vec![("shop".to_owned(), "drbd-db01".to_owned())];
+    observed.clusters[1].details.replicas.clone_from(&replicas);
+    let alone = message(&observed);
+    assert!(alone.contains("stop and delete them on west"), "{alone}");
+
+    observed.clusters[0].details.replicas = replicas;
+    let pair = message(&observed);
+    assert!(pair.contains("they adopt the replicas"), "{pair}");
+}
