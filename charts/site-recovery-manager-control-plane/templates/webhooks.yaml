@@ -221,6 +221,27 @@ webhooks:
         resources: ["drbdreplicationpolicies"]
         operations: ["CREATE", "UPDATE"]
         scope: Namespaced
+  # The zone's kubeconfigs, while VMs are protected. No other Secret is sent to the manager or waits for it.
+  - name: secrets.siterecovery.trilio.io
+    failurePolicy: Ignore
+    {{- include "site-recovery.webhook" . | nindent 4 }}
+    objectSelector:
+      matchExpressions:
+        - key: siterecovery.trilio.io/cluster
+          operator: Exists
+    clientConfig:
+      caBundle: {{ .Values.webhook.caBundle }}
+      service:
+        name: manager-control-plane
+        namespace: {{ .Release.Namespace }}
+        port: 443
+        path: /secrets
+    rules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        resources: ["secrets"]
+        operations: ["DELETE"]
+        scope: Namespaced
   # The zone's namespace and the zone controller's, while VMs are protected.
   - name: namespaces.siterecovery.trilio.io
     failurePolicy: Ignore

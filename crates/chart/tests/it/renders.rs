@@ -451,10 +451,17 @@ fn a_zone_is_asked_about_its_own_namespace_and_a_cluster_about_protected_vms_alo
         *selector,
         json!([{ "key": "siterecovery.trilio.io/protection-request", "operator": "Exists" }])
     );
-    // That label may be on the stored VM. No other webhook depends on labels, which the sender chooses.
+    let secrets = hub
+        .iter()
+        .find(|w| w["rules"][0]["resources"] == json!(["secrets"]));
+    assert_eq!(
+        secrets.unwrap()["objectSelector"]["matchExpressions"],
+        json!([{ "key": "siterecovery.trilio.io/cluster", "operator": "Exists" }])
+    );
+    // Those labels may be on the stored object. No other webhook depends on labels, which the sender chooses.
     let selective = hub.iter().chain(&workload);
     let selective = selective.filter(|w| !w["objectSelector"].is_null());
-    assert_eq!(selective.count(), 1);
+    assert_eq!(selective.count(), 2);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `zone-credential delete`.
 
+use farshore_site_recovery_core::admission::drbd_resource::BREAK_GLASS;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -37,7 +38,9 @@ impl Delete {
         let store = self.options.open(hub).await?;
         let slot = store.slot(cluster, None).await?;
         let (secret, name, stored) = (store.existing(&slot)?, &slot.name, slot.kubeconfig());
-        if store.user_of(&slot).is_some() && !self.force {
+        let is_used = store.user_of(&slot).is_some();
+        // Admission refuses the deletion too, but only after the token is revoked.
+        if is_used && !self.force {
             return Err(Exit::Refused.because(format!("zone {zone} uses Secret {name} and cannot fail over or clean up without it. Delete the zone first, replace the token with `rotate`, or add --force")));
         }
         if self.revoke && stored.bound_to().is_none() {
@@ -47,6 +50,9 @@ impl Delete {
             )));
         }
         store.may("delete", &slot).await?;
+        if is_used {
+            store.may("patch", &slot).await?;
+        }
         let also = if self.revoke {
             " and revoke its token"
         } else {
@@ -60,8 +66,15 @@ impl Delete {
             store.confirm(cluster, &workload).await?;
             account::revoke(&workload, &slot.tokens()).await?;
         }
-        let as_read = json!({ "uid": secret.uid(), "resourceVersion": secret.resource_version() });
-        rest::delete(&hub.client, &store.path(&slot), Some(as_read)).await?;
+        let (path, uid) = (store.path(&slot), secret.uid());
+        let mut version = json!(secret.resource_version());
+        if is_used {
+            let consent = json!({ "metadata": { "resourceVersion": version, "annotations": { BREAK_GLASS: "true" } } });
+            let annotated = rest::patch(&hub.client, &path, &consent).await?;
+            version = annotated["metadata"]["resourceVersion"].clone();
+        }
+        let as_read = json!({ "uid": uid, "resourceVersion": version });
+        rest::delete(&hub.client, &path, Some(as_read)).await?;
         if !self.revoke && !slot.tokens().is_empty() {
             output::note(&format!(
                 "The token is still valid. To revoke it, run: kubectl --context {cluster} -n {} delete secret {}",

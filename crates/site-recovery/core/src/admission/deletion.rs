@@ -1,11 +1,11 @@
 //! Deletions of Kubernetes' own objects that would take protection with them: our CRDs and namespaces, on the hub and on
-//! the workload clusters. The reconcilers do not rely on these refusals, and [`BREAK_GLASS`] on the object lifts them.
+//! the workload clusters, and a zone's credentials. The reconcilers do not rely on these refusals, and [`BREAK_GLASS`] on the object lifts them.
 
 use farshore_common::object::{annotation, name};
 use farshore_common::text::shell;
 use farshore_common::{Seen, words};
 use farshore_site_recovery_api::meta::WORKLOAD_NAMESPACE;
-use farshore_site_recovery_api::{DRBDResource, names};
+use farshore_site_recovery_api::{DRBDResource, ProtectionZone, names};
 use serde_json::Value;
 
 use super::drbd_resource::BREAK_GLASS;
@@ -60,6 +60,36 @@ pub fn hub_namespace(deleted: &Value, zone: &str, requests: &Seen<usize>) -> Ver
         }
     });
     super::verdict(rules, Vec::new())
+}
+
+/// A kubeconfig Secret in a zone's namespace, with the number of the zone's ProtectionRequests. An uninstallation deletes
+/// those first, so it is never refused.
+pub fn credential(secret: &Value, zone: &Seen<ProtectionZone>, requests: &Seen<usize>) -> Verdict {
+    super::verdict(keep_credential(name(secret), zone, requests), Vec::new())
+}
+
+fn keep_credential(
+    secret: &str,
+    zone: &Seen<ProtectionZone>,
+    requests: &Seen<usize>,
+) -> Result<(), Denial> {
+    let Some(zone) = known(zone, "the ProtectionZone")?.filter(|it| !it.is_leaving()) else {
+        return Ok(());
+    };
+    let mut clusters = zone.spec.clusters.iter();
+    let Some(cluster) = clusters.find(|it| it.kubeconfig_secret_ref.name == secret) else {
+        return Ok(());
+    };
+    let (home, zone) = (namespace(&zone.metadata), super::name(&zone.metadata));
+    let what = format!("the ProtectionRequests of namespace {home}");
+    if known(requests, &what)?.is_none_or(|count| *count == 0) {
+        return Ok(());
+    }
+    let message = format!(
+        "Secret {secret} is needed by zone {zone}, whose VMs cannot fail over without it. To uninstall, unprotect the VMs and delete the ProtectionZone first. To replace the token, rotate it. Run: tsrctl zone-credential rotate --zone {zone} --cluster {}",
+        cluster.name
+    );
+    Err(refuse(message, &format!("-n {home} secret {secret}")))
 }
 
 /// Whether a namespace of a workload cluster may be one of the product's, which concern the VMs of all namespaces.

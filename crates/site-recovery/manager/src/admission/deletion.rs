@@ -1,4 +1,4 @@
-//! Deletions of our CRDs, and of the namespaces that the zone needs.
+//! Deletions of our CRDs, and of the namespaces and credentials that the zone needs.
 
 use farshore_common::Seen;
 use farshore_common::object::name;
@@ -51,4 +51,13 @@ pub(super) async fn namespace(look: &Look, asked: Asked<Value>) -> Verdict {
     };
     let requests = count::<ProtectionRequest>(look).await;
     deletion::hub_namespace(old, &look.hub.zone, &requests)
+}
+
+/// The chart's selector lets only the kubeconfig Secrets of the zone's namespace come here.
+pub(super) async fn credential(look: &Look, asked: Asked<Value>) -> Verdict {
+    let Some(old) = deletion::judged(&asked, &look.ours) else {
+        return Verdict::default();
+    };
+    let requests = count::<ProtectionRequest>(look).await;
+    deletion::credential(old, &look.zone().await, &requests)
 }

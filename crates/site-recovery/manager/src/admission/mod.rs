@@ -67,6 +67,7 @@ pub fn webhooks(hub: &Hub) -> Webhooks {
         .on("/strictpolicies", with!(strict::policy))
         .on("/customresourcedefinitions", with!(deletion::definition))
         .on("/namespaces", with!(deletion::namespace))
+        .on("/secrets", with!(deletion::credential))
         .on("/rpoevents", rpo_event)
 }
 

@@ -19,7 +19,7 @@ use http_body_util::{BodyExt, Full};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Resource};
 use serde::Serialize;
@@ -360,6 +360,32 @@ async fn a_zone_with_requests_is_not_deleted_and_an_event_is_never_rewritten() {
         .replace("late", &PostParams::default(), &from(changed))
         .await;
     assert_eq!(refused(replaced), is(422, "RPOEvent is immutable"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_labelled_credential_of_protected_vms_is_deleted_only_with_the_annotation() {
+    let world = asking().await;
+    create::<ProtectionRequest>(&world, request("db", "db"))
+        .await
+        .unwrap();
+    let secrets: Api<Secret> = world.on_hub();
+    let mark = async |metadata: Value| {
+        let patch = Patch::Merge(json!({ "metadata": metadata }));
+        let patched = secrets.patch("east", &PatchParams::default(), &patch).await;
+        patched.unwrap();
+    };
+    let delete = async |name: &str| {
+        let deleted = secrets.delete(name, &DeleteParams::default()).await;
+        deleted.map(|_| ())
+    };
+    mark(json!({ "labels": { "siterecovery.trilio.io/cluster": "east" } })).await;
+    let (code, said) = refused(delete("east").await);
+    assert_eq!(code, 403);
+    assert!(said.starts_with("Secret east is needed by zone metro1"));
+    delete("west").await.unwrap();
+
+    mark(json!({ "annotations": { "siterecovery.trilio.io/break-glass": "true" } })).await;
+    delete("east").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -56,6 +56,27 @@ fn a_crd_and_the_hubs_namespaces_stay_while_they_are_in_use() {
 }
 
 #[test]
+fn only_a_credential_that_protected_vms_need_stays() {
+    let judge = |name, zone, requests| deletion::credential(&named(name), &zone, &requests);
+    let (used, two) = (|| Seen::Present(zone()), || Seen::Present(2));
+    let refused = judge("west", used(), two());
+    assert!(said(&refused).ends_with("rotate --zone metro1 --cluster west"));
+    assert!(refused.warnings[0].contains("annotate -n dr-metro1 secret west "));
+    assert!(could_not_read(
+        &judge("west", unknown(), two()),
+        "the ProtectionZone"
+    ));
+    for verdict in [
+        judge("former-west", used(), unknown()),
+        judge("west", used(), Seen::Present(0)),
+        judge("west", Seen::Present(leaving(&zone())), two()),
+        judge("west", Seen::Absent, two()),
+    ] {
+        assert_eq!(verdict, Verdict::default());
+    }
+}
+
+#[test]
 fn a_site_keeps_the_products_namespaces_and_warns_about_a_vms() {
     let judge = |name, resources| deletion::site_namespace(&named(name), &resources);
     for ours in ["trilio-site-recovery-system", NS] {
