@@ -3,14 +3,15 @@
 use anyhow::{Context, ensure};
 
 use super::disks::{APP, Disk};
-use super::user::{ZONE, command, output, show};
+use super::user::{ZONE, command, output, recoverable, show};
 use super::{BOTH, checks, manual};
 use crate::layout::Cluster::{self, East, West};
 use crate::ledger;
 use crate::shell::{progress, until};
 
-const DISKS: [Disk; 2] = [APP[0], APP[1]];
+pub const DISKS: [Disk; 2] = [APP[0], APP[1]];
 const GROUP: &str = "protectiongroups/shop";
+const REQUEST: &str = "protectionrequests/app01";
 const KUBECTL: &str = "kubectl -n dr-metro";
 
 pub async fn protect() -> anyhow::Result<()> {
@@ -28,6 +29,7 @@ pub async fn protect() -> anyhow::Result<()> {
     checks::disks(&DISKS, East, BOTH, &[East]).await?;
     command("pgctl protect shop/app01 --zone metro --source east --wait --timeout 30m").await?;
     command("pgctl group create shop --vm app01").await?;
+    recoverable(REQUEST).await?;
     protected_on(East).await
 }
 
@@ -37,10 +39,10 @@ pub async fn restore() -> anyhow::Result<()> {
     // One more write may be on the disk, and not yet in the ledger.
     let most = counts(|disk| disk.acknowledged + 1)?;
     // A hold that has failed may have left a point with the reason BeforeResync.
-    let scheduled = r#"jsonpath='{.status.recoveryPoints[?(@.reason=="Scheduled")].name}'"#;
-    let points = output(&format!("{KUBECTL} get {GROUP} -o {scheduled}")).await?;
+    let requested = r#"jsonpath='{.status.recoveryPoints[?(@.reason=="Requested")].name}'"#;
+    let points = output(&format!("{KUBECTL} get {GROUP} -o {requested}")).await?;
     let point = points.split_whitespace().next();
-    let point = point.context("the group lists no scheduled point")?;
+    let point = point.context("the group lists no requested point")?;
     let restore = format!("kubectl dr restore pg/shop --point {point}");
     until("later writes on west, and the resync's end", async || {
         for disk in DISKS {
@@ -104,7 +106,7 @@ async fn resynced() -> anyhow::Result<()> {
             "east was not restored: it has {replica} blocks, and the guest at most {written}"
         );
     }
-    super::user::recoverable("protectionrequests/app01").await?;
+    recoverable(REQUEST).await?;
     protected_on(West).await
 }
 
@@ -113,7 +115,7 @@ async fn patch(object: &str, spec: &str) -> anyhow::Result<()> {
     command(&format!("{KUBECTL} patch {object} --type merge -p {patch}")).await
 }
 
-fn counts(of: fn(&ledger::Disk) -> u64) -> anyhow::Result<Vec<u64>> {
+pub fn counts(of: fn(&ledger::Disk) -> u64) -> anyhow::Result<Vec<u64>> {
     let all = ledger::read()?;
     let count = |disk: Disk| {
         all.get(&disk.name())
