@@ -53,6 +53,8 @@ pub struct Setting(&'static str);
 
 /// Each cluster has one node, named like its hostname label, as release 0.1.0 needs. Only a drain needs a second one.
 pub const SINGLE_NODES: Setting = Setting("single-nodes");
+/// The sites have TopoLVM, and nothing else differs.
+pub const TOPOLVM: Setting = Setting("topolvm");
 /// The sites have TopoLVM and more disks, and guests run in QEMU.
 pub const STORAGE: Setting = Setting("storage");
 /// The sites have KVM, TopoLVM, and KubeVirt's own virt-handler and virt-launcher.

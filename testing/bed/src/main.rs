@@ -71,6 +71,9 @@ enum Command {
         /// Run the story of a recovery point in place of the main one
         #[arg(long, group = "story")]
         points: bool,
+        /// Run Site Recovery's story of a power cut during a recovery point in place of the main one
+        #[arg(long, group = "story")]
+        point_cut: bool,
         /// Run Site Recovery's story with TopoLVM and a guest in QEMU in place of the main one
         #[arg(long, group = "story")]
         storage: bool,
@@ -188,6 +191,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             worst_night,
             upgrade,
             points,
+            point_cut,
             storage,
             libvirt,
             deleted_namespace,
@@ -206,6 +210,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
                 (worst_night, Variant::WorstNight),
                 (upgrade.is_some(), Variant::Upgrade),
                 (points, Variant::Points),
+                (point_cut, Variant::PointCut),
                 (storage, Variant::Storage),
                 (libvirt, Variant::Libvirt),
                 (deleted_namespace, Variant::DeletedNamespace),
@@ -292,6 +297,7 @@ async fn test(
             Variant::Points | Variant::Storage => {
                 peers::storage().map(|_| Some(layout::STORAGE))?
             }
+            Variant::PointCut => peers::topolvm().map(|_| Some(layout::TOPOLVM))?,
             Variant::Libvirt => peers::libvirt().map(|_| Some(layout::LIBVIRT))?,
             Variant::Applications => peers::topolvm().map(|_| Some(layout::APPLICATIONS))?,
             Variant::VolSync => peers::volsync().map(|_| Some(layout::VOLSYNC))?,

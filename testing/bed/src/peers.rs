@@ -98,6 +98,8 @@ impl Peers {
                 "; TopoLVM; QEMU"
             } else if layout::LIBVIRT.is_set() {
                 "; real virt-handler and virt-launcher; TopoLVM; Linux and PostgreSQL under KVM"
+            } else if layout::TOPOLVM.is_set() {
+                "; TopoLVM"
             } else {
                 ""
             };

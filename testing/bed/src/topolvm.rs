@@ -10,11 +10,14 @@ use crate::peers::{self, Peers};
 use crate::shell::{progress, quote, until, user};
 use crate::{crds, daemons, nodes};
 
-const SNAPSHOTS: &str = "/apis/snapshot.storage.k8s.io/v1";
+pub const SNAPSHOTS: &str = "/apis/snapshot.storage.k8s.io/v1";
+const SNAPSHOTTER: &str = "csi-snapshotter";
+const SIDECAR: &str = "--kubeconfig admin.kubeconfig --csi-address \"$PWD/csi.sock\" --timeout 3m";
 
 /// Whether the sites of this bed have it.
 pub fn is_used() -> bool {
     [
+        layout::TOPOLVM,
         layout::STORAGE,
         layout::LIBVIRT,
         layout::APPLICATIONS,
@@ -41,20 +44,17 @@ pub async fn install(site: Cluster) -> anyhow::Result<()> {
 /// Starts its programs, also after a power cut.
 pub async fn start(site: Cluster) -> anyhow::Result<()> {
     let api = Api::new(site, "admin").await?;
-    let peers = quote(&peers::topolvm()?);
-    let sidecar = "--kubeconfig admin.kubeconfig --csi-address \"$PWD/csi.sock\" --timeout 3m";
     let controller =
         "topolvm-controller --csi-socket csi.sock --enable-webhooks=false --leader-election=false
                       --metrics-bind-address 0 --health-probe-bind-address 0";
     for (program, arguments) in [
         ("hypertopolvm", controller),
-        ("csi-provisioner", sidecar),
-        ("csi-resizer", sidecar),
-        ("csi-snapshotter", sidecar),
+        ("csi-provisioner", SIDECAR),
+        ("csi-resizer", SIDECAR),
+        (SNAPSHOTTER, SIDECAR),
         ("snapshot-controller", "--kubeconfig admin.kubeconfig"),
     ] {
-        let command = format!("KUBECONFIG=admin.kubeconfig {peers}/{program} {arguments}");
-        daemons::start(site, program, &command)?;
+        start_program(site, program, arguments)?;
     }
 
     let kubeconfig = fs::read_to_string(site.folder().join("pods.kubeconfig"))?;
@@ -72,6 +72,24 @@ pub async fn start(site: Cluster) -> anyhow::Result<()> {
         .await?;
     }
     Ok(())
+}
+
+fn start_program(site: Cluster, program: &str, arguments: &str) -> anyhow::Result<()> {
+    let peers = quote(&peers::topolvm()?);
+    let command = format!("KUBECONFIG=admin.kubeconfig {peers}/{program} {arguments}");
+    daemons::start(site, program, &command)
+}
+
+/// The site's VolumeSnapshots stay pending until [`start_snapshotter`].
+pub async fn stop_snapshotter(site: Cluster) -> anyhow::Result<()> {
+    if daemons::is_started(site, SNAPSHOTTER) {
+        daemons::kill(site, SNAPSHOTTER).await?;
+    }
+    Ok(())
+}
+
+pub fn start_snapshotter(site: Cluster) -> anyhow::Result<()> {
+    start_program(site, SNAPSHOTTER, SIDECAR)
 }
 
 /// Waits until the site has only the application's volumes, in its API and in its thin pool.

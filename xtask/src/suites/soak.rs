@@ -158,6 +158,10 @@ pub(super) const PARTS: &[Part] = &[
         bed(shell, "site-recovery --points")
     })
     .peer("FARSHORE_PEERS/hypertopolvm"),
+    Part::new("bed/point-cut", "a power cut during a point", |shell| {
+        bed(shell, "site-recovery --point-cut")
+    })
+    .peer("FARSHORE_PEERS/hypertopolvm"),
     Part::new("bed/libvirt", "Linux and PostgreSQL in a VM", |shell| {
         bed(shell, "site-recovery --libvirt")
     })

@@ -23,6 +23,7 @@ pub enum Variant {
     WorstNight,
     Upgrade,
     Points,
+    PointCut,
     Storage,
     Libvirt,
     DeletedNamespace,
@@ -47,6 +48,7 @@ pub fn steps(engine: Engine, variant: Variant, from: Option<&str>) -> anyhow::Re
             Variant::Slow
             | Variant::WorstNight
             | Variant::Upgrade
+            | Variant::PointCut
             | Variant::Storage
             | Variant::Libvirt
             | Variant::DeletedNamespace

@@ -11,6 +11,7 @@ mod linux;
 mod maintenance;
 mod manual;
 mod module;
+mod point_cut;
 mod points;
 mod specs;
 mod standby;
@@ -82,6 +83,8 @@ pub enum Step {
     MoveStandby,
     ProtectTwoDisks,
     RestorePoint,
+    CutDuringPoint,
+    FollowStatus,
 }
 
 pub fn steps(variant: Variant) -> &'static [Step] {
@@ -131,6 +134,7 @@ pub fn steps(variant: Variant) -> &'static [Step] {
             Failback,
         ],
         Variant::Points => &[Install, ProtectTwoDisks, RestorePoint],
+        Variant::PointCut => &[Install, ProtectTwoDisks, Plan, CutDuringPoint, FollowStatus],
         _ => &[
             Install,
             StartVms,
@@ -286,6 +290,8 @@ pub async fn take(step: Step) -> anyhow::Result<()> {
         Step::MoveStandby => maintenance::move_standby().await,
         Step::ProtectTwoDisks => points::protect().await,
         Step::RestorePoint => points::restore().await,
+        Step::CutDuringPoint => point_cut::cut().await,
+        Step::FollowStatus => point_cut::follow_status().await,
         Step::Verify => storage::verify().await,
         Step::LimitCpu => limit_cpu().await,
         Step::SlowFailover => {

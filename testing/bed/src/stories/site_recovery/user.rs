@@ -8,6 +8,8 @@ use crate::layout::Cluster;
 use crate::shell::{self, progress, until};
 
 pub const ZONE: &str = "protectionzones/metro";
+pub const PLANS: &str = "/apis/farshore.io/v1alpha1/namespaces/dr-plans";
+pub const IN_ZONE: &str = "/apis/siterecovery.trilio.io/v1alpha1/namespaces/dr-metro";
 
 /// Shows and runs a user's command, which has to succeed.
 pub async fn command(line: &str) -> anyhow::Result<()> {
@@ -49,7 +51,7 @@ pub async fn reported(
     words: &[&str],
 ) -> anyhow::Result<()> {
     let api = Api::new(Cluster::Hub, "admin").await?;
-    let path = format!("/apis/siterecovery.trilio.io/v1alpha1/namespaces/dr-metro/{object}");
+    let path = format!("{IN_ZONE}/{object}");
     let status = status.map(|status| if status { "True" } else { "False" });
     let what = format!(
         "{object} to report {kind}={} with {words:?}",

@@ -4,10 +4,11 @@ use anyhow::{Context, anyhow, bail, ensure};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use super::witness::{GROUP, IN_ZONE, PLANS, describe};
+use super::witness::{GROUP, describe};
 use crate::api::{Api, items, name, text, time, uid};
 use crate::layout::Cluster;
 use crate::shell::{progress, until};
+use crate::stories::site_recovery::user::{IN_ZONE, PLANS};
 
 pub struct Times {
     pub start: Timestamp,

@@ -5,9 +5,8 @@ use serde_json::Value;
 
 use super::super::disks::virtual_machine;
 use super::super::manual;
-use super::super::user::{command, show};
+use super::super::user::{PLANS, command, show};
 use super::clients::{self, NAME};
-use super::witness::PLANS;
 use super::{AT_FIRST, BOTH, linux, serves, witness};
 use crate::api::{Api, items};
 use crate::dns;

@@ -10,10 +10,9 @@ use crate::api::{Api, condition, holds, text};
 use crate::layout::{self, Cluster};
 use crate::shell::{progress, until};
 use crate::stories::database::ledger;
+use crate::stories::site_recovery::user::{IN_ZONE, PLANS};
 
 pub const GROUP: &str = "protectiongroups/shop";
-pub const PLANS: &str = "/apis/farshore.io/v1alpha1/namespaces/dr-plans";
-pub const IN_ZONE: &str = "/apis/siterecovery.trilio.io/v1alpha1/namespaces/dr-metro";
 
 /// The term in which the last fault happened. In a file, so that a story can be continued.
 fn term_file() -> PathBuf {
