@@ -14,6 +14,7 @@ mod mirrors;
 mod report;
 pub mod start;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,7 @@ use std::time::Duration;
 use crate::activity::{Activity, Lock};
 use crate::new_condition::NewCondition;
 use crate::outside_group::{self, VMS_OUTSIDE_GROUP};
+use crate::protection::protect::interrupted::awaits_source;
 use crate::zone::access;
 use crate::{message, points};
 pub use adoption::GROUP_UID;
@@ -216,6 +218,22 @@ fn note_changes(old: &ProtectionGroupStatus, decision: &mut Decision) {
     decision.notes.append(&mut notes);
 }
 
+/// The members of one cluster's mirror. It would start a VM whose protection was interrupted there on disks that DRBD holds.
+fn listed_on<'a>(
+    cluster: &str,
+    members: &[members::Member],
+    wanted: &'a [GroupMember],
+) -> Cow<'a, [GroupMember]> {
+    let mut listed = Cow::Borrowed(wanted);
+    for request in members.iter().filter_map(|it| it.request) {
+        if request.spec.source_cluster == cluster && awaits_source(request) {
+            let vm = Some(request.vm());
+            listed.to_mut().retain(|it| it.vm_ref != vm);
+        }
+    }
+    listed
+}
+
 struct Hub<'a> {
     seen: &'a Observed,
     now: Timestamp,
@@ -391,7 +409,8 @@ impl<'a> Hub<'a> {
             self.release_leaving(&members);
         } else if seen.zone.is_some() && later.is_none() {
             for cluster in order {
-                self.mirror(cluster, &wanted, active.as_deref().ok(), division.as_ref());
+                let listed = listed_on(cluster, &members, &wanted);
+                self.mirror(cluster, &listed, active.as_deref().ok(), division.as_ref());
             }
         }
         self.report_adoption(obstacle.as_ref());

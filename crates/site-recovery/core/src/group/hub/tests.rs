@@ -970,3 +970,16 @@ fn the_mark_of_an_interrupted_failover_stays_until_the_group_is_started() {
         assert_eq!(steps.contains(&Step::ClearInterrupted), is_cleared);
     }
 }
+
+#[test]
+fn a_vm_whose_protection_was_interrupted_is_listed_only_on_its_standby() {
+    let mut interrupted = request("app01", "east", "Degraded");
+    let all = &mut interrupted.status.as_mut().unwrap().conditions;
+    let type_ = crate::protection::protect::interrupted::SETUP_INTERRUPTED;
+    conditions::set(all, type_, Truth::True, "Any", "", None, now());
+    let mut seen = observed();
+    seen.requests[1] = interrupted.into();
+    let seen = after(&seen, &decide(&seen, now()));
+    let listed = |cluster: &str| seen.mirrors[cluster].present().unwrap().spec.members.len();
+    assert_eq!(["east", "west"].map(listed), [1, 2]);
+}

@@ -17,7 +17,7 @@ use farshore_site_recovery_api::protection_request::{ProtectionPhase, SyncMode};
 use farshore_site_recovery_api::rule::RESTART_NOT_ALLOWED;
 use serde_json::Value;
 
-use super::{permit, rollback, staging};
+use super::{interrupted, permit, rollback, staging};
 use crate::drbd::sync;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::downtime::{self, AFTER_FAULT, Stage};
@@ -33,7 +33,9 @@ const WORKING: &str = "InProgress";
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
-
+    if interrupted::begin(ctx, decision) {
+        return;
+    }
     if decision.status.target_cluster.as_deref() == Some(ctx.source) {
         let message = format!(
             "spec.sourceCluster was changed before the VM was Protected. Set it back to {}.",

@@ -25,7 +25,7 @@ use super::pair::health::{self, Health};
 use super::pair::turn::Work;
 use super::pair::{backing, backup, block_tracking, disk_labels, marks, resource, state, tls};
 use super::pair::{report, shared_storage};
-use super::protect::validate;
+use super::protect::{interrupted, validate};
 use super::standby::{dependencies, lost_site, namespace, recoverable};
 use super::{
     Basis, Decision, MOVING, Observed, Step, WAITING, replace_node, roles, standby, two_instances,
@@ -48,6 +48,9 @@ pub fn awaited_turn(seen: &Observed, now: jiff::Timestamp) -> Option<Work> {
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     decision.requeue = Some(MOVING);
+    if interrupted::end(ctx, decision) {
+        return;
+    }
     let old = decision.status.role_epoch.unwrap_or(roles::FIRST_EPOCH);
     let flips = decision.status.target_cluster.as_deref() == Some(ctx.source);
     let epoch = if flips { old + 1 } else { old };
@@ -146,6 +149,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
                 .push(Note::normal("GiveUpCopyForgotten", message));
         }
         lost_site::forget_unused(ctx, decision);
+        interrupted::finish_standby(ctx, decision);
         standby::keep(ctx, decision, epoch);
         replace_node::decide(ctx, decision, &mut health, epoch);
         lost_node::report(ctx, decision);

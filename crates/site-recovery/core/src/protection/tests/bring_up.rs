@@ -164,7 +164,7 @@ fn a_vm_that_did_not_run_is_not_started() {
     assert!(!world.runs(EAST));
 }
 
-fn stopped_for_its_first_sync() -> World {
+pub(super) fn stopped_for_its_first_sync() -> World {
     let mut world = World::new(observed());
     for _ in 0..30 {
         world.reconcile();

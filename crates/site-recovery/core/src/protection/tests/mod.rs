@@ -6,6 +6,7 @@ mod bring_up;
 mod dependencies;
 mod flip;
 mod health;
+mod interrupted;
 mod join;
 mod lost_node;
 mod lost_site;
