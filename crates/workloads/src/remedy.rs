@@ -1,6 +1,8 @@
 //! What starts a lost site's workload when its plain unplanned failover would not, or has just failed. This only chooses a
 //! request by what the operators report. They judge it again.
 
+use std::collections::BTreeSet;
+
 use farshore_common::points::{Point, PointReason};
 use farshore_ramen_api::DRPlacementControl;
 use farshore_site_recovery_api::conditions::failover::TARGET_INCONSISTENT;
@@ -8,9 +10,11 @@ use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
 use farshore_site_recovery_api::forecast::ForecastOutcome;
 use farshore_site_recovery_api::protection_group::{CurrentState, ProtectionGroupStatus};
+use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup, ProtectionRequest, VmRef};
 use farshore_site_recovery_core::drbd::restore::STANDBY_PREDATES_RESTORE;
 use farshore_site_recovery_core::drbd::skew::Skew;
+use farshore_site_recovery_core::protection::settled::drain::cordoned_node;
 use farshore_testudo_api::operation::OperationState;
 use farshore_testudo_api::{DisasterInstance, DisasterOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -44,6 +48,40 @@ pub fn remedies(objects: &HubObjects, outage: &Outage, id: &str) -> Vec<Remedy> 
     let drpc = objects.by_id::<DRPlacementControl>(id);
     let waiting = drpc.filter(|it| needs_consent(it) && it.spec.target() != outage.id);
     Vec::from_iter(waiting.map(|_| Remedy::Force { vms: Vec::new() }))
+}
+
+/// Whether this is the id of a VM that could fail over if it had a group.
+pub fn has_replica(objects: &HubObjects, id: &str) -> bool {
+    use ProtectionPhase::{Degraded, FailingOver, Protected};
+    objects.by_id::<ProtectionRequest>(id).is_some_and(|vm| {
+        let phase = vm.status.as_ref().and_then(|it| it.phase);
+        matches!(phase, Some(Protected | Degraded | FailingOver)) && !is_half_copied(vm)
+    })
+}
+
+/// The cordoned nodes of `cluster` on which VMs of the group with this id have to start. No request uncordons a node, because
+/// only its owner knows why it is cordoned.
+pub fn cordoned_nodes<'a>(objects: &'a HubObjects, id: &str, cluster: &str) -> BTreeSet<&'a str> {
+    let Some(group) = objects.by_id::<ProtectionGroup>(id) else {
+        return BTreeSet::new();
+    };
+    let is_down = |request: &ProtectionRequest| {
+        let vm = request.vm();
+        let mut all = group.status.iter().flat_map(|it| &it.vms);
+        let found = all.find(|it| it.namespace == vm.namespace && it.name == vm.name);
+        let is_there = request.spec.source_cluster == cluster;
+        found.is_none_or(|it| !it.off && (!is_there || it.state != CurrentState::Running))
+    };
+    let mut nodes = BTreeSet::new();
+    for request in objects.within::<ProtectionRequest>(namespace_of(group)) {
+        if let Some(node) = cordoned_node(request, cluster)
+            && is_in(group, request)
+            && is_down(request)
+        {
+            nodes.insert(node);
+        }
+    }
+    nodes
 }
 
 /// The planned failover or restore that has stopped this group's VMs, and cannot start them without the lost site. The same
@@ -173,6 +211,14 @@ fn of_group(objects: &HubObjects, outage: &Outage, group: &ProtectionGroup) -> V
     let Some(status) = group.status.as_ref().filter(|_| !down.is_empty()) else {
         return Vec::new();
     };
+    // A cordon hides whatever else is in the way, and the status has its command.
+    let is_cordoned = |vm: &ProtectionRequest| {
+        let target = vm.status.as_ref().and_then(|it| it.target_cluster.as_ref());
+        target.is_some_and(|cluster| cordoned_node(vm, cluster).is_some())
+    };
+    if down.iter().any(|it| is_cordoned(it)) && !down.iter().any(|it| is_torn(it)) {
+        return Vec::new();
+    }
     let failed = failed_request(objects, outage, group);
     let result = failed.and_then(|it| it.status.as_ref());
     let left = |vm: &VmRef| result?.left_vms.iter().find(|it| it.vm == *vm);

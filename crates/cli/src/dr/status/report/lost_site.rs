@@ -6,8 +6,10 @@ use farshore_common::text::{line, shell};
 use farshore_site_recovery_api::VmRef;
 use farshore_workloads::board::Health;
 use farshore_workloads::board::outages::{Outage, Recovery};
-use farshore_workloads::board::rows::{Engine, Exposure};
-use farshore_workloads::remedy::{Remedy, interrupted_request, remedies};
+use farshore_workloads::board::rows::Engine;
+use farshore_workloads::remedy::{
+    Remedy, cordoned_nodes, has_replica, interrupted_request, remedies,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 
@@ -78,16 +80,43 @@ impl LostSite {
         }) {
             advice.add_interrupted(group);
         }
+        let mut commands = uncordons(inventory, &outage.id, shown);
+        commands.extend(advice.commands(rest));
         let all = outage.recoveries.iter().flat_map(|it| &it.workloads);
         Self {
             cluster: outage.id.clone(),
             since: outage.verdict.since.clone(),
             others: all.filter(|id| !shown.contains(*id)).count(),
             workloads,
-            commands: advice.commands(rest),
+            commands,
             blocked: advice.blocked,
         }
     }
+}
+
+/// The commands for the cordoned nodes that keep VMs down on the site that is left.
+fn uncordons(inventory: &Inventory, lost: &str, shown: &BTreeSet<String>) -> Vec<String> {
+    let mut nodes = BTreeSet::new();
+    for group in inventory.all() {
+        if group.kind != Kind::ProtectionGroup || !shown.contains(&group.id) {
+            continue;
+        }
+        let sites = (
+            group.active_cluster.as_deref(),
+            group.standby_cluster.as_deref(),
+        );
+        let left = match sites {
+            (Some(one), Some(other)) if one == lost => other,
+            (Some(one), Some(other)) if other == lost => one,
+            _ => continue,
+        };
+        let found = cordoned_nodes(&inventory.resources, &group.id, left);
+        nodes.extend(found.into_iter().map(|node| (left, node)));
+    }
+    let commands = nodes
+        .into_iter()
+        .map(|(cluster, node)| format!("kubectl --context {} uncordon {node}", shell(cluster)));
+    commands.collect()
 }
 
 struct Advice<'a> {
@@ -135,7 +164,7 @@ impl Advice<'_> {
             self.blocked.push(format!("{name}: {why}"));
             // A VM is a recovery of its own only outside of a group.
             if let Some((namespace, vm)) = &first.vm
-                && first.exposure != Some(Exposure::Everything)
+                && has_replica(&inventory.resources, &first.id)
             {
                 let zone = &first.namespace;
                 self.remedies
@@ -409,6 +438,42 @@ mod tests {
         assert_eq!(
             commands(&all),
             [create, "failover pg/shop --type unplanned --wait"]
+        );
+
+        // It starts without a disk that was being added, but not before its first sync has ended.
+        let added = condition("UnreplicatedVolume", "True", "UnreplicatedVolume", "");
+        all[4]["status"]["conditions"] = json!([added]);
+        assert_eq!(commands(&all)[0], create);
+        all[4]["status"]["phase"] = json!("Syncing");
+        assert_eq!(commands(&all), ["failover pg/shop --type unplanned --wait"]);
+    }
+
+    #[test]
+    fn a_cordoned_node_is_uncordoned_first_if_a_vm_has_to_start_on_it() {
+        let cordon = |lost: usize, type_: &str, state: &str| {
+            let mut all = without(lost);
+            let status = &mut all[1]["status"];
+            status["vms"] = json!([{ "namespace": "shop", "name": "vm-0", "state": state }]);
+            status["failoverForecast"] = json!({ "targetCluster": "west", "outcome": "Blocked" });
+            let status = &mut all[3]["status"];
+            status["targetCluster"] = json!("west");
+            status["nodes"] = json!({ "east": "e1", "west": "w1" });
+            status["conditions"] = json!([condition(type_, "True", "Any", "")]);
+            commands(&all)
+        };
+        for type_ in ["StandbyNodeCordoned", "StandbyNodeDrained"] {
+            assert_eq!(
+                cordon(0, type_, "running"),
+                [
+                    "kubectl --context west uncordon w1",
+                    "failover --from east --type unplanned --wait"
+                ]
+            );
+        }
+        assert_eq!(cordon(1, "PrimaryNodeCordoned", "running"), [""; 0]);
+        assert_eq!(
+            cordon(1, "PrimaryNodeCordoned", "stopped"),
+            ["kubectl --context east uncordon e1"]
         );
     }
 

@@ -9,6 +9,8 @@ use farshore_site_recovery_api::{DRBDResource, ProtectionRequest};
 use crate::activity::Activity;
 use crate::drbd::options::Options;
 use crate::drbd::{is_drained, is_promoted, is_suspended, released};
+use crate::placement::NODE_ELIGIBLE;
+use crate::placement::reasons::NODE_CORDONED;
 use crate::protection::context::{RequestContext, Which};
 use crate::protection::pair::health;
 use crate::protection::{Decision, Observed, Side, downtime, is_changing_roles};
@@ -16,6 +18,20 @@ use crate::run_state::{self, Guest};
 
 const PRIMARY_DRAINED: &str = "PrimaryNodeDrained";
 const STANDBY_DRAINED: &str = "StandbyNodeDrained";
+const PRIMARY_CORDONED: &str = "PrimaryNodeCordoned";
+const STANDBY_CORDONED: &str = "StandbyNodeCordoned";
+
+/// The VM's node on this cluster, if that is cordoned. The VM is pinned to it, so it cannot start there.
+pub fn cordoned_node<'a>(request: &'a ProtectionRequest, cluster: &str) -> Option<&'a str> {
+    let types = if request.spec.source_cluster == cluster {
+        [PRIMARY_CORDONED, PRIMARY_DRAINED]
+    } else {
+        [STANDBY_CORDONED, STANDBY_DRAINED]
+    };
+    types.into_iter().find_map(|it| request.condition(it))?;
+    let node = request.status.as_ref()?.nodes.get(cluster)?;
+    Some(node.as_str())
+}
 
 /// Whether the standby's disks have left their cordoned node.
 pub fn is_standby_drained(request: &ProtectionRequest) -> bool {
@@ -27,7 +43,7 @@ pub(crate) fn is_only_primary_drained(request: &ProtectionRequest) -> bool {
     request.condition(PRIMARY_DRAINED).is_some() && !is_standby_drained(request)
 }
 
-/// Keeps those two conditions. Each exists only while it is known to be true.
+/// Keeps those conditions. Each exists only while it is known to be true.
 pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
     for (type_, side) in [(PRIMARY_DRAINED, ctx.s), (STANDBY_DRAINED, ctx.t)] {
         match health::node(side).filter(|_| side.resource.present().is_some_and(is_drained)) {
@@ -36,6 +52,17 @@ pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision) {
                 ctx.set(decision, type_, Truth::True, NODE_DRAINED, message);
             }
             None => conditions::remove(&mut decision.status.conditions, type_),
+        }
+    }
+    for (type_, side) in [(PRIMARY_CORDONED, ctx.s), (STANDBY_CORDONED, ctx.t)] {
+        let eligible = conditions::get(side.conditions(), NODE_ELIGIBLE);
+        if eligible.is_some_and(|it| it.reason == NODE_CORDONED)
+            && let Some(node) = health::node(side)
+        {
+            let message = format!("Node {node} is cordoned.");
+            ctx.set(decision, type_, Truth::True, NODE_CORDONED, message);
+        } else {
+            conditions::remove(&mut decision.status.conditions, type_);
         }
     }
 }
