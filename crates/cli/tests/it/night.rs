@@ -148,7 +148,7 @@ fn from_the_loss_of_hub_and_site_to_the_failback_in_8_commands_and_900_words() {
     until(t, &fail_back.trim().replace("--wait", "--dry-run"));
     until(
         t,
-        &format!("{} | grep -q 'Runs on both sites'", status.trim()),
+        "kubectl --context west get di -A -o json | grep -q ExpectedRoleMatched",
     );
     screens.push(typed(t, &status));
     screens.extend(approved(t, &fail_back, &approve));

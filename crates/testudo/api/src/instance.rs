@@ -177,6 +177,9 @@ pub struct DisasterInstanceStatus {
     /// takes an undo point.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub former_primary_is_saved: bool,
+    /// The secondary cluster, if a forced operation could not stop the application there. Testudo stops it when both clusters
+    /// are reachable and the primary runs it.
+    pub cluster_to_stop: Option<String>,
     /// When the last lock ended. Only syncs that started later describe the standby.
     pub standby_unlock_time: Option<Time>,
     /// Hash of `spec.namespaces` and `spec.labelSelector`.
@@ -305,6 +308,11 @@ impl DisasterInstance {
     /// Whether it has had no standby since its last failover, and needs a reprotect before the next.
     pub fn lacks_standby(&self) -> bool {
         self.standby_lock() == Some(StandbyLock::FormerPrimary)
+    }
+
+    /// The secondary cluster, while the application is still to be stopped there after a forced operation.
+    pub fn cluster_to_stop(&self) -> Option<&str> {
+        self.status.as_ref()?.cluster_to_stop.as_deref()
     }
 
     /// Its recovery points, oldest first.

@@ -134,11 +134,12 @@ fn manifest(object: &Value) -> Value {
 }
 
 fn roles(status: &Value) -> Value {
-    const KEPT: [&str; 12] = [
+    const KEPT: [&str; 13] = [
         "primaryCluster",
         "secondaryCluster",
         "standbyLock",
         "standbyUnlockTime",
+        "clusterToStop",
         "scopeHash",
         "scopeChangeTime",
         "recoveryPoints",

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod config;
 pub mod copies;
 pub mod drill;
+mod fence;
 pub mod field_managers;
 pub mod group;
 pub mod hub_copy;

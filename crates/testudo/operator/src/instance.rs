@@ -13,6 +13,7 @@ use farshore_testudo_api::meta::{finalizers, labels};
 use farshore_testudo_api::operation::DisasterOperation;
 use farshore_testudo_api::sync::DataSync;
 use farshore_testudo_api::{Cluster, DisasterDrill, DisasterPolicy};
+use farshore_testudo_core::application::{Automation, Workload};
 use farshore_testudo_core::instance::overlap::{self, EarlierInstances};
 use farshore_testudo_core::instance::points::{self as kept_points, discarded};
 use farshore_testudo_core::instance::recoverable::{is_due, is_urgent};
@@ -93,6 +94,7 @@ pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> R
         cx.stores().listed.remove(&name);
     }
     cx.publish(&instance, &decision.notes).await;
+    let mut interval = cx.settings().instance_interval;
     for action in decision.actions {
         match action {
             Action::Create(part, trigger) => create_sync(cx, &instance, part, trigger).await?,
@@ -102,13 +104,49 @@ pub(crate) async fn reconcile(cx: &Context, mut instance: DisasterInstance) -> R
             Action::MarkClaims(cluster, claims) => {
                 Box::pin(claim_marks::mark_primary(cx, &instance, &cluster, &claims)).await
             }
+            Action::Stop {
+                cluster,
+                automation,
+                workloads,
+            } => {
+                Box::pin(stop(cx, &instance, &cluster, &automation, &workloads)).await?;
+                // Workloads are not watched.
+                interval = cx.settings().step_interval;
+            }
             Action::DeletePod(cluster, pod) => {
                 let pods = cx.cluster(&cluster).await.json(kinds::POD, &pod.namespace);
                 pods.delete_uid(&pod.name, &pod.uid).await?
             }
         }
     }
-    Ok(Requeue::After(cx.settings().instance_interval))
+    Ok(Requeue::After(interval))
+}
+
+/// Tries each, since one refusal is no reason to leave the others running.
+async fn stop(
+    cx: &Context,
+    instance: &DisasterInstance,
+    cluster: &str,
+    automation: &[Automation],
+    workloads: &[Workload],
+) -> Result<()> {
+    let remote = cx.cluster(cluster).await;
+    let mut outcome = Ok(());
+    for one in automation {
+        if let Some(patch) = &one.hold {
+            let objects = remote.of_kind(&one.resource, &one.namespace);
+            outcome = outcome.and(objects.merge(&one.name, patch).await);
+        }
+    }
+    for workload in workloads {
+        let objects = remote.json(workload.kind.api(), &workload.namespace);
+        outcome = outcome.and(objects.merge(&workload.name, &workload.hold()).await);
+    }
+    if let Err(error) = &outcome {
+        let message = format!("The application may still run on cluster {cluster}: {error}");
+        cx.warn(instance, "NotFenced", message).await;
+    }
+    outcome
 }
 
 async fn observe(
@@ -116,6 +154,12 @@ async fn observe(
     instance: DisasterInstance,
     operations: Vec<DisasterOperation>,
 ) -> Result<Observed> {
+    let config = cx
+        .hub::<DisasterConfig>()
+        .get(&instance.spec.config)
+        .await?;
+    let must_stop = instance.cluster_to_stop().is_some();
+    let is_back = must_stop && config.as_ref().is_some_and(DisasterConfig::is_ready);
     // Not while an operation moves the application, or waits for its turn while a lost cluster is asked in vain.
     let mut applications: Option<[_; 2]> = None;
     let is_idle = instance.roles().is_some() && queue::next(&operations).is_none();
@@ -123,24 +167,22 @@ async fn observe(
     let periodic = is_idle && cx.is_due(cx.settings().instance_interval);
     if let Some((primary, secondary)) = instance.roles()
         && is_idle
-        && (periodic || may_drift(&instance))
+        && (periodic || is_back || may_drift(&instance))
     {
         let look = |cluster, depth| {
             application::look(cx, cluster, &instance, &instance.spec.namespaces, depth)
         };
+        let depth = if must_stop {
+            Depth::Pods
+        } else {
+            Depth::Standby
+        };
         applications = Some(
-            futures::future::join(
-                look(primary, Depth::Replicas),
-                look(secondary, Depth::Standby),
-            )
-            .await
-            .into(),
+            futures::future::join(look(primary, Depth::Replicas), look(secondary, depth))
+                .await
+                .into(),
         );
     }
-    let config = cx
-        .hub::<DisasterConfig>()
-        .get(&instance.spec.config)
-        .await?;
     let mut policies = Vec::new();
     for part in [Part::Resources, Part::Data] {
         let name = config.as_ref().and_then(|it| instance.policy(it, part));

@@ -286,6 +286,15 @@ impl Application {
             .filter(|workload| workload.replicas > 0)
     }
 
+    /// The workloads to hold now. Listed kinds go first: their operators would restore the replicas of what they own, and
+    /// may refuse zero.
+    pub fn next_to_stop(&self) -> Vec<&Workload> {
+        let (listed, others): (Vec<_>, Vec<_>) = self
+            .running()
+            .partition(|workload| matches!(workload.kind, WorkloadKind::Listed(_)));
+        if listed.is_empty() { others } else { listed }
+    }
+
     /// Whether any workload is not held.
     pub fn runs(&self) -> bool {
         self.running().next().is_some()

@@ -19,6 +19,7 @@ pub mod recoverable;
 mod rpo;
 mod state;
 mod syncs;
+mod unfenced;
 
 use crate::claim_marks::ClaimPatch;
 use crate::sync::{downtime, last};
@@ -42,7 +43,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 pub use syncs::{SyncView, Syncs};
 
-use super::application::{Application, TrafficlessPod};
+use super::application::{Application, Automation, TrafficlessPod, Workload};
 use super::recoverable::Report;
 use super::settings::Settings;
 
@@ -81,6 +82,12 @@ pub enum Action {
     DeletePod(String, TrafficlessPod),
     /// Marks these PVCs of this cluster as primary.
     MarkClaims(String, Vec<ClaimPatch>),
+    /// Holds this automation, and then these workloads, on a cluster that a forced operation could not stop.
+    Stop {
+        cluster: String,
+        automation: Vec<Automation>,
+        workloads: Vec<Workload>,
+    },
 }
 
 /// What to write: the status first, since syncs take their direction from it.
@@ -107,6 +114,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     }
     follow_operation(seen, &mut status, now);
     follow_former_primary(seen, &mut status);
+    let stopped = unfenced::follow(seen, &mut status);
     follow_scope(&seen.instance, &mut status, now);
     if let Some((config, secondary)) = seen.config.as_ref().zip(status.secondary_cluster.as_ref()) {
         status.scope_change_time = status
@@ -136,6 +144,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
         );
     }
     actions.extend(mark_claims(seen));
+    actions.extend(unfenced::stop(seen, &status));
     actions.extend(delete_source_pods(seen));
     status.last_data_sync_time = seen.syncs.data.status.last_sync_time.clone();
     status.last_resource_sync_time = seen.syncs.resources.status.last_sync_time.clone();
@@ -155,6 +164,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     repeat_syncs(seen, &mut status, now);
     conditions::observed(&mut status.conditions, metadata.generation);
     let mut notes = Vec::from_iter(checked);
+    notes.extend(stopped);
     if (Some(state), &reason) != (before.fsm_state, &before.reason) {
         notes.push(Note {
             warning: reason.is_some(),

@@ -105,10 +105,14 @@ fn stopped_halfway(seen: &Observed, status: &DisasterInstanceStatus) -> Option<V
 fn active(status: &DisasterInstanceStatus) -> Option<Verdict> {
     status.standby_lock?;
     let [primary, secondary] = roles(status);
-    let message = format!(
+    let mut message = format!(
         "The application runs on cluster {primary} without a standby. To sync its data to {secondary}, create a reprotect operation. To return to the older data on {secondary}, create an undo operation."
     );
-    // A lost cluster comes back with its workloads running: an alarm, but no surprise, and reprotect ends it.
+    let stopping = status.cluster_to_stop.as_ref().map(|cluster| {
+        format!(" Testudo stops the application on {cluster} when that cluster is reachable.")
+    });
+    message.extend(stopping);
+    // A lost cluster comes back with its workloads running: an alarm until they are stopped, but no failure.
     let drift = conditions::get(&status.conditions, condition::ROLE_DRIFT);
     if let Some(both) = drift.filter(|drift| drift.reason == reason::BOTH_ACTIVE_OBSERVED) {
         return Some(wrong(FsmState::Active, &both.reason, both.message.clone()));

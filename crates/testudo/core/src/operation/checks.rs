@@ -10,9 +10,9 @@ use farshore_testudo_api::operation::{
 };
 use farshore_testudo_api::restore_policy::ApplyTo;
 
-use super::scaling::skips_scale_down;
 use super::step::{Halt, Outcome, Step, UNREACHABLE_AFTER, fail, refuse, wait, wait_on};
 use super::{Observed, step_at_work};
+use crate::fence::skips_scale_down;
 use crate::modifiers::{Direction, Refusal, compile};
 use crate::readiness::cluster_ref;
 use crate::recoverable::{Report, STANDBY_INCOMPLETE, Severity};

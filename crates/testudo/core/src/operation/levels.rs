@@ -19,9 +19,9 @@ use farshore_testudo_api::operation::{
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::{Action, Decision, checks, deadline, lossless, scaling, step_at_work, warnings};
-use crate::group;
+use super::{Action, Decision, checks, deadline, lossless, step_at_work, warnings};
 use crate::recoverable::Report;
+use crate::{fence, group};
 
 /// In a disaster, how long the others wait for a member that makes no progress. A forced step gives up on its source sooner.
 const STUCK_AFTER: Duration = Duration::from_mins(10);
@@ -358,7 +358,7 @@ fn child(parent: &DisasterOperation, member: &str, policy: &GroupPolicy) -> Disa
     let spec = DisasterOperationSpec {
         instance_name: Some(member.into()),
         group_name: None,
-        skip_scale_down_source: scaling::skips_scale_down(parent),
+        skip_scale_down_source: fence::skips_scale_down(parent),
         timeout_minutes: parent
             .spec
             .timeout_minutes

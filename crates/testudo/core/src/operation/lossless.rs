@@ -30,12 +30,12 @@ use farshore_testudo_api::sync::Run;
 use jiff::SignedDuration;
 use serde_json::Value;
 
-use super::scaling::skips_scale_down;
 use super::source_pods::{self, OPERATION, Plan, Planner, Source};
 use super::step::{Halt, Outcome, Step, fail, readable, refuse, skip, wait, wait_on};
 use super::syncing::FORCED_SYNC;
 use super::{Action, deadline, skipped_hooks, step_at_work};
 use crate::application::TrafficlessPod;
+use crate::fence::skips_scale_down;
 use crate::instance::SyncView;
 use crate::kinds::POD;
 use crate::queue;

@@ -13,8 +13,9 @@
 //! | CheckReplicas | their pods are ready, and their restore hooks have ended | `scaling`, `restore_hooks` |
 //! | SwitchRoles | the instance names the target as its primary | `standby` |
 //!
-//! With `force`, FinalSync and the stop of the source are tried for a short time and then skipped. A failover that fails
-//! is rolled back by the steps of a cancel, where that is safe (`progress`). A `restore` is a failover to a recovery point.
+//! With `force`, FinalSync and the stop of the source are tried for a short time and then skipped; the instance makes up
+//! the stop later. A failover that fails is rolled back by the steps of a cancel, where that is safe (`progress`). A `restore`
+//! is a failover to a recovery point.
 //!
 //! What makes it safe to kill the operator at any write:
 //!

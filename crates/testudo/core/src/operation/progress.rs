@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::copies;
 use crate::queue::{self, Overlap};
+use crate::{copies, fence};
 use farshore_common::conditions::{self, Truth};
 use farshore_common::hold::{self, HELD, Hold};
 use farshore_common::meta::{name, namespace, time};
@@ -17,8 +17,7 @@ use jiff::Timestamp;
 
 use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
 use super::{
-    Decision, Observed, deadline, drill_steps, looks_at, lossless_plan, plan, restore, scaling,
-    warnings,
+    Decision, Observed, deadline, drill_steps, looks_at, lossless_plan, plan, restore, warnings,
 };
 use crate::settings::Settings;
 
@@ -378,7 +377,7 @@ fn time_limit(
     since: Timestamp,
 ) -> (Duration, String) {
     if seen.operation.spec.operation_type.fails_over()
-        && scaling::source_was_stopped(&out.status)
+        && fence::source_was_stopped(&out.status)
         && can_roll_back(&out.status, step)
     {
         let limit = deadline::while_stopped(seen, step);
@@ -493,7 +492,7 @@ fn step_failed(
     let kind = seen.operation.spec.operation_type;
     let stays_stopped = kind == OperationType::Restore
         && hold::forbids_rollback(&seen.operation.metadata)
-        && (was_stopping || scaling::source_was_stopped(&out.status))
+        && (was_stopping || fence::source_was_stopped(&out.status))
         && reason != hold::HOLD_EXPIRED;
     if kind.fails_over() && can_roll_back(&out.status, step) && !stays_stopped {
         return roll_back(kind, out, step, reason, message, now);
@@ -515,7 +514,7 @@ fn can_roll_back(status: &DisasterOperationStatus, failed: StepName) -> bool {
         && !status.resumed
         && match failed {
             StepName::ScaleUpTarget | StepName::CheckReplicas => {
-                scaling::source_was_stopped(status)
+                fence::source_was_stopped(status)
                     && status.steps.iter().any(|step| {
                         matches!(
                             step.name,

@@ -20,12 +20,12 @@ use farshore_testudo_api::operation::{
 use farshore_testudo_api::points::{KeptPoint, Purpose};
 use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
 
+use super::Action;
 use super::step::{Halt, Outcome, Step, fail, refuse, skip, wait_on};
-use super::{Action, scaling};
 use crate::application::Application;
 use crate::instance::SyncView;
-use crate::queue;
 use crate::volumes::{claim_name, claim_path, left_behind};
+use crate::{fence, queue};
 
 /// The resources go first: they decide where new PVCs bind.
 pub(super) const STEPS: [StepName; 9] = [
@@ -54,7 +54,7 @@ pub fn takes_undo_point(operation: &DisasterOperation) -> bool {
         && operation
             .status
             .as_ref()
-            .is_some_and(scaling::source_was_stopped)
+            .is_some_and(fence::source_was_stopped)
 }
 
 /// Whether it is a restore that has passed its checks, and may have changed the standby.

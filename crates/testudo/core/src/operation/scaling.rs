@@ -4,18 +4,15 @@ use std::time::Duration;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::text::shell;
-use farshore_common::{Note, words};
-use farshore_common::{meta, schedule};
+use farshore_common::{Note, schedule, words};
 use farshore_testudo_api::instance::StandbyLock;
-use farshore_testudo_api::meta::annotations::SKIP_SCALE_DOWN_SOURCE;
-use farshore_testudo_api::operation::{
-    DisasterOperation, DisasterOperationStatus, OperationType, condition, reason,
-};
+use farshore_testudo_api::operation::{OperationType, reason};
 use serde_json::{Value, json};
 
 use super::step::{Halt, Outcome, Side, Step, fail, skip, wait};
 use super::{Action, automation};
-use crate::application::{Application, Workload, WorkloadKind};
+use crate::application::{Application, Workload};
+use crate::fence::{UNHELD_PODS_RUNNING, skips_scale_down};
 
 /// How long a forced operation waits for pods to end on a cluster that answers. Those on a dead node never do.
 const FORCED_STOP: Duration = Duration::from_mins(2);
@@ -25,21 +22,6 @@ const CONTESTED_AFTER: Duration = Duration::from_secs(30);
 
 /// How long an operator may take to stop its pods on a cluster that becomes the standby.
 const OPERATOR_STOP: Duration = Duration::from_secs(30);
-
-/// Reason of a fence: every workload has stopped, and the pods that still run cannot write to a PVC.
-const UNHELD_PODS_RUNNING: &str = "UnheldPodsRunning";
-
-/// Whether `spec.skipScaleDownSource` or its annotation is set.
-pub(super) fn skips_scale_down(operation: &DisasterOperation) -> bool {
-    operation.spec.skip_scale_down_source
-        || meta::annotation(&operation.metadata, SKIP_SCALE_DOWN_SOURCE) == "true"
-}
-
-/// Whether nothing on the source can write to the application's volumes any more.
-pub(super) fn source_was_stopped(status: &DisasterOperationStatus) -> bool {
-    conditions::get(&status.conditions, condition::SOURCE_FENCED)
-        .is_some_and(|fence| fence.status == "True" || fence.reason == UNHELD_PODS_RUNNING)
-}
 
 impl Step<'_> {
     pub(super) fn leaves_source_running(&self) -> bool {
@@ -200,13 +182,8 @@ impl Step<'_> {
         self.check_uncontested(side)?;
         self.stop_without_operator(side)?;
         let held = self.hold_automation(side, self.fencing_since(side).unwrap_or_default());
-        // Listed kinds first: their operators would restore the replicas of what they own, and may refuse zero.
-        let (listed, others): (Vec<_>, Vec<_>) = application
-            .running()
-            .map(|workload| (workload, workload.hold()))
-            .partition(|(workload, _)| matches!(workload.kind, WorkloadKind::Listed(_)));
-        self.patch(side, listed, "stopping")?;
-        self.patch(side, others, "stopping")?;
+        let next = application.next_to_stop().into_iter();
+        self.patch(side, next.map(|it| (it, it.hold())).collect(), "stopping")?;
         if !application.pods.is_empty() {
             return wait(
                 format!(

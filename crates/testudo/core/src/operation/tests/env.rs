@@ -290,10 +290,27 @@ impl OperationEnv {
         let decision = instance::decide(&seen, self.now);
         self.instance.status = Some(decision.status);
         for action in decision.actions {
-            let instance::Action::Trigger(part, trigger) = action else {
-                panic!("{action:?}")
-            };
-            self.act(Action::PatchSync(part, json!({"trigger": trigger})));
+            match action {
+                instance::Action::Trigger(part, trigger) => {
+                    self.act(Action::PatchSync(part, json!({"trigger": trigger})));
+                }
+                instance::Action::Stop {
+                    cluster,
+                    automation,
+                    workloads,
+                } => {
+                    let active = &mut self.on(&cluster).automation;
+                    active.retain(|it| !automation.contains(it));
+                    for workload in workloads {
+                        self.act(Action::PatchWorkload {
+                            cluster: cluster.clone(),
+                            patch: workload.hold(),
+                            workload,
+                        });
+                    }
+                }
+                other => panic!("{other:?}"),
+            }
         }
     }
 

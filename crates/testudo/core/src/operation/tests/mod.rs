@@ -142,11 +142,10 @@ fn a_lost_source_is_left_only_by_force_and_is_said_to_be_unfenced() {
         "ClusterConnectionFailed"
     );
     env.down.clear();
+    env.tick();
+    assert_eq!(env.reason(), "BothActiveObserved");
     env.settle();
-    assert_eq!(
-        (&*env.summary(), env.reason()),
-        ("Active west 3:3", "BothActiveObserved")
-    );
+    assert_eq!((&*env.summary(), env.reason()), ("Active west 0:3", ""));
 }
 
 #[test]

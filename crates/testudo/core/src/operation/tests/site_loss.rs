@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use farshore_common::inventory::Resource;
 use farshore_common::meta::time;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType, StepName};
@@ -11,6 +12,7 @@ use serde_json::{from_value, json};
 
 use super::active;
 use super::env::{OperationEnv, object};
+use crate::application::Automation;
 use crate::operation::{Action, levels};
 
 fn recover(env: &mut OperationEnv, lost: &'static str) {
@@ -58,9 +60,69 @@ fn the_application_runs_after_the_loss_of_either_site_at_any_moment_of_any_opera
                     "{lost} at moment {moment} of {kind}: {}",
                     env.summary()
                 );
+                env.down.clear();
+                env.settle();
+                assert!(
+                    env.clusters[other].runs() && !env.clusters[lost].runs(),
+                    "{lost} returns after moment {moment} of {kind}: {}",
+                    env.summary()
+                );
             }
         }
     }
+}
+
+fn failed_over_without_east(switches: &[&str]) -> OperationEnv {
+    let mut env = OperationEnv::protected();
+    env.down.insert("east");
+    env.run("failover", switches);
+    env
+}
+
+#[test]
+fn a_former_primary_that_returns_is_stopped_once_and_keeps_its_data() {
+    let mut env = failed_over_without_east(&["force"]);
+    env.on("east").automation.push(Automation {
+        resource: Resource::default(),
+        namespace: "shop".into(),
+        name: "release".into(),
+        hold: Some(json!({})),
+        release: None,
+    });
+    env.down.clear();
+    env.settle();
+    assert_eq!(env.summary(), "Active west 0:3");
+    assert!(env.clusters["east"].automation.is_empty());
+    let status = env.instance.status.clone().unwrap();
+    assert!(env.instance.lacks_standby() && !status.former_primary_is_saved);
+
+    let mut undone = env.clone();
+    undone.run("undo", &[]);
+    assert_eq!(undone.summary(), "Protected east 3:0");
+
+    env.on("east").workloads[0].replicas = 1;
+    env.settle();
+    assert_eq!(env.summary(), "Active west 1:3");
+}
+
+#[test]
+fn a_former_primary_keeps_running_while_it_is_all_that_is_left_or_was_to_be_spared() {
+    let mut env = failed_over_without_east(&["force"]);
+    env.down = ["west"].into();
+    env.settle();
+    assert!(env.clusters["east"].runs());
+    env.down.clear();
+    env.on("west").workloads[0].replicas = 0;
+    env.settle();
+    assert!(env.clusters["east"].runs());
+    env.on("west").workloads[0].replicas = 3;
+    env.settle();
+    assert_eq!(env.summary(), "Active west 0:3");
+
+    let mut env = failed_over_without_east(&["force", "skipScaleDownSource"]);
+    env.down.clear();
+    env.settle();
+    assert_eq!(env.summary(), "Active west 3:3");
 }
 
 #[test]

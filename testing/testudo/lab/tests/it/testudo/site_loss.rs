@@ -62,8 +62,9 @@ async fn the_former_primary_takes_over_and_the_lost_writes_become_a_point() -> R
     user.rolled_out("east", "shop").await?;
 
     user.fault("west up").await?;
-    user.in_state("DisasterConfig", "east-west", "Ready")
-        .await?;
+    let is_stopped = |it: &Value| it["clusterToStop"].is_null();
+    user.until(INSTANCE, "shop", is_stopped).await?;
+    assert_eq!(user.places("shop"), ["east"]);
     let done = user.operate("shop", "reprotect", json!({})).await?;
     assert_eq!(done["undoPoint"]["point"]["sourceCluster"], "west");
     assert_eq!(user.places("shop"), ["east"]);
