@@ -27,13 +27,21 @@ fn shuffle(seed: u64) {
 
 /// The schedules that continue from one checkpoint.
 pub struct Forks<S> {
-    first: Option<S>,
+    /// It has been read, and has not run.
+    next: Option<S>,
 }
 
 impl<S: AnySchedule> Forks<S> {
     /// Begins with the schedule that the checkpoint was taken from.
     pub fn of(first: S) -> Self {
-        Self { first: Some(first) }
+        Self { next: Some(first) }
+    }
+
+    /// Hands the remaining schedules to another owner, such as a task.
+    pub fn take(&mut self) -> Self {
+        Self {
+            next: self.next.take(),
+        }
     }
 
     /// As [`Self::fork`], for a lab that did not start: every schedule fails.
@@ -45,16 +53,28 @@ impl<S: AnySchedule> Forks<S> {
     /// Waits for schedules and returns once for each, each time in a child of this process; in this
     /// process itself, returns nothing when there are no more.
     pub fn fork(&mut self) -> Option<S> {
+        let schedule = self.fork_while(|_| true)?;
+        reseed(schedule.fork_seed());
+        shuffle(schedule.fork_seed());
+        Some(schedule)
+    }
+
+    /// As [`Self::fork`], but only up to the first schedule that is not due. This process can then go on, and fork for that one
+    /// later. A child keeps this process's randomness.
+    pub fn fork_while(&mut self, is_due: impl Fn(&S) -> bool) -> Option<S> {
         // Waiting for a schedule has no time limit.
         fork::end_within(0);
         loop {
-            let schedule = self.first.take().or_else(read)?;
+            let schedule = self.next.take().or_else(read)?;
+            if !is_due(&schedule) {
+                fork::end_within(WALL_LIMIT);
+                self.next = Some(schedule);
+                return None;
+            }
             let broken =
                 match fork::fork().and_then(|child| child.map(fork::Child::wait).transpose()) {
                     Ok(None) => {
                         fork::end_within(WALL_LIMIT);
-                        reseed(schedule.fork_seed());
-                        shuffle(schedule.fork_seed());
                         return Some(schedule);
                     }
                     Ok(Some(Ended::Code(0))) => continue,

@@ -92,6 +92,9 @@ fn batches<S: AnySchedule>(
             None => batches.push(vec![schedule]),
         }
     }
+    for batch in &mut batches {
+        batch.sort_by_key(S::position);
+    }
     (0..rounds)
         .flat_map(|round| {
             batches.iter().map(move |r| Batch {

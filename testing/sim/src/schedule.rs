@@ -22,6 +22,10 @@ pub trait AnySchedule: Clone + Serialize + DeserializeOwned + Send + 'static {
     fn fork_seed(&self) -> u64 {
         self.seed()
     }
+    /// A worker gets the schedules of its checkpoint in this order.
+    fn position(&self) -> usize {
+        0
+    }
     /// The number of its actions and faults.
     fn size(&self) -> usize;
     /// The same without one of them.

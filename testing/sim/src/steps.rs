@@ -251,6 +251,16 @@ impl FirstViolation {
     pub fn is_none(&self) -> bool {
         self.first.get().is_none()
     }
+
+    /// The outcome of the run, which shared its first `checkpoint_seconds` with others.
+    pub fn outcome(&self, checkpoint_seconds: f64) -> Outcome {
+        Outcome {
+            violations: self.first.get().cloned().into_iter().collect(),
+            seconds: self.trace.seconds(),
+            checkpoint_seconds,
+            lines: self.trace.lines(),
+        }
+    }
 }
 
 /// Repeats a request while its server is down.
@@ -294,10 +304,5 @@ pub async fn run<S: AnySchedule, R>(
     if violation.is_none() {
         violation.note(run_schedule(&run, &schedule).await);
     }
-    Some(Outcome {
-        violations: violation.first.get().cloned().into_iter().collect(),
-        seconds: violation.trace.seconds(),
-        checkpoint_seconds,
-        lines: violation.trace.lines(),
-    })
+    Some(violation.outcome(checkpoint_seconds))
 }

@@ -2,11 +2,9 @@
 
 use anyhow::{Context, Result};
 use farshore_site_recovery_core::activity::Activity;
-use serde::{Deserialize, Serialize};
 
 /// What is protected on east at the checkpoint. VMs and the namespace have a recovery point.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Setup {
     /// A group of two VMs, of which one has two disks.
     Vms,
@@ -20,6 +18,12 @@ pub enum Setup {
     Testudo,
     /// An application with a replica of its own, and two of a global group.
     Ramen,
+}
+
+impl Setup {
+    pub fn has_plan(self) -> bool {
+        matches!(self, Self::Plan | Self::Automatic)
+    }
 }
 
 /// One thing that a user does. Those for a VM are for `db01`.
@@ -70,11 +74,6 @@ impl Flow {
     pub fn unprotects(&self) -> bool {
         let ends = |it: &Action| [Action::DeleteRequest, UNPROTECT_APPLICATION].contains(it);
         self.during.iter().any(ends)
-    }
-
-    /// Whether it cordons a node. No request can start a VM there, so its user goes on to uncordon it after the cut.
-    pub fn drains(&self) -> bool {
-        self.during.iter().any(|it| matches!(it, Action::Drain(_)))
     }
 }
 

@@ -39,13 +39,9 @@ pub struct Run {
 fn engines(setup: Setup) -> Engines {
     Engines {
         site_recovery: !matches!(setup, Setup::Testudo | Setup::Ramen),
-        testudo: has_plan(setup) || setup == Setup::Testudo,
-        ramen: has_plan(setup) || setup == Setup::Ramen,
+        testudo: setup.has_plan() || setup == Setup::Testudo,
+        ramen: setup.has_plan() || setup == Setup::Ramen,
     }
-}
-
-fn has_plan(setup: Setup) -> bool {
-    matches!(setup, Setup::Plan | Setup::Automatic)
 }
 
 fn applications(setup: Setup) -> Vec<App> {
@@ -67,7 +63,7 @@ impl Run {
         lab.webhooks = true;
         let options = Options {
             transport: Transport::Direct,
-            plans: has_plan(setup),
+            plans: setup.has_plan(),
             bare: false,
         };
         let shutdown = CancellationToken::new();
@@ -121,7 +117,7 @@ impl Run {
             user.register().await?;
             Box::pin(user.protect(&applications(self.setup))).await?;
         }
-        if has_plan(self.setup) {
+        if self.setup.has_plan() {
             let mut plan = example()?;
             plan["spec"]["automatic"] = json!(self.setup == Setup::Automatic);
             Planner::on(&lab.lab, "hub").plans.create(plan).await?;

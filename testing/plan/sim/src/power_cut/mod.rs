@@ -18,8 +18,8 @@ use farshore_simulation::outcome::Outcome;
 use farshore_simulation::simulation::Simulation;
 use farshore_simulation::steps::REACHED;
 
-use self::flows::{Flow, Setup};
-use self::schedule::{Cut, Schedule};
+use self::flows::Flow;
+use self::schedule::{Checkpoint, Cut, Schedule};
 
 /// The simulation of a power cut at each state of each activity.
 pub struct PowerCut;
@@ -38,7 +38,9 @@ impl PowerCut {
             at: at.into(),
             after_ms: delay.parse().context("the delay is not a number")?,
         };
-        Ok(Schedule::new(&flows::named(flow)?, Some(cut)))
+        let mut schedule = Schedule::new(&flows::named(flow)?, Some(cut));
+        schedule.checkpoint.only = Some(at.into());
+        Ok(schedule)
     }
 }
 
@@ -77,20 +79,27 @@ impl Simulation for PowerCut {
 
     fn crash_points(flow: &Schedule, log: &[String]) -> Vec<Schedule> {
         let mut points = Vec::new();
-        for (_, state) in log.iter().filter_map(|line| line.split_once(REACHED)) {
+        let has_plan = flows::named(&flow.checkpoint.flow).is_ok_and(|it| it.setup.has_plan());
+        let states = log.iter().filter_map(|line| line.split_once(REACHED));
+        for (position, (_, state)) in states.enumerate() {
+            // A plan sees only the hub. What an engine does on the sites is cut in that engine's flows.
+            if has_plan && SITES.iter().any(|site| state.starts_with(site)) {
+                continue;
+            }
             points.extend(SITES.map(|site| Schedule {
                 cut: Some(Cut {
                     site: site.into(),
                     at: state.into(),
                     after_ms: 0,
                 }),
+                position,
                 ..flow.clone()
             }));
         }
         points
     }
 
-    async fn run(setup: &Setup, forks: &mut Forks<Schedule>) -> Option<Outcome> {
-        run::run(*setup, forks).await
+    async fn run(checkpoint: &Checkpoint, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+        run::run(&checkpoint.flow, forks).await
     }
 }

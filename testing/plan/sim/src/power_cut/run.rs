@@ -1,7 +1,6 @@
 //! One run: the activity, the cut, and the rule.
 
-use std::future::pending;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use farshore_lab::topology::peer_of;
@@ -9,10 +8,11 @@ use farshore_simulation::faults::set_power;
 use farshore_simulation::forks::Forks;
 use farshore_simulation::invariant;
 use farshore_simulation::outcome::{Broken, Outcome};
-use farshore_simulation::steps::{self, POLL_INTERVAL, TIMEOUT};
+use farshore_simulation::steps::{POLL_INTERVAL, TIMEOUT};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep};
 
-use super::flows::{self, Action, Flow, Setup};
+use super::flows::{self, Action, Flow};
 use super::lab::Run;
 use super::schedule::Schedule;
 use super::workloads::{Workload, new_vm};
@@ -21,84 +21,104 @@ use crate::run::refused;
 /// Workloads count as running after this time without a stop. An operation that goes on after the cut may still stop them.
 const STEADY: Duration = Duration::from_secs(60);
 
-pub async fn run(setup: Setup, forks: &mut Forks<Schedule>) -> Option<Outcome> {
-    steps::run(
-        Box::pin(Run::start(setup)).await,
-        forks,
-        |run| &run.violation,
-        async |run| {
-            let protected = Box::pin(run.protect()).await;
-            protected.map_err(|error| ("starts", format!("{error:#}")))
-        },
-        async |run, schedule| {
-            let played = Box::pin(play(run, schedule)).await;
-            played.map_err(|(rule, how)| {
-                let cut = schedule.cut.as_ref().map(|cut| format!("/{cut}"));
-                let case = format!("{}{}", schedule.flow, cut.unwrap_or_default());
-                (
-                    rule,
-                    format!("case {case}: {}", how.replace('\n', "\n    ")),
-                )
-            })
-        },
-    )
-    .await
+/// What the activity shares with the task that cuts the power.
+struct Cutter {
+    forks: Mutex<Forks<Schedule>>,
+    /// In a child process: its schedule, and the time of its fork.
+    forked: OnceLock<(Schedule, f64)>,
+    /// Whether an automatic failover was promised. It is set just before the cut.
+    promise: OnceLock<bool>,
 }
 
-async fn play(run: &Arc<Run>, schedule: &Schedule) -> Result<(), Broken> {
-    let flow = flows::named(&schedule.flow).map_err(|error| ("starts", error.to_string()))?;
+impl Cutter {
+    fn forks(&self) -> MutexGuard<'_, Forks<Schedule>> {
+        self.forks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forks for each schedule at its state, and cuts the power in the child. This task wakes at every state, so that a run
+    /// does not depend on which other schedules its worker has.
+    async fn cut(self: Arc<Self>, run: Arc<Run>, mut states: UnboundedReceiver<String>) {
+        while let Some(state) = states.recv().await {
+            if self.forked.get().is_some() {
+                continue;
+            }
+            let Some(schedule) = self.forks().fork_while(|it| it.state() == state) else {
+                continue;
+            };
+            let (schedule, _) = self.forked.get_or_init(|| (schedule, run.trace.seconds()));
+            let Some(cut) = &schedule.cut else {
+                continue;
+            };
+            if cut.after_ms > 0 {
+                sleep(Duration::from_millis(cut.after_ms)).await;
+            }
+            let is_promised = *self.promise.get_or_init(|| run.is_promised());
+            run.states().end();
+            run.trace.event(&format!(
+                "{} loses power; promised: {is_promised}",
+                cut.site
+            ));
+            return set_power(&run.engines.lab, &cut.site, false).await;
+        }
+    }
+}
+
+pub async fn run(flow: &str, forks: &mut Forks<Schedule>) -> Option<Outcome> {
+    let start = async {
+        let flow = flows::named(flow)?;
+        anyhow::Ok((Box::pin(Run::start(flow.setup)).await?, flow))
+    };
+    let (run, flow) = match start.await {
+        Ok(started) => started,
+        Err(error) => return forks.fail_to_start(&error),
+    };
+    let cutter = Arc::new(Cutter {
+        forks: Mutex::new(forks.take()),
+        forked: OnceLock::new(),
+        promise: OnceLock::new(),
+    });
+    let played = Box::pin(play(&run, &flow, &cutter)).await;
+    let (schedule, shared_seconds) = match cutter.forked.get() {
+        Some(forked) => forked.clone(),
+        // The worker's own flow has ended, so each remaining schedule fails with it.
+        None => (cutter.forks().fork()?, run.trace.seconds()),
+    };
+    run.violation.note(played.map_err(|(rule, how)| {
+        let how = how.replace('\n', "\n    ");
+        (rule, format!("case {}: {how}", schedule.case()))
+    }));
+    Some(run.violation.outcome(shared_seconds))
+}
+
+async fn play(run: &Arc<Run>, flow: &Flow, cutter: &Arc<Cutter>) -> Result<(), Broken> {
+    let protected = Box::pin(run.protect()).await;
+    protected.map_err(|error| ("starts", format!("{error:#}")))?;
     if !flow.before.is_empty() {
         Box::pin(run.act(&flow.before)).await.map_err(refused)?;
     }
-    let Some(cut) = &schedule.cut else {
-        run.states().begin();
-        Box::pin(run.act(&flow.during)).await.map_err(refused)?;
-        return run.check_oracles();
-    };
-    // It is set just before the cut.
-    let promise = Arc::new(OnceLock::<bool>::new());
-    let trigger = run.states().triggers.trigger(Some(&cut.at), cut.after_ms);
-    let (own, promised, site) = (run.clone(), promise.clone(), cut.site.clone());
-    // A task of its own is woken by the commit that triggers it.
-    let mut cutting = tokio::spawn(async move {
-        if trigger.await {
-            let is_promised = *promised.get_or_init(|| own.is_promised());
-            own.states().end();
-            own.trace
-                .event(&format!("{site} loses power; promised: {is_promised}"));
-            set_power(&own.engines.lab, &site, false).await;
-        }
-    });
-    run.states().begin();
-    let mut activity = Box::pin(run.act(&flow.during));
+    let states = run.states().begin();
+    // A task of its own is woken by the commit of a state, before the writer gets its response.
+    let mut cutting = tokio::spawn(cutter.clone().cut(run.clone(), states));
     let ended = tokio::select! {
         biased;
         _ = &mut cutting => None,
-        ended = &mut activity => Some(ended),
+        ended = Box::pin(run.act(&flow.during)) => Some(ended),
     };
-    let rest = (ended.is_none() && flow.drains()).then_some(activity);
     if let Some(ended) = ended {
-        if promise.get().is_none() {
+        if cutter.promise.get().is_none() {
             ended.map_err(refused)?;
         }
         run.states().end();
         cutting.await.map_err(refused)?;
     }
-    let Some(&is_promised) = promise.get() else {
-        return Err(("starts", format!("the flow has no state {}", cut.at)));
+    let Some((schedule, _)) = cutter.forked.get() else {
+        return Err(("starts", "the flow has no such state".into()));
     };
-    let goes_on = async {
-        if let Some(rest) = rest {
-            // It fails if its site is the lost one.
-            let _ = rest.await;
+    match (&schedule.cut, cutter.promise.get()) {
+        (Some(cut), Some(&is_promised)) => {
+            Box::pin(run.recover(flow, peer_of(&cut.site), is_promised)).await
         }
-        pending::<Result<(), Broken>>().await
-    };
-    let recovery = Box::pin(run.recover(&flow, peer_of(&cut.site), is_promised));
-    tokio::select! {
-        biased;
-        recovered = recovery => recovered,
-        never = goes_on => never,
+        _ => run.check_oracles(),
     }
 }
 
@@ -145,7 +165,7 @@ impl Run {
             let down = tokio::select! {
                 biased;
                 down = self.until_running(&all, site) => down.map_err(refused)?,
-                () = Box::pin(self.follow_status(flow.drains(), &mut notes)) => unreachable!("the user goes on"),
+                () = Box::pin(self.follow_status(&mut notes)) => unreachable!("the user goes on"),
             };
             notes.insert(
                 0,

@@ -5,7 +5,8 @@ use std::fmt;
 use farshore_simulation::schedule::AnySchedule;
 use serde::{Deserialize, Serialize};
 
-use super::flows::{Flow, Setup};
+use super::flows::Flow;
+use super::states::START;
 
 /// The loss of a site, which does not return.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -28,13 +29,25 @@ impl fmt::Display for Cut {
     }
 }
 
+/// What the runs of one worker share. It plays the flow once, and forks at the state of each cut.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Checkpoint {
+    pub(super) flow: String,
+    /// A cut whose position in the flow is unknown shares its worker only with cuts at the same state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) only: Option<String>,
+}
+
 /// Everything that a run is a function of. All runs of a flow are the same up to their cut.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    pub(super) setup: Setup,
-    pub(super) flow: String,
+    pub(super) checkpoint: Checkpoint,
     pub(super) cut: Option<Cut>,
+    /// How many states of the flow come before the cut's.
+    #[serde(default)]
+    pub(super) position: usize,
     /// Only the number by which it is reported.
     #[serde(default)]
     pub(super) seed: u64,
@@ -43,19 +56,33 @@ pub struct Schedule {
 impl Schedule {
     pub(super) fn new(flow: &Flow, cut: Option<Cut>) -> Self {
         Self {
-            setup: flow.setup,
-            flow: flow.name.clone(),
+            checkpoint: Checkpoint {
+                flow: flow.name.clone(),
+                only: None,
+            },
             cut,
+            position: 0,
             seed: 0,
         }
+    }
+
+    /// The state at which it leaves the flow that its worker plays.
+    pub(super) fn state(&self) -> &str {
+        self.cut.as_ref().map_or(START, |cut| &cut.at)
+    }
+
+    /// Its value of `--case`.
+    pub(super) fn case(&self) -> String {
+        let cut = self.cut.as_ref().map(|cut| format!("/{cut}"));
+        format!("{}{}", self.checkpoint.flow, cut.unwrap_or_default())
     }
 }
 
 impl AnySchedule for Schedule {
-    type Checkpoint = Setup;
+    type Checkpoint = Checkpoint;
 
-    fn checkpoint(&self) -> &Setup {
-        &self.setup
+    fn checkpoint(&self) -> &Checkpoint {
+        &self.checkpoint
     }
 
     fn checkpoint_seed(&self) -> u64 {
@@ -70,8 +97,8 @@ impl AnySchedule for Schedule {
         self.seed = seed;
     }
 
-    fn fork_seed(&self) -> u64 {
-        0
+    fn position(&self) -> usize {
+        self.position
     }
 
     fn size(&self) -> usize {

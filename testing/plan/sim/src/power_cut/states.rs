@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use farshore_lab::objects::{items, name_of, text};
 use farshore_simulation::model::Model;
-use farshore_simulation::steps::Triggers;
+use farshore_simulation::steps::REACHED;
 use farshore_simulation::trace::{Fields, Trace};
 use serde_json::Value;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::Instant;
 
 use super::workloads::SECOND_VM;
@@ -45,40 +46,47 @@ fn state_of(object: &Value) -> Option<Vec<Value>> {
 /// What has been committed on the clusters.
 pub struct States {
     pub model: Model,
-    pub triggers: Triggers,
     /// When an object last entered a state.
     pub changed: Instant,
-    /// How often each name was reached. None outside of the activity.
-    counts: Option<BTreeMap<String, u32>>,
+    trace: Trace,
+    /// How often each name was reached.
+    counts: BTreeMap<String, u32>,
+    /// None outside of the activity.
+    reached: Option<UnboundedSender<String>>,
 }
 
 impl States {
     pub fn new(trace: Trace) -> Self {
         Self {
             model: Model::default(),
-            triggers: Triggers::new(trace),
             changed: Instant::now(),
-            counts: None,
+            trace,
+            counts: BTreeMap::new(),
+            reached: None,
         }
     }
 
-    pub fn begin(&mut self) {
-        self.counts = Some(BTreeMap::new());
-        self.triggers.reach(START.into());
+    /// Returns the states of the activity, from [`START`] on, as they are reached.
+    pub fn begin(&mut self) -> UnboundedReceiver<String> {
+        let (sender, receiver) = unbounded_channel();
+        self.reached = Some(sender);
+        self.reach("start");
+        receiver
     }
 
     pub fn end(&mut self) {
-        self.counts = None;
-        self.triggers.end();
+        self.reached = None;
     }
 
     pub fn reach(&mut self, name: &str) {
-        let Some(counts) = &mut self.counts else {
+        let Some(reached) = &self.reached else {
             return;
         };
-        let count = counts.entry(name.into()).or_default();
+        let count = self.counts.entry(name.into()).or_default();
         *count += 1;
-        self.triggers.reach(format!("{name}.{count}"));
+        let state = format!("{name}.{count}");
+        self.trace.event(&format!("{REACHED}{state}"));
+        let _ = reached.send(state);
     }
 
     pub fn commit(&mut self, cluster: &str, object: &Value, deleted: bool) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::Result;
 use farshore_lab::objects::{items, text};
 use serde_json::Value;
 use tokio::time::sleep;
@@ -18,15 +19,11 @@ const TRIES: u32 = 4;
 /// So many of a command's last lines are reported.
 const LINES: usize = 6;
 
-/// The commands of a status, in order. With `has_fixed`, also those for after a fix.
-fn commands(status: &Value, has_fixed: bool) -> Vec<String> {
+/// The commands of a status, in order.
+fn commands(status: &Value) -> Vec<String> {
     let mut all = Vec::new();
     for site in items(&status["lostSites"]) {
         all.extend(items(&site["commands"]).map(text));
-        if has_fixed {
-            let blocked = items(&site["blocked"]).map(text);
-            all.extend(blocked.filter_map(|it| Some(it.split_once("is fixed, run: ")?.1)));
-        }
     }
     // These two only read.
     let acts = |it: &&str| !it.contains(" wait ") && !it.contains(" explain ");
@@ -36,7 +33,7 @@ fn commands(status: &Value, has_fixed: bool) -> Vec<String> {
 
 impl Run {
     /// Runs the commands of the status for as long as it is polled, and notes each with its result.
-    pub async fn follow_status(&self, has_fixed: bool, notes: &mut Vec<String>) {
+    pub async fn follow_status(&self, notes: &mut Vec<String>) {
         let mut tries = BTreeMap::<String, u32>::new();
         let mut note = |what: String| {
             self.trace.event(&what);
@@ -55,20 +52,35 @@ impl Run {
             if status["lostSites"][0].is_null() {
                 continue;
             }
-            for line in commands(&status, has_fixed) {
+            for line in commands(&status) {
                 let count = tries.entry(line.clone()).or_default();
                 *count += 1;
                 if *count > TRIES {
                     continue;
                 }
                 note(format!("$ {line}"));
-                let (ended, printed) = self.dr(&line, PATIENCE).await;
+                let (ended, printed) = self.type_in(&line).await;
                 let mut lines = Vec::from_iter(printed.iter().flat_map(|it| it.lines()));
                 lines.drain(..lines.len().saturating_sub(LINES));
                 let end = ended.map_or_else(|error| format!("error: {error:#}"), |()| "ok".into());
                 note(format!("{}\n{end}", lines.join("\n")));
             }
         }
+    }
+
+    /// Runs a command that the status has printed.
+    async fn type_in(&self, line: &str) -> (Result<()>, Vec<String>) {
+        let words = Vec::from_iter(line.split_whitespace());
+        if let ["kubectl", "--context", site, "uncordon", node] = words[..] {
+            let uncordon = async {
+                self.engines
+                    .site_recovery_user()?
+                    .cordon(site, node, false)
+                    .await
+            };
+            return (uncordon.await, Vec::new());
+        }
+        self.dr(line, PATIENCE).await
     }
 
     /// The status as a person reads it.
