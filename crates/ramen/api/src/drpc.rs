@@ -192,6 +192,9 @@ pub struct DRPlacementControlStatus {
     /// A global group that this application could not join, because the group runs on the other cluster.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub refused_by_group: String,
+    /// What the replica may lack, if it was promoted for the other members of a global group. The application starts on it
+    /// only when you accept that loss.
+    pub unaccepted_loss: Option<String>,
     /// Whether the hub has chosen the namespace of the VRGs, and an ApplicationSet may still name another.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_application_set: bool,

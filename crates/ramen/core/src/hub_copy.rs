@@ -320,7 +320,7 @@ fn application(hub: &Objects, drpc: &Value) -> Application {
 
 /// A DRPC without what changes at each sync or capture: that would rewrite the copy all the time.
 fn record(drpc: &Value) -> Value {
-    const KEPT: [&str; 12] = [
+    const KEPT: [&str; 13] = [
         "phase",
         "progression",
         "observedAction",
@@ -332,6 +332,7 @@ fn record(drpc: &Value) -> Value {
         "failovers",
         "relocations",
         "refusedByGroup",
+        "unacceptedLoss",
         "failsOverWithoutCapture",
     ];
     let known = &drpc["status"]["resourceConditions"]["resourceMeta"];

@@ -56,30 +56,47 @@ pub(super) fn other_owner<'a>(o: &Observed, site: &'a Site) -> Option<&'a str> {
 
 /// Why no action can run.
 pub(super) fn fault(o: &Observed) -> Option<String> {
-    let (spec, (namespace, name)) = (&o.drpc.spec, meta::namespace_and_name(&o.drpc.metadata));
-    let (reference, ops) = (&spec.placement_ref, &o.config.ramen_ops_namespace);
+    if meta::name(&o.drpc.metadata).len() > 63 {
+        return Some("metadata.name exceeds the label limit of 63 characters".into());
+    }
+    placement_fault(o).or_else(|| vrg_fault(o))
+}
+
+/// Whether its VRGs can be written, but its application cannot be placed.
+pub(super) fn is_only_unplaceable(o: &Observed) -> bool {
+    placement_fault(o).is_some() && vrg_fault(o).is_none()
+}
+
+fn placement_fault(o: &Observed) -> Option<String> {
+    let (spec, namespace) = (&o.drpc.spec, meta::namespace(&o.drpc.metadata));
+    let reference = &spec.placement_ref;
     let placement_name = reference.name.as_deref().unwrap_or_default();
+    Some(
+        if given(&reference.namespace).is_some_and(|other| other != namespace) {
+            format!("spec.placementRef.namespace must be the DRPC's namespace, {namespace}")
+        } else if matches!(o.placement, Placement::Missing) {
+            format!(
+                "spec.placementRef names {placement_name:?}, but namespace {namespace} has no such Placement or PlacementRule"
+            )
+        } else if let Some(why) = o.placement.fault() {
+            why
+        } else {
+            let object = o.placement.object();
+            let (_, taken) = object.filter(|(_, placement)| is_taken(o, placement))?;
+            format!(
+                "placement {placement_name} belongs to DRPC {}",
+                object::annotation(taken, annotations::DRPC_NAME)
+            )
+        },
+    )
+}
+
+fn vrg_fault(o: &Observed) -> Option<String> {
+    let (spec, (namespace, name)) = (&o.drpc.spec, meta::namespace_and_name(&o.drpc.metadata));
+    let ops = &o.config.ramen_ops_namespace;
     let asked = annotation(&o.drpc.metadata, annotations::APP_NAMESPACE);
-    Some(if name.len() > 63 {
-        "metadata.name exceeds the label limit of 63 characters".into()
-    } else if given(&reference.namespace).is_some_and(|other| other != namespace) {
-        format!("spec.placementRef.namespace must be the DRPC's namespace, {namespace}")
-    } else if matches!(o.placement, Placement::Missing) {
-        format!(
-            "spec.placementRef names {placement_name:?}, but namespace {namespace} has no such Placement or PlacementRule"
-        )
-    } else if let Some(why) = o.placement.fault() {
-        why
-    } else if let Some((_, taken)) = o
-        .placement
-        .object()
-        .filter(|(_, placement)| is_taken(o, placement))
-    {
-        format!(
-            "placement {placement_name} belongs to DRPC {}",
-            object::annotation(taken, annotations::DRPC_NAME)
-        )
-    } else if spec.protected_namespaces.is_empty() == (namespace == ops) {
+    let is_misplaced = spec.protected_namespaces.is_empty() == (namespace == ops);
+    Some(if is_misplaced {
         format!(
             "spec.protectedNamespaces must be set in the ops namespace {ops:?}, and nowhere else"
         )

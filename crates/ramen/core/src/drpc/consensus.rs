@@ -6,10 +6,13 @@
 
 use farshore_common::Problem;
 use farshore_common::meta::path;
+use farshore_common::text::shell;
 use farshore_common::words::list_by;
-use farshore_ramen_api::conditions::{GLOBAL_ACTION, READY_TO_MOVE};
+use farshore_ramen_api::conditions::{CONSENT_NEEDED, GLOBAL_ACTION, READY_TO_MOVE};
 use farshore_ramen_api::drpc::{Phase, Progression, Stage};
+use farshore_ramen_api::meta::annotations::ACCEPT_DATA_LOSS;
 use farshore_ramen_api::{Action, DRPlacementControl};
+use serde_json::json;
 
 use super::{Observed, Outcome, Pass, blocked, describe_action, underway};
 use crate::report::holds;
@@ -21,12 +24,16 @@ pub struct Peer {
     pub path: String,
     /// Its action; a dry run is none.
     pub action: Option<Action>,
+    /// Whether it has `spec.dryRun`.
+    pub dry_run: bool,
     /// The cluster that it asks for.
     pub target: String,
     /// Whether it is being deleted.
     pub deleted: bool,
     /// Whether it has said that it can do what it asks for.
     pub ready: bool,
+    /// Whether it waits for the user to accept a loss.
+    pub needs_consent: bool,
     /// The cluster that it has promoted last.
     pub primary: Option<String>,
     /// Whether a relocation is taking it away from there.
@@ -43,12 +50,35 @@ impl From<&DRPlacementControl> for Peer {
         Self {
             path: path(&drpc.metadata),
             action: returns_to.map(|_| Action::Relocate).or(asked),
+            dry_run: drpc.spec.dry_run,
+            needs_consent: holds(drpc.conditions(), CONSENT_NEEDED, drpc.metadata.generation),
             target: returns_to.unwrap_or(drpc.spec.target()).into(),
             placed: underway::home(drpc).map(Into::into),
             deleted: drpc.metadata.deletion_timestamp.is_some(),
             ready: holds(drpc.conditions(), READY_TO_MOVE, drpc.metadata.generation),
             vacating: primary.is_some_and(|primary| primary.stage == Stage::Vacating),
             primary: primary.map(|primary| primary.cluster.clone()),
+        }
+    }
+}
+
+impl Peer {
+    /// The command that takes this member further, when it holds up a failover to `target`.
+    fn command(&self, target: &str) -> String {
+        let (namespace, name) = self.path.split_once('/').unwrap_or_default();
+        let kubectl = |verb: &str| format!("kubectl -n {namespace} {verb} drpc {name}");
+        if self.action != Some(Action::Failover) || self.target != target {
+            let mut spec = Action::Failover.spec(target);
+            if self.dry_run {
+                spec["dryRun"] = false.into();
+            }
+            let patch = json!({ "spec": spec });
+            format!("{} --type=merge -p '{patch}'", kubectl("patch"))
+        } else if self.needs_consent {
+            let consent = format!("{ACCEPT_DATA_LOSS}={}", shell(target));
+            format!("{} {consent}", kubectl("annotate"))
+        } else {
+            kubectl("describe")
         }
     }
 }
@@ -143,9 +173,19 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
     } else {
         "This application is unchanged until then"
     };
-    let held = |what: &str, by: String| {
-        let command = format!("kubectl describe drglobalgroup {group}");
-        let problem = Problem::new(what, by).advise(next).run(command);
+    let held = |what: &str, by: String, first: &Peer| {
+        let mut problem = Problem::new(what, by).advise(next);
+        let command = match action {
+            Action::Failover => first.command(target),
+            Action::Relocate => format!("kubectl describe drglobalgroup {group}"),
+        };
+        if first.needs_consent && pending.is_empty() {
+            problem = problem.advise(format!(
+                "DRPC {} would lose data; read its condition {CONSENT_NEEDED} before you accept that",
+                first.path
+            ));
+        }
+        let problem = problem.run(command);
         let phase = if begun {
             Phase::Relocating
         } else {
@@ -154,7 +194,7 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
         let progression = Some(Progression::WaitOnGlobalAction);
         blocked(phase, progression, "Waiting", problem)
     };
-    if !pending.is_empty() {
+    if let Some(first) = pending.first() {
         let wish = |peer: &&Peer| {
             format!(
                 "DRPC {} wants {}",
@@ -168,6 +208,7 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
                 "{} instead of {action} to {target}",
                 list_by(&pending, wish)
             ),
+            first,
         );
     }
     own?;
@@ -186,5 +227,6 @@ pub(super) fn check(pass: &mut Pass, action: Action, own: Outcome) -> Outcome {
             "DRPC {} is not ready for the action",
             list_by(&unready, |peer| peer.path.clone())
         ),
+        unready[0],
     )
 }

@@ -218,6 +218,7 @@ fn place(pass: &mut Pass, primary: &mut Primary, home: &Site, want: &DesiredStat
         failover::may_start(pass, home)?;
     }
     primary.stage = Stage::Placed;
+    pass.status.unaccepted_loss = None;
     if primary.action.is_some() {
         last_action::placing_on(pass, name);
     }

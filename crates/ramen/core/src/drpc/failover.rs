@@ -1,14 +1,19 @@
 //! A failover promotes the target without waiting for the source, which may be gone. `converge` cleans that up when it is back.
 
 use farshore_common::words::list_by;
-use farshore_common::{Problem, Seen, conditions};
+use farshore_common::{Cause, Problem, Seen, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
-use farshore_ramen_api::drpc::{Phase, Progression};
+use farshore_ramen_api::drpc::{Phase, Progression, Stage};
 use farshore_ramen_api::vrg::Role;
+use jiff::SignedDuration;
 
-use super::{Observed, Outcome, Pass, Site, at, consensus, desired_vrg, refused};
+use super::site::DesiredState;
+use super::{Observed, Outcome, Pass, Site, at, checks, consensus, desired_vrg, recover, refused};
 use crate::fence;
+
+/// How long a group waits for a member whose replica is behind. The members' reports of one resync arrive one by one.
+const CATCH_UP: SignedDuration = SignedDuration::from_mins(1);
 
 /// The target of the action, and the other cluster.
 pub(super) fn sites<'a>(o: &'a Observed, field: &str) -> Outcome<(&'a Site, &'a Site)> {
@@ -31,9 +36,12 @@ pub(super) fn sites<'a>(o: &'a Observed, field: &str) -> Outcome<(&'a Site, &'a 
 pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     let sites = sites(o, "failoverCluster");
-    let own = sites.and_then(|(target, _)| {
+    let own = sites.and_then(|(target, source)| {
         // The group's storage is promoted only when every VRG asks for it. This member then waits in `may_start`.
         if consensus::is_awaited(o) {
+            if follows_without_consent(pass, target, source) {
+                return Ok(());
+            }
             return is_valid(pass, target);
         }
         has_replica(pass, target)
@@ -51,12 +59,63 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
             is_prepared(pass, target)?
         }
     }
+    let loss = loss_on(pass, target).map(|cause| cause.to_string());
     pass.promote(&target.name, Some(Action::Failover));
+    pass.status.unaccepted_loss = loss;
+    Ok(())
+}
+
+/// Whether a member lets its group's storage be promoted although its own replica is behind. That costs it nothing once the
+/// source is lost: no resync is left to wait for, and the source is demoted only when this member has started.
+fn follows_without_consent(pass: &Pass, target: &Site, source: &Site) -> bool {
+    let start = pass.status.action_start_time.as_ref();
+    start.is_some_and(|start| pass.report.now >= start.0 + CATCH_UP)
+        && source.is_unreadable()
+        && source.may_be_lost()
+        && target.view.present().is_some()
+        // Its promotion would restore its resources, and so start it.
+        && !pass.o.protects_kube_objects()
+}
+
+/// Whether it is a member with an invalid placement, and its group's failover needs its VRG.
+pub(super) fn follows_without_placement(o: &Observed) -> bool {
+    o.group().is_some()
+        && o.drpc.spec.action == Some(Action::Failover)
+        && checks::is_only_unplaceable(o)
+        && !o.sites.is_empty()
+        && !recover::is_needed(o)
+        && (o.primary()).is_some_and(|primary| !o.moves_from(primary) || consensus::is_awaited(o))
+}
+
+/// Takes such a member through the promotion. Nothing is placed, and the source is not demoted.
+pub(super) fn promote_without_placement(pass: &mut Pass) -> Outcome {
+    let o = pass.o;
+    if o.primary().is_some_and(|primary| o.moves_from(primary)) {
+        run(pass)?;
+    } else {
+        consensus::arrived(pass);
+    }
+    if let Some(primary) = pass.status.primary.clone()
+        && primary.stage == Stage::Promoting
+        && let Some(home) = o.site(&primary.cluster)
+    {
+        let want = DesiredState::new(&primary, Role::Primary, primary.action);
+        desired_vrg::send(pass, home, &want);
+    }
     Ok(())
 }
 
 /// What keeps a member of a global group from being placed on volumes that were promoted for the others.
 pub(super) fn may_start(pass: &Pass, target: &Site) -> Outcome {
+    if let Some(loss) = &pass.status.unaccepted_loss
+        && !pass.o.drpc.accepts_loss_on(&target.name)
+    {
+        let problem = Problem::new(invalid_target(target), loss.as_str())
+            .advise("Its volumes were promoted for the other members of its group")
+            .advise("To start on them as they are, accept the data loss")
+            .run(pass.o.accept_loss_on(&target.name));
+        return refused("Waiting", problem);
+    }
     // A hub that was rebuilt during the promotion has no record, and can only go by what the target has restored.
     if pass.status.resource_conditions.is_some() || target.shown().protected_pvcs.is_empty() {
         has_replica(pass, target)?;
@@ -92,12 +151,34 @@ fn has_no_foreign_pvc(pass: &Pass, target: &Site) -> Outcome {
     }
 }
 
+fn invalid_target(target: &Site) -> String {
+    format!(
+        "unable to start failover, spec.FailoverCluster ({}) is not a valid Secondary target",
+        target.name
+    )
+}
+
 /// Whether the target has the application's data, as far as that was replicated.
 fn is_valid(pass: &Pass, target: &Site) -> Outcome {
-    let (o, name) = (pass.o, &target.name);
-    let what = format!(
-        "unable to start failover, spec.FailoverCluster ({name}) is not a valid Secondary target"
-    );
+    let (what, name) = (invalid_target(target), &target.name);
+    if matches!(target.view, Seen::Unknown(_)) {
+        return refused("Waiting", Problem::new(what, target.unready()));
+    }
+    let Some(loss) = loss_on(pass, target) else {
+        return Ok(());
+    };
+    let problem = Problem::new(what, loss)
+        .advise(format!(
+            "The failover starts when {name} is Secondary and in sync"
+        ))
+        .advise("To use its replica as it is, accept the data loss")
+        .run(pass.o.accept_loss_on(name));
+    refused("Waiting", problem)
+}
+
+/// Why the target may lack more than the last writes, unless the user has accepted that.
+fn loss_on(pass: &Pass, target: &Site) -> Option<Cause> {
+    let name = &target.name;
     let is_secondary = target.role() == Some(Role::Secondary)
         && target.reports(Role::Secondary)
         && target.is_true(DATA_PROTECTED);
@@ -105,35 +186,26 @@ fn is_valid(pass: &Pass, target: &Site) -> Outcome {
     let was_synced = (pass.status.primary.as_ref()).is_some_and(|primary| {
         primary.cluster == *name && primary.action == Some(Action::Relocate)
     });
-    let by = match target.view {
-        Seen::Unknown(_) => return refused("Waiting", Problem::new(what, target.unready())),
-        _ if is_secondary
-            || was_synced
-            || pass.last_placed() == name
-            || o.drpc.accepts_loss_on(name) =>
-        {
-            return Ok(());
-        }
-        _ if target.role() == Some(Role::Primary) => format!(
+    if is_secondary || was_synced || pass.last_placed() == name || pass.o.drpc.accepts_loss_on(name)
+    {
+        return None;
+    }
+    Some(if target.role() == Some(Role::Primary) {
+        format!(
             "it has not been demoted and lacks all writes on {} since the last failover",
             pass.last_placed()
         )
-        .into(),
-        _ if target.vrg().and_then(|vrg| vrg.spec.action) == Some(Action::Failover) => format!(
+        .into()
+    } else if target.vrg().and_then(|vrg| vrg.spec.action) == Some(Action::Failover) {
+        format!(
             "it has not resynced and may lack all writes on {} since the last failover; {}",
             pass.last_placed(),
             target.unready()
         )
-        .into(),
-        _ => target.unready(),
-    };
-    let problem = Problem::new(what, by)
-        .advise(format!(
-            "The failover starts when {name} is Secondary and in sync"
-        ))
-        .advise("To use its replica as it is, accept the data loss")
-        .run(o.accept_loss_on(name));
-    refused("Waiting", problem)
+        .into()
+    } else {
+        target.unready()
+    })
 }
 
 /// The application could not use shared storage on a fenced target.

@@ -402,6 +402,7 @@ impl Pass<'_> {
             action,
             stage: Stage::Promoting,
         });
+        self.status.unaccepted_loss = None;
         self.reopen();
     }
 
@@ -575,8 +576,15 @@ fn idle_interval(pass: &Pass) -> Duration {
 
 fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
-    // The other members of its group would stop their applications for it.
-    checks::run(pass).inspect_err(|_| pass.report.remove(READY_TO_MOVE))?;
+    if let Err(invalid) = checks::run(pass) {
+        if failover::follows_without_placement(o) {
+            failover::promote_without_placement(pass)?;
+        } else {
+            // The other members of its group would stop their applications for it.
+            pass.report.remove(READY_TO_MOVE);
+        }
+        return Err(invalid);
+    }
     vrg_namespace::run(pass)?;
     recover::run(pass)?;
     deploy::join(pass)?;

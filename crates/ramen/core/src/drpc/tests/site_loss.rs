@@ -68,6 +68,79 @@ fn a_member_that_needs_a_consent_does_not_hold_its_group() {
     assert_eq!(env.says(CONSENT_NEEDED), "");
 }
 
+/// A member of a group that has lost east. Another member is ready for the failover to west.
+fn awaited() -> DrpcEnv {
+    let mut env = DrpcEnv::deployed();
+    env.lose("east");
+    env.ask(FAILOVER, "west");
+    env.with_peer(|peer| peer.action = FAILOVER);
+    env
+}
+
+#[test]
+fn a_member_whose_replica_is_behind_holds_its_group_only_while_the_source_can_resync_it() {
+    for is_lost in [false, true] {
+        let mut env = awaited();
+        if !is_lost {
+            env.deaf.clear();
+        }
+        env.reports("west", ["DataProtected", "False", "Resyncing", "Half."]);
+        assert_eq!(env.run(), NOTHING);
+        env.now += SignedDuration::from_mins(1);
+        assert_eq!(env.run().contains(&"west primary".into()), is_lost);
+        if !is_lost {
+            continue;
+        }
+        env.deaf = vec!["east"];
+        env.run();
+        assert!(env.o.placement.active().is_empty() && Peer::from(&env.o.drpc).ready);
+        env.assert_says(CONSENT_NEEDED, "True", "not a valid Secondary target");
+
+        // The source keeps what only it has.
+        env.deaf.clear();
+        assert_eq!(env.run(), NOTHING);
+        env.annotate(annotations::ACCEPT_DATA_LOSS, "west");
+        assert!(env.run().contains(&"east secondary".into()));
+        assert_eq!(env.o.placement.active(), ["west"]);
+    }
+}
+
+#[test]
+fn a_member_with_an_invalid_placement_is_promoted_with_its_group_and_placed_after_the_fix() {
+    let mut env = awaited();
+    let valid = std::mem::replace(&mut env.o.placement, Placement::Missing);
+    assert_eq!(env.run(), ["west primary"]);
+    assert!(Peer::from(&env.o.drpc).ready);
+    env.assert_says(AVAILABLE, "False Error", "no such Placement");
+    env.o.placement = valid;
+    env.run();
+    assert_eq!(env.o.placement.active(), ["west"]);
+}
+
+#[test]
+fn a_member_that_holds_a_failover_is_named_with_its_command() {
+    let says = |change: fn(&mut Peer), part: &str| {
+        let mut env = awaited();
+        env.with_peer(change);
+        assert_eq!(env.run(), NOTHING);
+        env.assert_says(AVAILABLE, "False", part);
+        assert_eq!(env.says(CONSENT_NEEDED), "");
+    };
+    says(|_| {}, "kubectl -n ns patch drpc other");
+    says(
+        |peer| (peer.action, peer.dry_run) = (None, true),
+        r#""dryRun":false"#,
+    );
+    says(
+        |peer| (peer.action, peer.ready, peer.needs_consent) = (FAILOVER, false, true),
+        "kubectl -n ns annotate drpc other",
+    );
+    says(
+        |peer| (peer.action, peer.ready) = (FAILOVER, false),
+        "kubectl -n ns describe drpc other",
+    );
+}
+
 #[test]
 fn a_site_that_returns_with_the_application_is_reported_until_that_stops() {
     let mut env = DrpcEnv::deployed();

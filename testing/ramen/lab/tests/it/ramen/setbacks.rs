@@ -190,21 +190,13 @@ async fn a_former_primary_that_was_never_demoted_is_a_target_only_by_consent() -
     ];
     user.hears(one, "Available", "False", &refusal).await?;
     user.annotate(one, ACCEPT, "east").await?;
-    user.hears(
-        one,
-        "Available",
-        "False",
-        &["app-2-ns/app-2 is not ready for the action"],
-    )
-    .await?;
-    pass(20).await;
+    user.until_drpc(one, |drpc| annotation(drpc, ACCEPT).is_empty())
+        .await?;
     user.hears(two, "Available", "False", &refusal).await?;
-    assert_eq!(user.placed(one).await?[0], "west");
+    assert_eq!(user.placed(one).await?[0], "east");
 
     user.annotate(two, ACCEPT, "east").await?;
     user.fail_over(&apps, "east").await?;
-    user.until_drpc(one, |drpc| annotation(drpc, ACCEPT).is_empty())
-        .await?;
     user.fault("west up").await?;
     user.settled(&apps, "FailedOver").await?;
     assert_eq!(user.places(one), ["east"]);
