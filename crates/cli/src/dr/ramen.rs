@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_wait_or_start_empty_is_refused() {
+    fn what_cannot_start_is_refused_and_what_would_wait_is_warned_of() {
         let blocker = |all: &[Value], to, planned| proposed(all, to, planned).blockers.concat();
         let mut all = [policy(), drpc("pay")];
         assert!(blocker(&all, Some("east"), true).contains("already placed"));
@@ -327,7 +327,9 @@ mod tests {
 
         all[1]["status"]["conditions"][2] =
             condition(PROTECTED, "False", "Late", "The sync is late.");
-        assert!(blocker(&all, None, true).contains("The sync is late."));
+        assert_eq!(blocker(&all, None, true), "");
+        let warnings = proposed(&all, None, true).warnings.concat();
+        assert!(warnings.contains("The sync is late.") && warnings.contains("relocation waits"));
         assert_eq!(blocker(&all, None, false), "");
 
         all[0]["status"]["drType"] = json!(DrType::Metro);

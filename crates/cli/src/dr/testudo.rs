@@ -49,7 +49,21 @@ fn operation(object: &Object, what: OperationType, mut spec: Value) -> Write {
     Write::Create(request::<DisasterOperation>(object, what.as_str(), spec))
 }
 
-/// The operation that replaces an unplanned failover which the operator would refuse. It needs `force`.
+/// The lost cluster of an instance, and the other one. None if both are up, or both are lost.
+fn lost_and_left<'a>(
+    inventory: &Inventory,
+    instance: &'a DisasterInstance,
+) -> Option<(&'a str, &'a str)> {
+    let ((primary, standby), lost) = (instance.roles()?, inventory.lost_sites());
+    match (lost.contains_key(primary), lost.contains_key(standby)) {
+        (true, false) => Some((primary, standby)),
+        (false, true) => Some((standby, primary)),
+        _ => None,
+    }
+}
+
+/// The operations that replace an unplanned failover which the operator would refuse, for an instance or for members of a
+/// group. They need `force`.
 pub fn fallback(
     inventory: &Inventory,
     object: &Object,
@@ -57,29 +71,71 @@ pub fn fallback(
     force: bool,
     command: impl Fn(&str) -> String,
 ) -> Option<Proposal> {
-    let instance: &DisasterInstance = inventory.resource(object).ok()?;
-    let (primary, standby) = instance.roles()?;
-    let lost = inventory.lost_sites();
-    let (source, target) = match (lost.contains_key(primary), lost.contains_key(standby)) {
-        (true, false) => (primary, standby),
-        (false, true) => (standby, primary),
-        // It would discard the writes of a site that is up, or has no site to start on.
-        _ => return None,
+    let (mut older, mut plain, mut direction) = (Vec::new(), Vec::new(), None);
+    for (member, instance) in instances(inventory, object) {
+        let sides = lost_and_left(inventory, instance);
+        let Some((source, target)) = sides.filter(|(_, left)| to.is_none_or(|to| to == *left))
+        else {
+            continue;
+        };
+        if let Some(found) = instance.fallback(source) {
+            older.push((member, found));
+            direction = Some((source, target));
+        } else if instance.roles() == Some((source, target)) {
+            plain.push((member, instance));
+        }
+    }
+    let ((source, target), name) = (direction?, &object.reference);
+    let named = |member: &Object, line: String| {
+        if member.id == object.id {
+            return line;
+        }
+        format!("{}: {line}", member.reference)
     };
-    let found = instance
-        .fallback(source)
-        .filter(|_| to.is_none_or(|to| to == target))?;
-    let (name, what) = (&object.reference, found.spec.operation_type);
     let mut proposal = Proposal::new(name, format!("Start {name} on {target}"));
     if !force {
         let again = command(&format!("failover {name} --type unplanned --force --wait"));
-        return Some(proposal.blocked(format!("{} To accept that, run: {again}", found.loss)));
+        let losses = older.iter().map(|(member, found)| {
+            named(
+                member,
+                format!("{} To accept that, run: {again}", found.loss),
+            )
+        });
+        let losses = Vec::from_iter(losses);
+        if plain.is_empty() {
+            proposal.blockers = losses;
+        } else {
+            proposal = failover(inventory, object, to, false, command);
+            proposal.warnings.extend(losses);
+        }
+        return Some(proposal);
     }
-    proposal.steps = vec![
-        format!("Run a forced {what}, which does not wait for {source}."),
-        format!("Data at risk: {}", found.loss),
-    ];
-    proposal.writes = vec![operation(object, what, json!(found.spec))];
+    for (member, found) in older {
+        let what = found.spec.operation_type;
+        let steps = [
+            format!("Run a forced {what}, which does not wait for {source}."),
+            format!("Data at risk: {}", found.loss),
+        ];
+        proposal.steps.extend(steps.map(|it| named(member, it)));
+        let write = operation(member, what, json!(found.spec));
+        proposal.writes.push(write);
+    }
+    // An operation of the group would also give the other members a failover, which competes with theirs.
+    for (member, instance) in plain {
+        let step = format!("Fail over from {source}.");
+        proposal.steps.push(named(member, step));
+        let unusable = inventory.board.unusable(&member.pair);
+        let found = assess(instance, Request::failover(false), &unusable);
+        proposal.add(&member.reference, &found);
+        let write = operation(member, OperationType::Failover, json!({ "force": true }));
+        proposal.writes.push(write);
+    }
+    // One member that cannot start holds no other.
+    proposal.warnings.append(&mut proposal.blockers);
+    if proposal.writes.len() > 1 {
+        let warning = "The members start side by side, and not by the group's levels.";
+        proposal.warnings.push(warning.into());
+    }
     Some(proposal)
 }
 
@@ -430,6 +486,34 @@ mod tests {
         assert!(asked.writes.is_empty() && asked.blockers[0].contains("--force"));
         let forced = proposed(config_without("east"), true).unwrap();
         assert_eq!(spec(&forced)["operationType"], "undo");
+    }
+
+    #[test]
+    fn force_gives_each_member_of_a_group_the_operation_that_starts_it() {
+        let mut all = [
+            config_without("east"),
+            instance("a"),
+            instance("b"),
+            disaster_group("shop", &["a", "b"]),
+        ];
+        all[1]["status"]["standbyLock"] = json!("FormerPrimary");
+        let inventory = inventory(&all);
+        let shop = inventory.find(&"shop".parse().unwrap()).unwrap();
+        let proposed = |force| fallback(&inventory, shop, None, force, |it| it.into()).unwrap();
+
+        let asked = proposed(false);
+        assert_eq!(spec(&asked)["groupName"], "shop");
+        let warnings = asked.warnings.concat();
+        assert!(warnings.contains("di/a: ") && warnings.contains("--force"));
+
+        let requests = proposed(true).writes.into_iter().map(|write| match write {
+            Write::Create(new) => {
+                json!([new["spec"]["instanceName"], new["spec"]["operationType"]])
+            }
+            other => panic!("{other:?}"),
+        });
+        let expected = [json!(["a", "undo"]), json!(["b", "failover"])];
+        assert_eq!(Vec::from_iter(requests), expected);
     }
 
     #[test]

@@ -153,6 +153,9 @@ pub fn assess(
             out.findings.push(finding);
         }
     }
+    if planned && out.first(Stalls).is_some() && out.first(Refused).is_none() {
+        out.add(Warning, "The relocation waits until that is fixed, and then stops the application without asking again. To withdraw it, remove spec.action.");
+    }
     if planned {
         out.findings.extend(former_members(objects, drpc));
     }
@@ -279,8 +282,7 @@ pub(crate) fn check_member(
         return found;
     };
     let severity = match (type_, get(all, type_).map(|it| &*it.status)) {
-        // A relocation that waits would stop the application at an unpredictable time.
-        _ if planned => Refused,
+        _ if planned => Stalls,
         (PEER_READY, Some("False")) if !drpc.accepts_loss_on(asked.target) => Stalls,
         // One reason covers a late replica, which fails over, and an unusable standby, which does not.
         _ => Unknown,

@@ -59,14 +59,20 @@ fn of_ramen() -> Vec<Case> {
     let metro: Change = |it| it["pair"]["status"] = json!({"drType": "Metro"});
     let fenced: Change = |it| set(&mut it["source"], "Fenced", "True", "Fenced");
     let cut_off: Change = |it| it["target"]["spec"]["clusterFence"] = json!("ManuallyFenced");
+    let stalls = Some(Stalls);
     let rows: [Row; 11] = [
         ("placed", &[], [OK; 3], Recoverable),
         ("captured", &[no_pvc, captured], [OK; 3], Recoverable),
         ("no-pvc", &[no_pvc], [NO; 3], Blocked),
         ("accepted", &[no_pvc, accepted], [OK; 3], Recoverable),
         ("dry-run", &[dry_run], [NO; 3], Blocked),
-        ("no-peer", &[no_peer], [NO, Some(Stalls), NO], Blocked),
-        ("late", &[late], [NO, Some(Unknown), NO], Verdict::Unknown),
+        ("no-peer", &[no_peer], [stalls, stalls, NO], Blocked),
+        (
+            "late",
+            &[late],
+            [stalls, Some(Unknown), NO],
+            Verdict::Unknown,
+        ),
         ("rolled-back", &[back], [NO, OK, NO], Recoverable),
         // The what-if has the fence among its commands.
         ("unfenced", &[metro], [OK, NO, OK], Recoverable),
