@@ -84,10 +84,15 @@ impl Workload {
             return Taking::Failed(DELETED.into());
         };
         let mut listed = group.status.iter().flat_map(|it| &it.recovery_points);
+        let listed = listed.find(|it| it.name == name);
         let mut requested = group.status.iter().flat_map(|it| &it.requested_point);
         match requested.find(|it| it.name == name) {
             Some(own) if own.phase == RequestPhase::Failed => Taking::Failed(own.message.clone()),
-            _ if listed.any(|it| it.name == name && !it.partial) => Taking::Ready(name.into()),
+            _ if listed.is_some_and(|it| !it.partial) => Taking::Ready(name.into()),
+            // Each point of a group on two sites is partial.
+            Some(own) if own.phase == RequestPhase::Ready && listed.is_some() => {
+                Taking::Ready(name.into())
+            }
             Some(own) => Taking::Waiting(Some(own.message.clone())),
             None if group
                 .annotations()

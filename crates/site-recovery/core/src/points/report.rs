@@ -55,13 +55,20 @@ pub(crate) fn gather(
     if present.is_some() {
         status.point_costs = reported.and_then(|it| it.point_costs.clone());
     }
-    let standby = standby.map(|(cluster, mirror)| Standby {
-        cluster,
-        mirror,
-        answer: reported.and_then(|it| it.requested_point.as_ref()),
-        limit: time_limit(status.point_costs.as_ref()),
-    });
-    status.requested_point = request::follow(group, status.requested_point.as_ref(), standby, now);
+    let is_standby = |cluster: &String| {
+        active.is_some_and(|active| active != cluster || !status.away_vms.is_empty())
+    };
+    let standbys = mirrors.iter().filter(|(cluster, _)| is_standby(cluster));
+    let standbys = Vec::from_iter(standbys.map(|(cluster, mirror)| {
+        let reported = mirror.present().and_then(|it| it.status.as_ref());
+        Standby {
+            cluster,
+            mirror,
+            answer: reported.and_then(|it| it.requested_point.as_ref()),
+            limit: time_limit(reported.and_then(|it| it.point_costs.as_ref())),
+        }
+    }));
+    status.requested_point = request::follow(group, status, &standbys, now);
 }
 
 fn is_unread(mirrors: &Mirrors, site: &str) -> bool {

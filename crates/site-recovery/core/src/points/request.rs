@@ -1,8 +1,11 @@
 //! A point on demand. The hub passes the request on to the mirrors only until it has ended, so no site takes the point
 //! again after a failover, or once it has expired.
+//!
+//! A group on two sites gets two partial points, as on its schedule. Each has the VMs that run on the other site.
 
 use farshore_common::{Seen, meta, words};
 use farshore_site_recovery_api::ProtectionGroup;
+use farshore_site_recovery_api::protection_group::ProtectionGroupStatus;
 use farshore_site_recovery_api::recovery_points::{
     REQUEST, REQUEST_RETENTION, RequestPhase, RequestedPoint,
 };
@@ -14,6 +17,7 @@ use super::settings::parse_retention;
 pub(crate) const ANNOTATIONS: [&str; 2] = [REQUEST, REQUEST_RETENTION];
 /// How long a site may take to begin.
 const TO_BEGIN: SignedDuration = SignedDuration::from_mins(2);
+const AWAY: &str = "-away";
 
 /// The retention that a request asks for.
 pub(super) fn retention(group: &ProtectionGroup) -> Result<Option<SignedDuration>, String> {
@@ -23,7 +27,20 @@ pub(super) fn retention(group: &ProtectionGroup) -> Result<Option<SignedDuration
     }
 }
 
-/// The standby's side of a request.
+/// The name under which a site takes a point. Names are unique in a group, so the point of `status.awayVMs` has a suffix.
+pub(crate) fn name_on(cluster: &str, status: &ProtectionGroupStatus, name: &str) -> String {
+    if status.away_vms.is_empty() || status.active_cluster.as_deref() != Some(cluster) {
+        return name.into();
+    }
+    away_name(name)
+}
+
+fn away_name(name: &str) -> String {
+    let room = farshore_common::LABEL_LIMIT - AWAY.len();
+    String::from_iter(name.chars().take(room)) + AWAY
+}
+
+/// A standby's side of a request.
 pub(super) struct Standby<'a> {
     pub cluster: &'a str,
     pub mirror: &'a Seen<ProtectionGroup>,
@@ -35,12 +52,12 @@ pub(super) struct Standby<'a> {
 /// The next `status.requestedPoint` of the hub's group.
 pub(super) fn follow(
     group: &ProtectionGroup,
-    stored: Option<&RequestedPoint>,
-    standby: Option<Standby>,
+    status: &ProtectionGroupStatus,
+    standbys: &[Standby],
     now: Timestamp,
 ) -> Option<RequestedPoint> {
     let name = meta::annotation(&group.metadata, REQUEST);
-    let stored = stored.filter(|it| it.name == name);
+    let stored = status.requested_point.as_ref().filter(|it| it.name == name);
     if name.is_empty() || stored.is_some_and(RequestedPoint::has_ended) {
         return stored.cloned();
     }
@@ -51,7 +68,7 @@ pub(super) fn follow(
     } else {
         check(group, name)
     };
-    let (phase, message) = match checked.and_then(|()| phase(name, standby, age)) {
+    let (phase, message) = match checked.and_then(|()| phase(name, status, standbys, age)) {
         Ok(phase) => (phase, String::new()),
         Err(message) => (RequestPhase::Failed, message),
     };
@@ -65,34 +82,58 @@ fn check(group: &ProtectionGroup, name: &str) -> Result<(), String> {
                 .into(),
         );
     }
+    let is_divided = (group.status.as_ref()).is_some_and(|it| !it.away_vms.is_empty());
+    let away = away_name(name);
     let mut listed = group.status.iter().flat_map(|it| &it.recovery_points);
-    if listed.any(|it| it.name == name) {
-        return Err(format!("Point {name} exists already. Choose another name."));
+    if let Some(found) = listed.find(|it| it.name == name || is_divided && it.name == away) {
+        return Err(format!(
+            "Point {} exists already. Choose another name.",
+            found.name
+        ));
     }
-    if (group.status.as_ref()).is_some_and(|it| !it.away_vms.is_empty()) {
-        return Err("The group is on two clusters, so neither can take a point of all its VMs. Scheduled points continue. Fail the group over to one cluster first.".into());
+    if is_divided && away == name {
+        return Err(format!(
+            "The group is on two clusters, and {name} is the name of its second point. Choose a shorter name."
+        ));
     }
     retention(group).map(drop)
 }
 
-/// A request never waits for a site to return: the point would then hold what it was meant to precede.
+/// The request is ready when each standby has its point.
 fn phase(
     name: &str,
-    standby: Option<Standby>,
+    status: &ProtectionGroupStatus,
+    standbys: &[Standby],
     age: SignedDuration,
 ) -> Result<RequestPhase, String> {
-    let Some(Standby {
-        cluster,
-        mirror,
-        answer,
-        limit,
-    }) = standby
-    else {
+    let mut phases = Vec::new();
+    for standby in standbys {
+        phases.push(phase_on(
+            &name_on(standby.cluster, status, name),
+            standby,
+            age,
+        )?);
+    }
+    let Some(first) = phases.first().copied() else {
         return Err(
             "The group has no standby that could take a point. Wait until the group is Ready."
                 .into(),
         );
     };
+    if phases.iter().all(|it| *it == first) {
+        return Ok(first);
+    }
+    Ok(RequestPhase::Taking)
+}
+
+/// A request never waits for a site to return: the point would then hold what it was meant to precede.
+fn phase_on(name: &str, standby: &Standby, age: SignedDuration) -> Result<RequestPhase, String> {
+    let Standby {
+        cluster,
+        mirror,
+        answer,
+        limit,
+    } = *standby;
     if let Some(why) = mirror.unknown() {
         return Err(format!(
             "Cannot take point {name}: {}.",
@@ -141,8 +182,43 @@ mod tests {
                 answer: Some(&answer),
                 limit: SignedDuration::from_mins(5),
             };
-            let next = follow(&group, Some(&stored), Some(standby), at(second)).unwrap();
+            let status = ProtectionGroupStatus {
+                requested_point: Some(stored.clone()),
+                ..ProtectionGroupStatus::default()
+            };
+            let next = follow(&group, &status, &[standby], at(second)).unwrap();
             assert_eq!(next.phase, expected, "{stored:?}, {answer:?}");
+        }
+    }
+
+    #[test]
+    fn a_group_on_two_sites_waits_for_a_point_of_each() {
+        let now = Timestamp::UNIX_EPOCH;
+        let status =
+            json!({"activeCluster": "east", "awayVMs": [{"namespace": "shop", "name": "web"}]});
+        let group: ProtectionGroup = from_value(
+            json!({"metadata": {"annotations": {REQUEST: "b"}}, "spec": {"members": []}, "status": status}),
+        )
+        .unwrap();
+        let mirror = Seen::Present(group.clone());
+        for (name, phase, expected) in [
+            ("b-away", Ready, Ready),
+            ("b-away", Taking, Taking),
+            ("b-away", Failed, Failed),
+            ("b", Ready, Taking),
+        ] {
+            let answers = [(name, phase), ("b", Ready)].map(|(name, phase)| {
+                RequestedPoint::new(name, phase, meta::time(now), String::new())
+            });
+            let standbys =
+                [("east", &answers[0]), ("west", &answers[1])].map(|(cluster, answer)| Standby {
+                    cluster,
+                    mirror: &mirror,
+                    answer: Some(answer),
+                    limit: SignedDuration::from_mins(5),
+                });
+            let next = follow(&group, group.status.as_ref().unwrap(), &standbys, now).unwrap();
+            assert_eq!(next.phase, expected, "{answers:?}");
         }
     }
 }

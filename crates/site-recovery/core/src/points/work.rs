@@ -62,7 +62,7 @@ impl Observed {
     /// The name of the point on demand that this site is asked for.
     pub fn requested(&self) -> Option<&str> {
         let name = meta::annotation(&self.mirror.metadata, REQUEST);
-        (!name.is_empty() && self.is_standby() && !self.is_divided()).then_some(name)
+        (!name.is_empty() && self.is_standby()).then_some(name)
     }
 }
 

@@ -7,6 +7,7 @@ use farshore_site_recovery_api::meta::{annotations, labels};
 use farshore_site_recovery_api::protection_group::{
     DesiredState, GroupMember, ProtectionGroupSpec,
 };
+use farshore_site_recovery_api::recovery_points::REQUEST;
 use farshore_site_recovery_api::replication_group_status::ReplicationGroupStatusSpec;
 use farshore_site_recovery_api::zone_settings::annotations::HUB_COPY;
 use farshore_site_recovery_api::{
@@ -78,7 +79,7 @@ impl<'a> Hub<'a> {
                     due => due,
                 };
                 if let Some(state) = made {
-                    let mirror = Box::new(self.new_mirror(members, state, &stopped));
+                    let mirror = Box::new(self.new_mirror(cluster, members, state, &stopped));
                     self.decision.steps.push(Step::CreateMirror {
                         cluster: cluster.into(),
                         mirror,
@@ -87,7 +88,9 @@ impl<'a> Hub<'a> {
             }
             Some(Seen::Present(live)) if !members.is_empty() => {
                 let state = due.filter(|_| free).map(|due| (due, stopped.as_slice()));
-                if let Some(patch) = self.mirror_patch(live, members, state, members_follow) {
+                if let Some(patch) =
+                    self.mirror_patch(cluster, live, members, state, members_follow)
+                {
                     self.decision.steps.push(Step::PatchMirror {
                         cluster: cluster.into(),
                         patch,
@@ -138,6 +141,7 @@ impl<'a> Hub<'a> {
 
     fn new_mirror(
         &self,
+        cluster: &str,
         members: &[GroupMember],
         state: DesiredState,
         stopped: &[VmRef],
@@ -157,8 +161,11 @@ impl<'a> Hub<'a> {
             (GROUP_UID, self.seen.group.metadata.uid.clone()),
             (HUB_COPY, self.with_restore(hub_copy::of_group(group))),
         ];
-        let requested = self.decision.status.requested_point.as_ref();
-        let request = request::ANNOTATIONS.map(|key| match requested {
+        let status = &self.decision.status;
+        let request = request::ANNOTATIONS.map(|key| match &status.requested_point {
+            Some(it) if !it.has_ended() && key == REQUEST => {
+                (key, Some(request::name_on(cluster, status, &it.name)))
+            }
             Some(it) if !it.has_ended() => (
                 key,
                 meta::entry(&group.metadata.annotations, key).map(String::from),
@@ -220,20 +227,25 @@ impl<'a> Hub<'a> {
     /// and none leaves, for it would be left down on both sides.
     fn mirror_patch(
         &self,
+        cluster: &str,
         live: &ProtectionGroup,
         members: &[GroupMember],
         state: Option<(DesiredState, &[VmRef])>,
         members_follow: bool,
     ) -> Option<Value> {
         let wanted = match state {
-            Some((state, stopped)) => self.new_mirror(members, state, stopped),
+            Some((state, stopped)) => self.new_mirror(cluster, members, state, stopped),
             None => {
                 let by_vm = BTreeMap::from_iter(members.iter().rev().map(|m| (&m.vm_ref, m)));
                 let now = |old: &GroupMember| by_vm.get(&old.vm_ref).map_or(old, |m| m).clone();
                 let stay: Vec<GroupMember> = live.spec.members.iter().map(now).collect();
                 let listed = if members_follow { members } else { &stay };
-                let mut same =
-                    self.new_mirror(listed, live.spec.desired_state, &live.spec.stopped_vms);
+                let mut same = self.new_mirror(
+                    cluster,
+                    listed,
+                    live.spec.desired_state,
+                    &live.spec.stopped_vms,
+                );
                 let notes = same.metadata.annotations.get_or_insert_default();
                 notes.remove(annotations::ROLE_EPOCH);
                 same
