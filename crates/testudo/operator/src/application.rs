@@ -34,7 +34,9 @@ pub(crate) enum Depth {
     Replicas,
     /// These and all pods, of which a standby should have none.
     Standby,
-    /// All workloads, pods, automation, autoscalers and PVCs.
+    /// All workloads, pods and PVCs.
+    Workloads,
+    /// These, and all automation and autoscalers.
     Pods,
 }
 
@@ -62,7 +64,7 @@ async fn read(
     let remote = cx.unwatched().cluster(cluster).await;
     let kinds: &[_] = match depth {
         Depth::Replicas | Depth::Standby => &WorkloadKind::SCALED,
-        Depth::Pods => &WorkloadKind::BASIC,
+        Depth::Workloads | Depth::Pods => &WorkloadKind::BASIC,
     };
     let mut further = further_kinds(&remote, Some(instance)).await?;
     let mut application = Application::default();
@@ -87,7 +89,7 @@ async fn read(
                 labels::TRAFFICLESS_RUN,
                 last::run(&instance.name_any())
             ),
-            Depth::Standby | Depth::Pods => String::new(),
+            Depth::Standby | Depth::Workloads | Depth::Pods => String::new(),
         };
         let pods = remote.view(kinds::POD, namespace);
         let claims = remote.view(kinds::PERSISTENT_VOLUME_CLAIM, namespace);

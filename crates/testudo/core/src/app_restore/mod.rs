@@ -269,6 +269,17 @@ pub fn wants_to_start(restore: &AppRestore) -> bool {
         }
 }
 
+/// Whether a restore has its outcome, and waits for one of its pods to end. It does not go by the workloads meanwhile.
+pub fn awaits_own_pod(restore: &AppRestore, pods: &[Pod]) -> bool {
+    restore.phase() != RestorePhase::Pending
+        && (restore.status.as_ref()).is_some_and(|status| status.outcome.is_some())
+        && pods.iter().any(|pod| owns(restore, pod))
+}
+
+fn owns(restore: &AppRestore, pod: &Pod) -> bool {
+    object::label(pod, labels::TRAFFICLESS_RUN) == names::label(meta::name(&restore.metadata))
+}
+
 /// Whether nothing has moved for as long as that is allowed.
 pub fn is_overdue(status: &AppRestoreStatus, settings: &Settings, now: Timestamp) -> bool {
     status
@@ -360,7 +371,7 @@ impl<'a> Pass<'a> {
     }
 
     fn owns(&self, pod: &Pod) -> bool {
-        object::label(pod, labels::TRAFFICLESS_RUN) == names::label(self.name())
+        owns(&self.observed.restore, pod)
     }
 
     fn is_withdrawn(&self) -> bool {

@@ -92,6 +92,13 @@ pub fn is_wanted(operation: &DisasterOperation) -> bool {
     }
 }
 
+/// Whether the last sync has ended, or was given up.
+pub(super) fn has_result(operation: &DisasterOperation) -> bool {
+    let result =
+        (operation.status.as_ref()).and_then(|it| conditions::get(&it.conditions, LOSSLESS));
+    result.is_some_and(|it| it.status != "Unknown")
+}
+
 /// Why the API server would not create a pod.
 #[derive(Clone, Debug)]
 pub struct Refusal {

@@ -116,17 +116,28 @@ pub fn lossless_plan() -> Vec<StepName> {
         .collect()
 }
 
-/// Whether a step looks at the source and at the target. A look at a lost cluster takes long, so none is made in vain.
-pub fn looks_at(operation: OperationType, step: StepName) -> (bool, bool) {
+/// Whether a step looks at the source and at the target. A look takes many requests, and long at a lost cluster, so none is
+/// made in vain.
+pub fn looks_at(operation: &DisasterOperation, step: StepName) -> (bool, bool) {
     use StepName::*;
+    let fails_over = operation.spec.operation_type.fails_over();
     match step {
-        Sync if operation.fails_over() => (true, true),
+        // The standby is checked again when the last sync has its result.
+        Sync if fails_over => (true, lossless::has_result(operation)),
+        // To continue without the source, if that is lost.
+        FinalSync => (fails_over && operation.spec.force, false),
         PreCheck | ScaleDownSource | ScaleDownTarget | ObserveRoles => (true, true),
-        FinalSync | ScaleUpSource => (true, false),
+        ScaleUpSource => (true, false),
         ScaleUpTarget | CheckReplicas | ScaleUp | UndoPoint => (false, true),
         PauseSchedules | ResumeSchedules | SwitchRoles | Sync | RestoreResource | RestoreData
         | Cleanup => (false, false),
     }
+}
+
+/// Whether a step that looks at a cluster also needs the automation and the autoscalers there.
+pub fn needs_automation(step: StepName) -> bool {
+    use StepName::*;
+    !matches!(step, FinalSync | Sync | CheckReplicas | UndoPoint)
 }
 
 /// When an operation that has ended is deleted. One with an owner goes with that. One with a fixed name stays unless it

@@ -44,8 +44,7 @@ pub fn poll_interval(
         .as_ref()
         .and_then(step_at_work)
         .filter(|step| {
-            step.name != StepName::FinalSync
-                && looks_at(operation.spec.operation_type, step.name) != (false, false)
+            step.name != StepName::FinalSync && looks_at(operation, step.name) != (false, false)
         });
     let Some(start) = step.and_then(|step| step.start_time.as_ref()) else {
         return settings.step_interval;
@@ -316,7 +315,7 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
         seen: &seen.target,
         fenced: condition::TARGET_FENCED,
     };
-    let looked = looks_at(seen.operation.spec.operation_type, name);
+    let looked = looks_at(&seen.operation, name);
     for (side, looked) in [(source, looked.0), (target, looked.1)] {
         let unreachable = &mut out.status.unreachable_since;
         if looked && side.seen.present().is_none() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use farshore_testudo_api::meta::finalizers;
 use farshore_testudo_api::{AppRestore, names};
-use farshore_testudo_core::app_restore::{Step, decide, is_at_rest};
+use farshore_testudo_core::app_restore::{Step, decide, is_at_rest, wants_to_start};
 use farshore_testudo_core::kinds;
 use kube::ResourceExt;
 use serde_json::{Value, json};
@@ -17,6 +17,8 @@ use crate::{Context, Requeue, Result, Velero, claim_marks, copies, in_use};
 
 /// How long a deletion waits for an unreachable cluster.
 const DELETION_LIMIT: Duration = Duration::from_mins(10);
+/// A restore that waits for nothing has begun within this time.
+const PROMPT_START: Duration = Duration::from_secs(5);
 
 pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<Requeue> {
     cx.add_finalizer(&mut restore, finalizers::COMMON).await?;
@@ -43,6 +45,11 @@ pub(crate) async fn reconcile(cx: &Context, mut restore: AppRestore) -> Result<R
         }
     } else if is_at_rest(&restore) {
         return Ok(Requeue::Change);
+    }
+    // A first pass on cached reads would fetch the backup, and be repeated at its write. One that has to wait mostly writes nothing.
+    let created = restore.metadata.creation_timestamp.as_ref();
+    if wants_to_start(&restore) && created.is_some_and(|at| cx.now() < at.0 + PROMPT_START) {
+        cx.confirm().await;
     }
     let mut observed = Box::pin(observe::observe(cx, restore.clone())).await;
     let mut decision = decide(&observed, cx.now());

@@ -14,8 +14,9 @@ use farshore_testudo_api::{
 };
 use farshore_testudo_core::app_restore::skeleton::{WORKLOADS, is_basic};
 use farshore_testudo_core::app_restore::{
-    Observed, Plan, ROUTES, Record, Target, binder, binding, clones, controllers, has_errors,
-    has_warnings, is_active, is_overdue, placement, queue, recreate, vm_routes, wants_to_start,
+    Observed, Plan, ROUTES, Record, Target, awaits_own_pod, binder, binding, clones, controllers,
+    has_errors, has_warnings, is_active, is_overdue, placement, queue, recreate, vm_routes,
+    wants_to_start,
 };
 use farshore_testudo_core::other_engines::vm_kind;
 use farshore_testudo_core::readiness::Fault;
@@ -134,6 +135,7 @@ async fn target(
                 &mut target,
             )
             .await?;
+            read_workloads(cluster, &plan.namespaces, &mut target).await?;
             if spec.standby.is_some() {
                 application::add_further(cx, cluster, restore, &plan.namespaces, &mut target)
                     .await?;
@@ -197,9 +199,12 @@ async fn target(
         &mut target,
     )
     .await?;
-    if !status.replicas.keys().all(|key| is_basic(key)) {
-        application::add_further(cx, cluster, restore, &status.target_namespaces, &mut target)
-            .await?;
+    if !awaits_own_pod(restore, &target.pods) {
+        let namespaces = &status.target_namespaces;
+        read_workloads(cluster, namespaces, &mut target).await?;
+        if !status.replicas.keys().all(|key| is_basic(key)) {
+            application::add_further(cx, cluster, restore, namespaces, &mut target).await?;
+        }
     }
     if status.outcome.is_none() {
         read_results(cx, spec, &name, &mut target).await;
@@ -440,6 +445,16 @@ async fn read_namespaces(
                     .await?,
             );
         }
+    }
+    Ok(())
+}
+
+async fn read_workloads(
+    cluster: &ClusterClient,
+    namespaces: &[String],
+    target: &mut Target,
+) -> Result<()> {
+    for namespace in namespaces {
         for kind in WORKLOADS {
             let workloads = cluster.json(kind, namespace).list("").await?;
             target

@@ -9,7 +9,7 @@ use farshore_testudo_api::operation::{DisasterOperation, OperationState, Operati
 use farshore_testudo_core::instance::Syncs;
 use farshore_testudo_core::operation::lossless::is_wanted;
 use farshore_testudo_core::operation::{
-    Observed, checks, drill_steps, levels, looks_at, step_at_work,
+    Observed, checks, drill_steps, levels, looks_at, needs_automation, step_at_work,
 };
 use futures::future::{join, ready};
 use kube::ResourceExt;
@@ -88,7 +88,7 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         return Ok(seen);
     };
     let (source, target) = step_at_work(status)
-        .map(|step| looks_at(operation.spec.operation_type, step.name))
+        .map(|step| looks_at(operation, step.name))
         .unwrap_or_default();
     let namespaces = match &operation.spec.drill_config {
         Some(drill) if operation.spec.operation_type == OperationType::Drill => {
@@ -117,17 +117,22 @@ pub(super) async fn instance(cx: &Context, operation: &DisasterOperation) -> Res
         seen.drill.velero_namespace.clone_from(&remote.namespace);
     }
     // Such a step costs dozens of requests that no cache serves. A first pass on cached reads would repeat them all.
-    if source && target {
+    let starts = step_at_work(status)
+        .is_some_and(|step| matches!(step.name, StepName::ScaleUpTarget | StepName::ScaleUpSource));
+    if (source && target) || starts {
         cx.confirm().await;
     }
+    let depth = if step_at_work(status).is_some_and(|step| needs_automation(step.name)) {
+        Depth::Pods
+    } else {
+        Depth::Workloads
+    };
     let [on_source, on_target] = [
         (source, &status.source_cluster),
         (target, &status.target_cluster),
     ]
     .map(|(wanted, cluster)| match cluster {
-        Some(cluster) if wanted => {
-            application::look(cx, cluster, instance, &namespaces, Depth::Pods)
-        }
+        Some(cluster) if wanted => application::look(cx, cluster, instance, &namespaces, depth),
         _ => Box::pin(ready(Seen::Unknown("not looked at".into()))),
     });
     (seen.source, seen.target) = join(on_source, on_target).await;

@@ -384,7 +384,7 @@ impl OperationEnv {
         }
         let status = self.status(operation);
         let (source, target) = step_at_work(&status)
-            .map(|step| looks_at(self.operations[operation].spec.operation_type, step.name))
+            .map(|step| looks_at(&self.operations[operation], step.name))
             .unwrap_or_default();
         let look = |wanted, cluster: &Option<String>| {
             self.look(cluster.as_deref().filter(|_| wanted).unwrap_or_default())
