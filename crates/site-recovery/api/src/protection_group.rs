@@ -6,6 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 use crate::VmRef;
+use crate::forecast::FailoverForecast;
 use crate::recovery_points::{PointCosts, PointDetails, PointSettings, RequestedPoint};
 use crate::replication_group_status::RpoStatus;
 use crate::rule::RuleStatus;
@@ -239,7 +240,9 @@ pub struct ProtectionGroupStatus {
     /// How far spec.rule has come (hub only).
     pub rule: Option<RuleStatus>,
     /// What an unplanned failover would do if the active cluster were lost now (hub only). Absent during a failover.
-    pub failover_forecast: Option<crate::forecast::FailoverForecast>,
+    pub failover_forecast: Option<FailoverForecast>,
+    /// The same if the cluster of awayVMs were lost (hub only). Only a group on both clusters has it.
+    pub away_forecast: Option<FailoverForecast>,
     /// The record of spec.witness (hub only). The conditions WitnessArmed and FailoverDue explain it.
     pub witness: Option<WitnessStatus>,
     /// Conditions: Synced, MembersProtected, Recoverable, RunStateKept, Adopted, Ready, FailoverInProgress, RecoveryPointsCurrent.
@@ -249,6 +252,12 @@ pub struct ProtectionGroupStatus {
 }
 
 impl ProtectionGroupStatus {
+    /// What an unplanned failover to this cluster would do if the other were lost now.
+    pub fn forecast_to(&self, target: &str) -> Option<&FailoverForecast> {
+        let mut all = self.failover_forecast.iter().chain(&self.away_forecast);
+        all.find(|it| it.target_cluster == target)
+    }
+
     /// The details of a point, if it has any.
     pub fn details(&self, point: &str) -> Option<&PointDetails> {
         self.point_details
@@ -317,6 +326,12 @@ pub struct GroupClusterStatus {
 }
 
 impl ProtectionGroup {
+    /// Whether most members have left the active cluster, so that the group is joined on the other with fewer restarts.
+    pub fn is_mostly_away(&self) -> bool {
+        let away = self.status.as_ref().map_or(0, |it| it.away_vms.len());
+        2 * away > self.spec.members.len()
+    }
+
     /// Whether a mirror tells this member to run.
     pub fn runs(&self, vm: &VmRef) -> bool {
         self.spec.desired_state == DesiredState::Running && !self.spec.stopped_vms.contains(vm)

@@ -44,16 +44,29 @@ pub mod zone;
 use farshore_common::meta::has_finalizer;
 use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::conditions::request::{
-    DEPENDENCIES_MISSING, NO_ELIGIBLE_NODE, STRICT,
+    DEPENDENCIES_MISSING, NO_ELIGIBLE_NODE, RECOVERABLE, STRICT,
 };
+use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 
 /// The maximum number of replicated disks of a VM.
 const MOST_DISKS: usize = 15;
 
-/// Reasons of a request's `Recoverable=False` with which its VM would not start. A planned failover refuses such a member.
-const PREVENTS_START: [&str; 2] = [DEPENDENCIES_MISSING, NO_ELIGIBLE_NODE];
+/// The reason and the condition with which a request reports that its VM would not start on the standby. A planned failover
+/// refuses such a member, a rule does not add it, and the witness does not restart it for another VM's lost node.
+fn prevents_start(request: &ProtectionRequest) -> Option<(&'static str, &Condition)> {
+    let found = request.condition(RECOVERABLE)?;
+    let mut reasons = [DEPENDENCIES_MISSING, NO_ELIGIBLE_NODE].into_iter();
+    Some((reasons.find(|it| *it == found.reason)?, found))
+}
+
+/// Whether a failover has passed its checks. One that has not has changed nothing.
+fn has_begun(status: &FailoverRequestStatus) -> bool {
+    use FailoverState::{Blocked, Failed, Pending, Validating};
+    let mut steps = status.steps.iter();
+    steps.any(|it| !matches!(it.name, Pending | Validating | Blocked | Failed))
+}
 
 /// Whether the first sync of a request is complete, so that its VM runs from the replicated disks.
 fn is_replicated(request: &ProtectionRequest) -> bool {

@@ -15,9 +15,7 @@ use farshore_site_recovery_api::conditions::request::{
 };
 use farshore_site_recovery_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol};
-use farshore_site_recovery_api::protection_group::{
-    self, CurrentState, DesiredState, OnFailure, ProtectionGroupStatus,
-};
+use farshore_site_recovery_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
 use farshore_site_recovery_api::replication_group_status::{RpoStatus, VmReplication};
 use farshore_site_recovery_api::zone::{ZoneClusterStatus, ZonePhase};
@@ -377,7 +375,8 @@ impl<'a> ZoneView<'a> {
         }
     }
 
-    fn two_sites(&self, status: &ProtectionGroupStatus, members: &[Member]) -> Option<TwoSites> {
+    fn two_sites(&self, group: &ProtectionGroup, members: &[Member]) -> Option<TwoSites> {
+        let status = group.status.as_ref()?;
         let home = status.active_cluster.as_ref()?;
         let peer = &self.sites.iter().find(|site| site.name != *home)?.name;
         let away = BTreeSet::from_iter(status.away_vms.iter().map(ToString::to_string));
@@ -386,7 +385,7 @@ impl<'a> ZoneView<'a> {
         if moved.is_empty() || stayed.is_empty() {
             return None;
         }
-        let (main, other, other_vms) = if moved.len() > stayed.len() {
+        let (main, other, other_vms) = if group.is_mostly_away() {
             (peer, home, stayed)
         } else {
             (home, peer, moved)
@@ -447,13 +446,17 @@ impl<'a> ZoneView<'a> {
                 worst = Some(own.clone());
             }
         }
-        let two_sites = self.two_sites(&status, &members);
+        let two_sites = self.two_sites(group, &members);
         let lost = self.lost().next().filter(|_| two_sites.is_some());
         let active = lost.map(|site| site.name.as_str());
         let active = active.or(status.active_cluster.as_deref());
         let divided = two_sites.as_ref().map(|it| {
+            let witness = match group.spec.witness {
+                Some(_) => " The witness is not armed meanwhile.",
+                None => "",
+            };
             Health::Warning.is("On two sites").because(format!(
-                "{}. Join the group when you can afford the downtime. Run: kubectl dr failover pg/{}/{name} --to {} --wait",
+                "{}.{witness} Join the group when you can afford the downtime. Run: kubectl dr failover pg/{}/{name} --to {} --wait",
                 it.summary(),
                 self.namespace,
                 it.main_cluster

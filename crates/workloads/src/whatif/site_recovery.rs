@@ -15,6 +15,7 @@ use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
 use farshore_site_recovery_api::forecast::ForecastOutcome;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::witness::WitnessState;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
@@ -93,7 +94,7 @@ fn names(vms: &[&ProtectionRequest]) -> String {
     list_by(vms, |vm| vm.vm().to_string())
 }
 
-/// A group or a single VM, with its sites.
+/// A single VM, or those of a group that have the same primary site.
 struct Workload<'a> {
     objects: &'a HubObjects,
     zone: &'a ProtectionZone,
@@ -101,6 +102,8 @@ struct Workload<'a> {
     vms: &'a [&'a ProtectionRequest],
     primary: &'a str,
     standby: &'a str,
+    /// Whether the group has other VMs on the standby.
+    is_part: bool,
     lost: &'a Lost,
 }
 
@@ -131,19 +134,28 @@ fn workload(
         ));
     };
     let status = group.and_then(|group| group.status.as_ref());
-    if status.is_some_and(|status| is_true(&status.conditions, of_group::FAILOVER_IN_PROGRESS))
-        || vms.iter().any(|vm| vm.spec.source_cluster != primary)
-    {
-        return out.unknown("A failover is running, or the group is on both sites.");
+    if status.is_some_and(|status| is_true(&status.conditions, of_group::FAILOVER_IN_PROGRESS)) {
+        return out.unknown("A failover is running.");
     }
+    let (here, away): (Vec<&ProtectionRequest>, Vec<&ProtectionRequest>) = vms
+        .iter()
+        .copied()
+        .partition(|vm| vm.spec.source_cluster == primary);
     let it = Workload {
         objects,
         zone,
         group,
-        vms,
+        vms: &here,
         primary,
         standby,
+        is_part: !away.is_empty(),
         lost,
+    };
+    let other = Workload {
+        vms: &away,
+        primary: standby,
+        standby: primary,
+        ..it
     };
 
     let may_host = |site| lost.possible_hub_sites.contains(site);
@@ -155,19 +167,29 @@ fn workload(
             of_zone::HUB_INDEPENDENT,
         );
     }
-    for vm in vms
-        .iter()
-        .filter(|vm| node(vm, primary).is_none() && lost.has_a_node_of(primary))
-    {
-        out.cause(
-            Some(Unknown),
-            &title(vm),
-            "The VM's node is not reported yet.",
-        );
+    let (mut stopping, mut has_lost_all) = (0, false);
+    for part in [&it, &other].into_iter().filter(|it| !it.vms.is_empty()) {
+        for vm in part.vms {
+            if node(vm, part.primary).is_none() && lost.has_a_node_of(part.primary) {
+                let message = "The VM's node is not reported yet.";
+                out.cause(Some(Unknown), &title(vm), message);
+            }
+        }
+        match &part.lost_on(part.primary)[..] {
+            [] => part.keeps_running(&mut out),
+            stopped => {
+                part.stops(stopped, now, &mut out);
+                stopping += 1;
+                has_lost_all |= out.data_loss == DataLoss::All;
+            }
+        }
     }
-    match &it.lost_on(primary)[..] {
-        [] => it.keeps_running(&mut out),
-        stopped => it.stops(stopped, now, &mut out),
+    if has_lost_all {
+        (out.data_loss, out.failover, out.time) = (DataLoss::All, None, None);
+    } else if stopping > 1 {
+        (out.data_loss, out.failover, out.time) = (DataLoss::Unknown, None, None);
+        let message = "VMs stop on both sites, so no one failover brings them back. Fail each over by itself, with --vm.";
+        out.effect(Incomplete, message);
     }
     let meanwhile = "Nothing fails over until the hub is rebuilt. DRBD does not need the hub.";
     out.rebuild_hub(lost, [primary, standby], meanwhile);
@@ -186,11 +208,8 @@ impl<'a> Workload<'a> {
     /// What the failover's own checks answer, as the zone manager has stored it.
     fn tell_of_forecast(&self, group: &ProtectionGroup, out: &mut Outcome) {
         let own = out.workload.clone();
-        let stored = group
-            .status
-            .as_ref()
-            .and_then(|it| it.failover_forecast.as_ref());
-        let Some(forecast) = stored.filter(|it| it.target_cluster == self.standby) else {
+        let status = group.status.as_ref();
+        let Some(forecast) = status.and_then(|it| it.forecast_to(self.standby)) else {
             let message = "The zone manager has not reported yet what a failover would do.";
             return out.cause(Some(Unknown), &own, message);
         };
@@ -206,8 +225,16 @@ impl<'a> Workload<'a> {
         );
     }
 
-    /// What the witness does when VMs stop.
-    fn tell_of_witness(&self, out: &mut Outcome) {
+    /// Whether writes wait for the standby. They also do in a term that promises no failover.
+    fn enforces_quorum(&self) -> bool {
+        let record = self
+            .group
+            .and_then(|it| it.status.as_ref()?.witness.as_ref());
+        record.is_some_and(|it| it.state == WitnessState::Armed)
+    }
+
+    /// What the witness does when VMs stop. Its promise is for one loss, so `is_only_loss` is false if replication is cut too.
+    fn tell_of_witness(&self, is_only_loss: bool, out: &mut Outcome) {
         let Some(witness) = self.witness().filter(|_| !self.lost.hub) else {
             return;
         };
@@ -219,7 +246,7 @@ impl<'a> Workload<'a> {
                 &own,
                 format!("The witness is not armed, so do not count on its failover. {why}"),
             );
-        } else if witness.automatic && out.verdict > Blocked {
+        } else if witness.automatic && is_only_loss && out.verdict > Blocked {
             out.effect(
                 Recoverable,
                 format!(
@@ -276,11 +303,7 @@ impl<'a> Workload<'a> {
         let is_off = self
             .group
             .is_some_and(|g| g.spec.desired_state == DesiredState::Stopped);
-        if self.lost.hub
-            && !is_off
-            && !cut_off.is_empty()
-            && self.witness().is_some_and(|it| it.armed)
-        {
+        if self.lost.hub && !is_off && !cut_off.is_empty() && self.enforces_quorum() {
             return out.effect(Frozen, format!(
                 "VM {} is paused, because its witness is lost with its standby. It resumes when the sites connect again, or when you allow writes on {primary} alone on a rebuilt hub.",
                 names(cut_off)
@@ -337,7 +360,10 @@ impl<'a> Workload<'a> {
                 format!("VM {} loses its disks on both sites.", names(&gone)),
             );
         }
-        if self.lost.has_site(primary) {
+        if self.lost.has_site(primary) && self.is_part {
+            let message = format!("VM {} stops with {primary}.", names(stopped));
+            out.effect(Recoverable, message);
+        } else if self.lost.has_site(primary) {
             out.effect(Recoverable, format!("The VMs stop with {primary}."));
         } else {
             out.effect(Recoverable, format!(
@@ -346,7 +372,9 @@ impl<'a> Workload<'a> {
             ));
         }
         out.data_loss = self.data_loss(now);
-        if self.lost.link && stopped.len() < self.vms.len() {
+        let writes_alone = self.lost.link && stopped.len() < self.vms.len();
+        let is_only_loss = !writes_alone && without_standby.is_empty();
+        if writes_alone {
             out.data_loss = DataLoss::Unknown;
             out.effect(
                 Recoverable,
@@ -395,7 +423,7 @@ impl<'a> Workload<'a> {
                 "The group is stopped, and stays so after a failover.",
             );
         }
-        self.tell_of_witness(out);
+        self.tell_of_witness(is_only_loss, out);
         let (name, to) = (shell(name(&group.metadata)), shell(standby));
         let command = self.in_zone(&format!(
             "failover {name} --to {to} --type unplanned --wait"
@@ -609,6 +637,39 @@ mod tests {
             assert_eq!(out.failover.is_none(), verdict == Blocked);
             assert_eq!(out.causes[0].message == "Why.", target == "west");
         }
+    }
+
+    #[test]
+    fn each_site_of_a_group_on_both_is_judged_by_its_own_forecast() {
+        let mut objects = shop(HEALTHY);
+        objects.requests[1].spec.source_cluster = "west".into();
+        let forecast = json!({ "targetCluster": "east", "outcome": "Partial", "message": "Why." });
+        let status = objects.groups[0].status.get_or_insert_default();
+        status.away_forecast = serde_json::from_value(forecast).unwrap();
+        for (words, verdict, target) in [
+            ("site east", Recoverable, Some("west")),
+            ("site west", Incomplete, Some("east")),
+            ("site east site west", Verdict::Lost, None),
+            ("node east/e1 node west/w2", Incomplete, None),
+            ("node east/e2", Degraded, None),
+            ("link", Degraded, None),
+        ] {
+            let out = after(words, &objects);
+            let found = out.failover.as_ref().map(|(to, _)| to.as_str());
+            assert_eq!((out.verdict, found), (verdict, target), "{words}");
+        }
+        let effects = after("site east", &objects).effects;
+        assert_eq!(effects[0], "VM shop/db stops with east.");
+        assert!(effects[1].starts_with("VM shop/web keeps running on west"));
+    }
+
+    #[test]
+    fn a_term_that_promises_no_failover_still_pauses_the_guests() {
+        let mut objects = shop(HEALTHY);
+        let status = objects.groups[0].status.get_or_insert_default();
+        status.witness = serde_json::from_value(json!({ "state": "Armed", "term": 1 })).unwrap();
+        status.conditions = fixtures::conditions("WitnessArmed=False/WouldNotStart");
+        assert_eq!(after("hub link", &objects).verdict, Frozen);
     }
 
     #[test]

@@ -98,6 +98,14 @@ fn workload(
         out.data_loss = DataLoss::since(instance.recovery_point(), now);
         check_ready(config, standby, &mut out);
         out.report(assess(instance, Request::failover(false), &[]).findings);
+        if let Some(fallback) = instance.fallback(primary) {
+            out.data_loss = DataLoss::Unknown;
+            let message = format!(
+                "It starts only on older data. {} To accept that after the loss, run: kubectl dr failover {own} --type unplanned --force",
+                fallback.loss
+            );
+            out.cause(Some(Blocked), &own, message);
+        }
         // A forced failover needs the store only to finish or repair a restore.
         if instance.recovery_point().is_none() && out.verdict > Blocked {
             let message = "The standby has no recovery point at this moment. A failover needs the store to complete a restore first.";
@@ -276,6 +284,18 @@ mod tests {
             let out = after("site east", &shop(condition));
             assert_eq!((out.verdict, &*out.causes[0].message), (verdict, condition));
         }
+    }
+
+    #[test]
+    fn a_standby_that_needs_a_consent_is_not_promised() {
+        let mut objects = shop("Recoverable=True");
+        let copy = json!({ "point": "p1", "loss": "An hour is lost." });
+        let status = objects.instances[0].status.as_mut().unwrap();
+        status.older_copy = serde_json::from_value(copy).unwrap();
+        let out = after("site east", &objects);
+        assert_eq!((out.verdict, out.failover.is_none()), (Blocked, true));
+        let message = &out.causes[0].message;
+        assert!(message.contains("An hour is lost."), "{message}");
     }
 
     #[test]

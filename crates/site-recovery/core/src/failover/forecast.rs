@@ -1,6 +1,7 @@
 //! What an unplanned failover would do if the group's site were lost now: the answer of [`super::decide`] to a request
 //! that is at its checks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use farshore_common::problem::split_command;
@@ -24,26 +25,34 @@ use crate::message::without_command;
 /// No stored request can have this name, so none is taken for an earlier run of it.
 const NAME: &str = "(forecast)";
 
-/// The request to forecast. None for a group without members, or one that is being deleted.
-pub fn request(
+/// The requests to forecast: for the loss of the active cluster, and of the other if members run there too. A group without
+/// members has none, nor has one that is being deleted.
+pub fn requests(
     group: &ProtectionGroup,
     zone: &ProtectionZone,
     members: &[Arc<ProtectionRequest>],
-) -> Option<FailoverRequest> {
+) -> Vec<FailoverRequest> {
     if group.metadata.deletion_timestamp.is_some() {
-        return None;
+        return Vec::new();
     }
     // The status can be older than the members' roles.
     let reported = group
         .status
         .as_ref()
         .and_then(|it| it.active_cluster.as_ref());
-    let mut sources = members.iter().map(|it| &it.spec.source_cluster);
-    let source = match sources.find(|it| Some(*it) == reported) {
-        Some(source) => source,
-        None => &members.first()?.spec.source_cluster,
-    };
-    let target = zone.spec.clusters.iter().find(|it| it.name != *source)?;
+    let sources = BTreeSet::from_iter(members.iter().map(|it| &it.spec.source_cluster));
+    let mut sources = Vec::from_iter(sources);
+    sources.sort_by_key(|it| Some(*it) != reported);
+    let sources = sources.into_iter();
+    sources.filter_map(|it| request(group, zone, it)).collect()
+}
+
+fn request(
+    group: &ProtectionGroup,
+    zone: &ProtectionZone,
+    source: &str,
+) -> Option<FailoverRequest> {
+    let target = zone.spec.clusters.iter().find(|it| it.name != source)?;
     let request = json!({
         "apiVersion": "siterecovery.trilio.io/v1alpha1",
         "kind": "FailoverRequest",

@@ -7,10 +7,10 @@
 //!
 //! The choice is made anew in each look until validation ends, and then stands in `status.vmStatuses`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{hold, words};
+use farshore_common::{Seen, hold, words};
 use farshore_site_recovery_api::conditions::{failover as reason, request::HUB_BEHIND};
 use farshore_site_recovery_api::failover_request::{FailoverState as State, LeftVm};
 use farshore_site_recovery_api::protection_group::DesiredState;
@@ -202,9 +202,16 @@ impl Check {
             });
             return each.collect();
         }
+        // Each run would search the mirror's whole list.
+        let listed = seen.target.members().iter();
+        let listed = BTreeMap::from_iter(listed.filter_map(|it| Some((it.vm_ref.as_ref()?, it))));
         let mut all = Vec::new();
         for member in &seen.members {
             one.members = vec![member.clone()];
+            if let Seen::Present(mirror) = &mut one.target.mirror {
+                let entry = listed.get(&member.vm()).copied().cloned();
+                mirror.spec.members = Vec::from_iter(entry);
+            }
             if let Some((obstacle, is_refused)) = self.run(&one, now) {
                 all.push(Blocked {
                     vm: member.vm(),

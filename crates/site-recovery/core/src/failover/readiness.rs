@@ -20,7 +20,7 @@ use crate::drbd::{device_held, is_on_drained_node, released};
 use crate::outside_group::{self, VMS_OUTSIDE_GROUP};
 use crate::placement::{NODE_ELIGIBLE, reasons};
 use crate::replication::is_stale;
-use crate::{PREVENTS_START, message, refs};
+use crate::{message, prevents_start, refs};
 
 fn pods(cluster: &str, component: &str) -> String {
     format!(
@@ -203,7 +203,7 @@ fn unrecoverable(seen: &Observed) -> impl Iterator<Item = (&ProtectionRequest, &
 pub(super) fn would_not_start(seen: &Observed) -> Option<Problem> {
     let off = kept_off(&seen.source);
     let bad: Vec<_> = unrecoverable(seen)
-        .filter(|(m, c)| PREVENTS_START.contains(&c.reason.as_str()) && !off.contains(&m.vm()))
+        .filter(|(m, _)| prevents_start(m).is_some() && !off.contains(&m.vm()))
         .collect();
     let object = refs::object("ProtectionRequest", &bad.first()?.0.metadata);
     let causes = message::by_cause(bad.iter().map(|(m, c)| (m.vm(), quoted(c))));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::{Seen, meta};
-use farshore_site_recovery_api::conditions::request::{RECOVERABLE, VALIDATED};
+use farshore_site_recovery_api::conditions::request::VALIDATED;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::rule::{Rule, RuleStatus, reasons};
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
@@ -12,7 +12,6 @@ use super::Observed;
 use super::machine::Machine;
 use super::pace::Stage;
 use super::selector::Selector;
-use crate::PREVENTS_START;
 use crate::by_member::ByMember;
 use crate::group::hub::holds_members;
 use crate::protection::protect::permit;
@@ -265,9 +264,7 @@ impl<'a> Survey<'a> {
             return on_other_cluster(&request.spec.source_cluster, source);
         }
         // As a member, it would keep the whole group from a planned failover.
-        if let Some(found) = request.condition(RECOVERABLE)
-            && let Some(reason) = PREVENTS_START.into_iter().find(|it| *it == found.reason)
-        {
+        if let Some((reason, found)) = crate::prevents_start(request) {
             let message = format!(
                 "It joins when it can start on the other cluster. {}",
                 found.message

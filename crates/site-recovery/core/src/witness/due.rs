@@ -11,8 +11,8 @@ use farshore_site_recovery_witness::{Record, State, Term};
 use jiff::Timestamp;
 
 use super::observed::{Observed, Pair};
+use super::requests::{Standing, has_ended, standing};
 use super::{Memory, not_worth_it};
-use crate::drbd::term;
 use crate::message::without_command;
 use crate::new_condition::NewCondition;
 
@@ -78,11 +78,6 @@ fn failover_command(seen: &Observed, target: &str) -> String {
     )
 }
 
-fn has_ended(request: &FailoverRequest) -> bool {
-    let state = request.status.as_ref().and_then(|it| it.state);
-    state.is_some_and(|it| it.is_terminal(request.spec.queue))
-}
-
 /// What keeps a request from going on, or has ended it, in its own words.
 fn obstacle(request: &FailoverRequest) -> Option<&str> {
     let status = request.status.as_ref()?;
@@ -101,32 +96,39 @@ fn next_step(seen: &Observed, memory: &Memory, term: Term, target: &str) -> Stri
             None => format!("See FailoverRequest {name}."),
         };
     }
-    let forecast = seen.forecast();
+    let forecast = seen.forecast_to(target);
     let blocked = forecast.filter(|it| it.outcome == ForecastOutcome::Blocked);
     let blocked = blocked.and_then(|it| it.message.as_deref());
-    let mut failovers = seen.failovers.iter();
-    let ended = failovers.find(|it| term::term_of(&it.metadata) == Some(term));
     let refusal = memory.refusal.as_ref().filter(|(of, _)| *of == term);
     let mode = seen.settings().map(|it| it.failover);
-    let so_far = if let Some(request) = ended {
-        let name = meta::name(&request.metadata);
-        let sentence = format!("FailoverRequest {name} has ended, and is not repeated.");
-        match obstacle(request) {
-            Some(why) if blocked.is_none() => format!("{sentence} {}", without_command(why)),
-            _ => sentence,
+    let so_far = match (standing(seen, memory, term), refusal) {
+        (Standing::Last(request), _) => {
+            let name = meta::name(&request.metadata);
+            let sentence = format!("FailoverRequest {name} has ended, and is not repeated.");
+            match obstacle(request) {
+                Some(why) if blocked.is_none() => format!("{sentence} {}", without_command(why)),
+                _ => sentence,
+            }
         }
-    } else if memory.requested == term {
-        "Its FailoverRequest was deleted, and is not created again.".into()
-    } else if let Some((_, cause)) = refusal {
-        let cause = cause.to_string();
-        let cause = without_command(&cause).trim_end_matches('.');
-        format!("The witness cannot create its FailoverRequest: {cause}.")
-    } else if mode == Some(WitnessFailover::Automatic) {
-        return "Failing over.".into();
-    } else if let Some(blocked) = blocked {
-        return blocked.into();
-    } else {
-        "With failover: Automatic, the group would fail over now.".into()
+        (Standing::Deleted, _) => {
+            "Its FailoverRequest was deleted, and is not created again.".into()
+        }
+        (_, Some((_, cause))) => {
+            let cause = cause.to_string();
+            let cause = without_command(&cause).trim_end_matches('.');
+            format!("The witness cannot create its FailoverRequest: {cause}.")
+        }
+        (Standing::HeldBack(request), None) => format!(
+            "FailoverRequest {} has ended. The witness creates another when its checks would pass.",
+            meta::name(&request.metadata)
+        ),
+        (Standing::Unrequested, None) if mode == Some(WitnessFailover::Automatic) => {
+            return "Failing over.".into();
+        }
+        (Standing::Unrequested, None) => match blocked {
+            Some(blocked) => return blocked.into(),
+            None => "With failover: Automatic, the group would fail over now.".into(),
+        },
     };
     match blocked {
         Some(blocked) => format!("{so_far} {blocked}"),

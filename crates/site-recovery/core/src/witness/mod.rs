@@ -1,23 +1,26 @@
 //! The witness of a group, on the hub. [`farshore_site_recovery_witness`] decides; this module gives it the facts, and
 //! turns its answer into writes and conditions.
+//!
+//! `needs` and `lost_node` compute facts, `requests` creates the failover, and `forecast` asks the same decision about a loss
+//! that has not happened. `report` and `due` only put those answers into words.
 
 mod due;
 mod forecast;
 mod lost_node;
+mod needs;
 mod observed;
-mod obstacles;
 pub mod preview;
 mod report;
+mod requests;
 
 use std::time::Duration;
 
 use farshore_common::{Cause, CauseKind, Note, meta};
 use farshore_site_recovery_api::FailoverRequest;
-use farshore_site_recovery_api::conditions::request::RECOVERABLE;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::witness::{self as api, Witness, WitnessFailover, WitnessStatus};
+use farshore_site_recovery_api::witness::{Witness, WitnessStatus};
 use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Side, Which};
 use farshore_site_recovery_witness::{Holder, Order, Record, State, Term};
 use jiff::{SignedDuration, Timestamp};
@@ -28,7 +31,6 @@ pub use observed::{Observed, Site};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::PREVENTS_START;
 use crate::activity::{Activity, Lock};
 use crate::drbd::term;
 use crate::group::hub::lock_holder;
@@ -48,8 +50,10 @@ pub struct Memory {
     group: String,
     latest: Option<Record>,
     calm_since: Option<Timestamp>,
-    /// The last term whose FailoverRequest was created. One that a user deletes is not created again.
+    /// The last term in which a FailoverRequest was created.
     requested: Term,
+    /// How many that term had then. If it has fewer, a user has deleted one.
+    requests: usize,
     /// Why a term's FailoverRequest could not be created.
     refusal: Option<(Term, Cause)>,
     lost_nodes: LostNodes,
@@ -76,7 +80,9 @@ impl Memory {
     /// Notes a step that has succeeded.
     pub fn done(&mut self, step: &Step) {
         match step {
-            Step::FailOver { term, .. } => self.requested = *term,
+            Step::FailOver { term, count, .. } => {
+                (self.requested, self.requests, self.refusal) = (*term, *count, None);
+            }
             Step::Order { .. } | Step::EndSingleSite { .. } => {}
         }
     }
@@ -109,8 +115,12 @@ pub enum Step {
         name: String,
         patch: Value,
     },
-    /// Creates the term's FailoverRequest.
-    FailOver { term: Term, request: Value },
+    /// Creates a FailoverRequest, with which the term has `count` of them.
+    FailOver {
+        term: Term,
+        count: usize,
+        request: Value,
+    },
     /// Removes `allow-single-site` from a ProtectionRequest.
     EndSingleSite { request: String },
 }
@@ -142,12 +152,12 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
     let lock = holder.map(Lock::held_by);
-    let obstacle = obstacles::find(seen, &pairs, lock.as_ref(), memory.requested, now);
+    let demand = needs::strongest(seen, &pairs, lock.as_ref(), memory.requested, now);
     let record = seen.status().map(term::record);
-    let is_quiet = obstacle.is_none()
+    let is_quiet = demand.is_none()
         && holder.is_none()
         && record.is_none_or(|it| it.state == State::Released)
-        && obstacles::out_of_sync(&pairs).is_none();
+        && needs::out_of_sync(&pairs).is_none();
     memory.calm_since = is_quiet.then(|| memory.calm_since.unwrap_or(now));
 
     let vms = Vec::from_iter(pairs.iter().map(|pair| hub::Vm {
@@ -168,7 +178,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         latest: memory.latest,
         // A term that a user has written by hand may be anything.
         used_term: used.filter(|it| *it < i32::MAX.into()).max().unwrap_or(0),
-        need: obstacle.as_ref().map_or(Need::Nothing, |it| it.need),
+        need: demand.as_ref().map_or(Need::Nothing, |it| it.need),
         is_single_site_allowed: pairs.iter().any(allows_single_site),
         is_calm: memory.calm_since.is_some_and(|since| now >= since + CALM),
         may_fail_over: not_worth_it(seen, is_site_lost).is_none(),
@@ -188,7 +198,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
             let step =
                 |(at, which, new): (usize, Which, Order)| order(seen, &pairs[at], which, new);
             steps.extend(orders.into_iter().filter_map(step));
-            steps.extend(fail_over(seen, &facts, &pairs, memory));
+            steps.extend(requests::next(seen, &pairs, &facts, memory, now));
         }
     }
     if facts.is_calm {
@@ -205,7 +215,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         seen,
         pairs: &pairs,
         facts: &facts,
-        obstacle: obstacle.as_ref(),
+        demand: demand.as_ref(),
         memory,
         now,
     };
@@ -233,15 +243,10 @@ fn not_worth_it(seen: &Observed, is_site_lost: bool) -> Option<String> {
     if is_site_lost {
         return None;
     }
-    would_not_start(seen)
-}
-
-/// A member that a failover would move and could not start, as a clause.
-fn would_not_start(seen: &Observed) -> Option<String> {
     seen.members.iter().find_map(|member| {
-        let found = member.condition(RECOVERABLE)?;
-        (found.status == "False" && PREVENTS_START.contains(&&*found.reason))
-            .then(|| format!("VM {} would not start ({})", member.vm(), found.reason))
+        let (reason, _) = crate::prevents_start(member)?;
+        let vm = member.vm();
+        (!lost_node::is_off(seen, &vm)).then(|| format!("VM {vm} would not start ({reason})"))
     })
 }
 
@@ -274,35 +279,6 @@ fn order(seen: &Observed, pair: &Pair, which: Which, order: Order) -> Option<Ste
         name: meta::name(metadata).into(),
         patch: json!({"metadata": {"resourceVersion": metadata.resource_version}, "spec": {"witness": new}}),
     })
-}
-
-/// The name of a term's automatic request. The group's UID keeps it apart from those of a hub that was lost.
-fn request_name(seen: &Observed, memory: &Memory, term: Term) -> String {
-    let short = |text: &str, length| String::from_iter(text.chars().take(length));
-    let group = short(&seen.name, 36);
-    format!("{group}-witness-{term}-{}", short(&memory.group, 5))
-}
-
-fn fail_over(seen: &Observed, facts: &Facts, pairs: &[Pair], memory: &Memory) -> Option<Step> {
-    let term = facts.record?.term;
-    let is_automatic = seen.settings()?.failover == WitnessFailover::Automatic;
-    let is_requested = memory.requested == term || facts.used_term == term;
-    if !is_automatic || is_requested || facts.failover.is_some() || !hub::is_failover_due(facts) {
-        return None;
-    }
-    let first = pairs.first()?;
-    let request = json!({
-        "apiVersion": "siterecovery.trilio.io/v1alpha1",
-        "kind": "FailoverRequest",
-        "metadata": {"name": request_name(seen, memory, term), "annotations": {api::TERM: term.to_string()}},
-        "spec": {
-            "protectionGroupRef": {"name": seen.name},
-            "targetCluster": first.standby.cluster,
-            "failoverType": "unplanned",
-            "reason": format!("The witness has lost the VMs on {}.", first.primary.cluster),
-        },
-    });
-    Some(Step::FailOver { term, request })
 }
 
 fn requeue(

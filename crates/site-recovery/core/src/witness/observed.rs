@@ -110,6 +110,7 @@ impl<'a> Place<'a> {
 }
 
 /// One VM with both replicas.
+#[derive(Clone)]
 pub(super) struct Pair<'a> {
     pub vm: VmRef,
     /// None if it has left the group.
@@ -150,14 +151,9 @@ impl Observed {
         self.group.as_ref()?.status.as_ref()?.witness.as_ref()
     }
 
-    /// What the failover's own checks answer for a lost site.
-    pub(super) fn forecast(&self) -> Option<&FailoverForecast> {
-        self.group
-            .as_ref()?
-            .status
-            .as_ref()?
-            .failover_forecast
-            .as_ref()
+    /// What the failover's own checks answer for the loss of the other site.
+    pub(super) fn forecast_to(&self, target: &str) -> Option<&FailoverForecast> {
+        self.group.as_ref()?.status.as_ref()?.forecast_to(target)
     }
 
     /// If a site could not be read: this fact, with the cause and the command that helps.

@@ -9,11 +9,11 @@ use farshore_site_recovery_witness::hub::{self, Facts, Need, Side};
 use farshore_site_recovery_witness::{Record, State};
 use jiff::Timestamp;
 
+use super::needs::{Demand, out_of_sync};
 use super::observed::{Observed, Pair};
-use super::obstacles::{Obstacle, out_of_sync};
+use super::requests::{Standing, left_and_due, standing};
 use super::{
     CALM, Decision, Memory, Step, allows_single_site, due, forecast, is_strict, not_worth_it,
-    would_not_start,
 };
 use crate::drbd::term;
 use crate::new_condition::NewCondition;
@@ -24,7 +24,7 @@ pub(super) struct View<'a> {
     pub seen: &'a Observed,
     pub pairs: &'a [Pair<'a>],
     pub facts: &'a Facts<'a>,
-    pub obstacle: Option<&'a Obstacle>,
+    pub demand: Option<&'a Demand>,
     pub memory: &'a Memory,
     pub now: Timestamp,
 }
@@ -164,10 +164,12 @@ impl View<'_> {
         let mut sites = self.seen.sites.keys();
         let unread = sites.find_map(|it| self.seen.unread(it, format!("Cannot read {it}")));
         if state == Some(State::TakenOver) {
-            let message = "An unplanned failover has ended the term. The witness is armed again when both sites are reachable and in sync.";
+            let message = self.left_behind(facts).unwrap_or_else(|| {
+                "An unplanned failover has ended the term. The witness is armed again when both sites are reachable and in sync.".into()
+            });
             NewCondition::unmet(reasons::TAKEN_OVER, message)
         } else if let Some(found) = self
-            .obstacle
+            .demand
             .filter(|it| it.need == Need::End || unread.is_none())
         {
             NewCondition::unmet(found.reason, &found.message)
@@ -193,6 +195,25 @@ impl View<'_> {
         }
     }
 
+    /// The message about the members that a takeover has left, if the witness is going to fail them over.
+    fn left_behind(&self, facts: &Facts) -> Option<String> {
+        let Standing::HeldBack(_) = standing(self.seen, self.memory, facts.record?.term) else {
+            return None;
+        };
+        let left = left_and_due(self.seen, self.pairs, facts, self.now)?;
+        let first = left.first()?;
+        let forecast = self.seen.forecast_to(first.standby.cluster);
+        let message = format!(
+            "The failover has left VM {} on {}. The witness creates another FailoverRequest when its checks would pass. {}",
+            words::list_by(&left, |it| it.vm.to_string()),
+            first.primary.cluster,
+            forecast
+                .and_then(|it| it.message.as_deref())
+                .unwrap_or_default()
+        );
+        Some(message.trim_end().into())
+    }
+
     /// What an armed term is worth: what the witness would decide after each loss, and what the failover would do then.
     fn armed_term(&self, facts: &Facts) -> NewCondition {
         let may_fail_over = not_worth_it(self.seen, true).is_none();
@@ -212,9 +233,10 @@ impl View<'_> {
 
     /// Whether the failover that follows a takeover would start every VM.
     fn takeover(&self) -> NewCondition {
-        let forecast = self.seen.forecast();
+        let first = self.pairs.first();
+        let forecast = first.and_then(|it| self.seen.forecast_to(it.standby.cluster));
         let obstacle = forecast.filter(|it| it.outcome != ForecastOutcome::Complete);
-        let message = match (obstacle, would_not_start(self.seen)) {
+        let message = match (obstacle, not_worth_it(self.seen, false)) {
             (Some(obstacle), _) => obstacle.message.clone().unwrap_or_default(),
             (None, Some(why)) => format!(
                 "A failover would be due only after the loss of the whole site, and {why}. Run: kubectl -n {} describe protectionrequests",

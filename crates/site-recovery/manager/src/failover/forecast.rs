@@ -9,29 +9,30 @@ use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZ
 use farshore_site_recovery_core::failover::{forecast, lock};
 use k8s_openapi::api::coordination::v1::Lease;
 
-use super::observe::observe;
+use super::observe::observe_without_source;
 use crate::hub::Hub;
 
 /// How long a slow site may hold up the group's reconcile.
 const SITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// None during a failover, which must not share the processor with its own forecast.
+/// One for each of [`forecast::requests`]. There is none during a failover, which must not share the processor with its own forecast.
 pub(crate) async fn of_group(
     hub: &Hub,
     group: &ProtectionGroup,
     zone: Option<&ProtectionZone>,
     lease: Option<&Lease>,
     members: &[Arc<ProtectionRequest>],
-) -> Result<Option<FailoverForecast>, ReconcileError> {
-    if lock::is_held(lease, hub.now()) {
-        return Ok(None);
-    }
-    let Some(request) = zone.and_then(|zone| forecast::request(group, zone, members)) else {
-        return Ok(None);
+) -> Result<[Option<FailoverForecast>; 2], ReconcileError> {
+    let mut all = [None, None];
+    let Some(zone) = zone.filter(|_| !lock::is_held(lease, hub.now())) else {
+        return Ok(all);
     };
     // A frame of its own: where a failover insists on live reads, the group's reconcile would be repeated with them.
     let (frame, _) = hub.following("forecasts");
     let hub = hub.with(|_| frame.cached().unwatched().needing_only(""));
-    let seen = Box::pin(observe(&hub, request, SITE_TIMEOUT)).await?;
-    Ok(forecast::after_site_loss(seen, hub.now()))
+    for (found, request) in all.iter_mut().zip(forecast::requests(group, zone, members)) {
+        let seen = Box::pin(observe_without_source(&hub, request, SITE_TIMEOUT)).await?;
+        *found = forecast::after_site_loss(seen, hub.now());
+    }
+    Ok(all)
 }

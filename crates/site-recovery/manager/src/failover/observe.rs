@@ -30,6 +30,7 @@ use futures::future::join_all;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
+use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -49,6 +50,31 @@ pub(super) async fn observe(
     request: FailoverRequest,
     limit: Duration,
 ) -> Result<Observed, ReconcileError> {
+    look(hub, request, limit, Source::Read).await
+}
+
+/// The same for a forecast, which takes the source for lost and waits in no queue.
+pub(super) async fn observe_without_source(
+    hub: &Hub,
+    request: FailoverRequest,
+    limit: Duration,
+) -> Result<Observed, ReconcileError> {
+    look(hub, request, limit, Source::Lost).await
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Read,
+    Lost,
+}
+
+async fn look(
+    hub: &Hub,
+    request: FailoverRequest,
+    limit: Duration,
+    source: Source,
+) -> Result<Observed, ReconcileError> {
+    let reads_source = source == Source::Read;
     let (request, changed) = accepted::hold(request);
     let needs = needs(
         request.status.as_ref().and_then(|s| s.state),
@@ -121,7 +147,7 @@ pub(super) async fn observe(
     seen.last_move = last_move(&seen.request, &of_group);
     let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
     seen.others = of_group.iter().filter_map(named).collect();
-    if needs.begins {
+    if needs.begins && reads_source {
         let zone = ZoneFailovers::read(hub).await?;
         let queues =
             (seen.request.status.as_ref()).and_then(|s| s.state) == Some(FailoverState::Blocked);
@@ -153,6 +179,9 @@ pub(super) async fn observe(
             lock::LockState::Held { .. }
         ) {
             let of_source = async {
+                if !reads_source {
+                    return seen.source.clone();
+                }
                 let source = hub.cluster(&seen.zone, source).await;
                 side(hub, &seen, &source, SOURCE_MIRROR).await
             };
@@ -169,8 +198,10 @@ pub(super) async fn observe(
                 add_point(hub, &mut seen).await;
             }
             if unplanned::is(&seen) {
-                let silent = hub.cluster_to_read(&seen.zone, source).await.silent_for();
-                seen.source_silent_since = silent.map(|time| hub.now() - time);
+                if reads_source {
+                    let silent = hub.cluster_to_read(&seen.zone, source).await.silent_for();
+                    seen.source_silent_since = silent.map(|time| hub.now() - time);
+                }
                 let of_source = nodes_of(hub, &seen, &seen.source, source);
                 let of_target = nodes_of(hub, &seen, &seen.target, target);
                 (seen.source.nodes, seen.target.nodes) = futures::join!(of_source, of_target);
@@ -453,7 +484,7 @@ async fn neighbours(
     } else {
         ""
     };
-    let mirrors = cluster.objects::<ProtectionGroup>(namespace);
+    let mirrors = cluster.objects::<ProtectionGroup>(namespace).shared();
     let groups = mirrors.look_all(&mirror_selector()).await;
     let groups = groups.known()?.unwrap_or_default();
     let mut pinned = BTreeMap::new();
@@ -465,7 +496,7 @@ async fn neighbours(
     let others = groups
         .into_iter()
         .filter(|g| g.name_any() != seen.group_name() || g.namespace().as_ref() != Some(&own));
-    let neighbour = |group: ProtectionGroup| {
+    let neighbour = |group: Arc<ProtectionGroup>| {
         let node_of = |vm: Option<&VmRef>| pinned.get(vm?).cloned().flatten();
         Neighbour {
             namespace: group.namespace().unwrap_or_default(),
@@ -484,10 +515,22 @@ async fn neighbours(
     Ok(others.map(neighbour).collect())
 }
 
-/// Which of the members' VirtualMachines exist on the target, and what they require of a node.
+/// A VirtualMachine of which only the name is read.
+#[derive(Clone, Deserialize)]
+struct Named {
+    metadata: VmRef,
+}
+
+/// Which of the members' VirtualMachines exist on the target. Only a planned failover checks what they require of a node.
 async fn standby(seen: &Observed, cluster: &ClusterClient) -> Seen<BTreeMap<VmRef, Constraints>> {
     let places = seen.members.iter().map(|member| member.vm());
     let places = places.map(|vm| (vm.namespace, vm.name));
+    if unplanned::is(seen) {
+        // Each forecast reads them all. The cache keeps this view, so no manifest is parsed twice.
+        let all = cluster.view::<Named>(VM, "").by_each(Index::NAME, places);
+        let found = all.look_some("", |it: Named| Some((it.metadata, Constraints::default())));
+        return found.await.map_into(BTreeMap::from_iter);
+    }
     // Not a typed view: the cache would keep that through the failover, when memory is shortest.
     let all = cluster.json(VM, "").by_each(Index::NAME, places);
     let needs =

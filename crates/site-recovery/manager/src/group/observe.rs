@@ -50,11 +50,12 @@ pub async fn observe(
     // Only an older group can take a member, and the cache has every group that is older than this one.
     let near = groups_near(&hub.with(Frame::cached), requests.iter().map(|r| &**r));
     let others = near.filter_map("", |other| (other.name_any() != name).then_some(other));
-    let forecast =
+    let [forecast, away_forecast] =
         crate::failover::forecast::of_group(hub, &group, zone.as_ref(), lease.as_ref(), &requests)
             .await?;
     let seen = Observed {
         forecast,
+        away_forecast,
         mirrors: clusters.keys().cloned().zip(mirrors).collect(),
         others: others.await?,
         lease,

@@ -69,8 +69,10 @@ pub struct Observed {
     pub others: Vec<Arc<ProtectionGroup>>,
     /// Its ReplicationGroupStatus.
     pub replication: Option<ReplicationGroupStatus>,
-    /// What the failover's own checks answer for a lost site.
+    /// What the failover's own checks answer for the loss of the active cluster.
     pub forecast: Option<FailoverForecast>,
+    /// The same for the other cluster, if members run there.
+    pub away_forecast: Option<FailoverForecast>,
     /// Why a step of the last attempt failed, if one did.
     pub trouble: Option<String>,
 }
@@ -137,6 +139,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     let mut status = ProtectionGroupStatus {
         observed_generation: seen.group.metadata.generation,
         failover_forecast: seen.forecast.clone(),
+        away_forecast: seen.away_forecast.clone(),
         ..old.clone()
     };
     points::report::gather(&mut status, &seen.group, &seen.mirrors, now);

@@ -7,7 +7,7 @@ use farshore_common::doubt::{DOUBTED, is_doubt};
 use farshore_common::words::{self};
 use farshore_common::{Seen, credential, meta};
 use farshore_site_recovery_api::conditions::{group as condition, request, resource};
-use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
+use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::forecast::ForecastOutcome;
 use farshore_site_recovery_api::protection_group::{
     CurrentState, GroupClusterStatus, GroupMember, GroupVmStatus,
@@ -18,11 +18,11 @@ use farshore_site_recovery_api::{FailoverRequest, VmRef, names};
 
 use super::members::{Division, Member};
 use super::{Hub, SETTLED, Step, WAITING};
-use crate::message;
 use crate::new_condition::NewCondition;
 use crate::protection::STANDBY_NODE_LOST;
 use crate::protection::settled::drain;
 use crate::surroundings::ADVISORY;
+use crate::{has_begun, message};
 
 impl Hub<'_> {
     pub(super) fn report(&mut self, active: Option<&str>) {
@@ -79,21 +79,8 @@ impl Hub<'_> {
             .replication
             .as_ref()
             .and_then(|r| r.status.as_ref()?.rpo_status);
-        // One that found the group where it should be, or was not let in, moved nothing.
-        let began = |s: &FailoverRequestStatus| {
-            let mut steps = s.steps.iter();
-            steps.any(|step| {
-                !matches!(
-                    step.name,
-                    FailoverState::Pending
-                        | FailoverState::Validating
-                        | FailoverState::Blocked
-                        | FailoverState::Failed
-                )
-            })
-        };
         let ended = self.seen.failovers.iter().filter_map(|f| {
-            let status = f.status.as_ref().filter(|s| began(s))?;
+            let status = f.status.as_ref().filter(|s| has_begun(s))?;
             let at = status.completion_time.as_ref()?.0;
             Some((at, f.metadata.name.clone()?))
         });
@@ -201,8 +188,8 @@ impl Hub<'_> {
             None => NewCondition::unmet("NotLocked", "No failover is in progress."),
         };
         let (synced, protected) = (self.synced(), self.protected(members));
-        let forecast = self.seen.forecast.as_ref();
-        let obstacle = forecast.filter(|it| it.outcome != ForecastOutcome::Complete);
+        let mut forecasts = self.seen.forecast.iter().chain(&self.seen.away_forecast);
+        let obstacle = forecasts.find(|it| it.outcome != ForecastOutcome::Complete);
         let recoverable = match obstacle.filter(|_| protected.truth == Truth::True) {
             Some(it) => NewCondition::unmet(
                 it.reason.as_deref().unwrap_or("MembersNotRecoverable"),

@@ -75,6 +75,7 @@ fn observed() -> Observed {
         others: Vec::new(),
         replication: None,
         forecast: None,
+        away_forecast: None,
         trouble: None,
     }
 }

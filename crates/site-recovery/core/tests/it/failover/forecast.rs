@@ -8,14 +8,14 @@ use farshore_site_recovery_api::protection_group::CurrentState;
 use farshore_site_recovery_core::failover::plan::dry_run;
 use farshore_site_recovery_core::failover::{Side, forecast};
 
-use super::world::World;
+use super::world::{World, vms};
 
 /// A world whose request is the forecast's own.
 fn healthy() -> World {
     let mut world = World::new();
     let seen = &mut world.seen;
     let group = seen.group.as_ref().unwrap();
-    seen.request = forecast::request(group, &seen.zone, &seen.members).unwrap();
+    seen.request = forecast::requests(group, &seen.zone, &seen.members).remove(0);
     world
 }
 
@@ -77,6 +77,30 @@ fn a_forecast_proposes_no_way_around_inconsistent_disks() {
     let message = found.message.unwrap();
     assert!(message.contains("inconsistent disks"), "{message}");
     assert!(!message.contains("Run: "), "{message}");
+}
+
+#[test]
+fn a_group_on_both_sites_has_a_forecast_for_the_loss_of_each() {
+    let mut world = World::new();
+    world.seen.request.spec.vms = Some(vms().split_off(1));
+    assert_eq!(world.run(), FailoverState::Completed);
+    let node = world.seen.nodes["west-1"].clone();
+    world.seen.nodes.insert("east-1".into(), node);
+    let group = world.seen.group.as_mut().unwrap();
+    group.status.get_or_insert_default().active_cluster = Some("east".into());
+    let requests = forecast::requests(group, &world.seen.zone, &world.seen.members);
+    let mut found = Vec::new();
+    for request in requests {
+        world.seen.request = request;
+        let whole = forecast_for(&world).unwrap();
+        let mut without_agents = world.clone();
+        lose_agents(&mut without_agents);
+        let outcome = forecast_for(&without_agents).unwrap().outcome;
+        assert_eq!(outcome, ForecastOutcome::Blocked);
+        found.push((whole.target_cluster, whole.message));
+        std::mem::swap(&mut world.seen.source, &mut world.seen.target);
+    }
+    assert_eq!(found, [("west".into(), None), ("east".into(), None)]);
 }
 
 #[test]

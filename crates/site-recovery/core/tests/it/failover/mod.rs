@@ -17,4 +17,5 @@ mod terms;
 mod timeouts;
 mod turn;
 mod unplanned;
+mod witness;
 pub mod world;

@@ -320,7 +320,7 @@ async fn a_rejected_credential_is_no_lost_site() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_that_is_due_and_cannot_begin_names_its_obstacle_and_then_the_command() {
+async fn a_failover_that_is_due_and_cannot_begin_names_its_obstacle_and_begins_when_that_is_gone() {
     let (lab, vms) = automatic().await;
     let standby = node(&lab, "west").await;
     lab.set_site("east", false).await.unwrap();
@@ -334,17 +334,14 @@ async fn a_failover_that_is_due_and_cannot_begin_names_its_obstacle_and_then_the
         let command = format!("uncordon {standby}");
         assert!(message.ends_with(&command), "{message}");
     }
+    let [first] = &failovers(&lab).await[..] else {
+        panic!("{:?}", failovers(&lab).await);
+    };
+    assert_eq!(first["status"]["state"], "Failed");
     user(&lab).cordon("west", &standby, false).await.unwrap();
-    pass(20).await;
-    let message = says(&lab, "FailoverDue", "SiteLost").await;
-    assert!(message.ends_with("--to west --type unplanned"), "{message}");
-
-    let request = user(&lab)
-        .fail_over_unplanned("lost", "shop", "west")
-        .await
-        .unwrap();
-    assert_eq!(condition(&json!(request), "DataAtRisk")["status"], "False");
-    assert!(writes(&lab, &vms[0]).await);
+    says(&lab, "WitnessArmed", "TakenOver").await;
+    let second = format!("{}-2", text(&first["metadata"]["name"]));
+    assert_lossless(&lab, &second, &vms).await;
 }
 
 #[tokio::test(start_paused = true)]

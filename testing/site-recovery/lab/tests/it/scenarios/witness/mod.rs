@@ -114,7 +114,11 @@ async fn assert_taken_over(lab: &SiteRecoveryLab, vms: &[Vm]) {
     let [request] = &failovers(lab).await[..] else {
         panic!("{:?}", failovers(lab).await);
     };
-    let name = text(&request["metadata"]["name"]);
+    assert_lossless(lab, text(&request["metadata"]["name"]), vms).await;
+}
+
+/// This request brings the VMs to west, with every acknowledged write.
+async fn assert_lossless(lab: &SiteRecoveryLab, name: &str, vms: &[Vm]) {
     user(lab).failover_ended(name).await.unwrap();
     let request = user(lab).hub("FailoverRequest").get(name).await.unwrap();
     assert_eq!(request["status"]["state"], "Completed", "{request}");

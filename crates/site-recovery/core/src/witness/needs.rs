@@ -1,4 +1,6 @@
-//! What needs a term to end, or not to begin: an input of the decision. What an open term is worth is in `forecast`.
+//! The facts `need` and `is_calm` of the witness's decision, which begins and ends terms by them.
+//!
+//! Nothing else judges these causes. `WitnessArmed` follows from the decision, and only quotes the cause that it was given.
 
 use farshore_common::{Seen, conditions, meta, words};
 use farshore_site_recovery_api::DRBDResource;
@@ -17,24 +19,24 @@ use crate::activity::{Activities, Activity, Lock, witness_need};
 use crate::drbd::term;
 use crate::replication::is_stale;
 
-/// Why the witness is to be disarmed.
-pub(super) struct Obstacle {
+/// A need with its cause.
+pub(super) struct Demand {
     pub need: Need,
     pub reason: &'static str,
     /// Sentences.
     pub message: String,
 }
 
-fn unsupported(message: String) -> Option<Obstacle> {
-    Some(Obstacle {
+fn unsupported(message: String) -> Option<Demand> {
+    Some(Demand {
         need: Need::End,
         reason: reasons::NOT_SUPPORTED,
         message,
     })
 }
 
-fn changing(need: Need, message: String) -> Option<Obstacle> {
-    Some(Obstacle {
+fn changing(need: Need, message: String) -> Option<Demand> {
+    Some(Demand {
         need,
         reason: reasons::ACTIVITY,
         message,
@@ -42,13 +44,13 @@ fn changing(need: Need, message: String) -> Option<Obstacle> {
 }
 
 /// The first of those that need the most. `requested` is the last term whose FailoverRequest this process has created.
-pub(super) fn find(
+pub(super) fn strongest(
     seen: &Observed,
     pairs: &[Pair],
     lock: Option<&Lock>,
     requested: Term,
     now: Timestamp,
-) -> Option<Obstacle> {
+) -> Option<Demand> {
     let lock = lock.cloned().map_or(Seen::Absent, Seen::Present);
     let of_pairs = pairs.iter().flat_map(|pair| {
         [
@@ -58,14 +60,17 @@ pub(super) fn find(
             of_agent(pair),
         ]
     });
-    let all = [of_group(seen, pairs), of_idle_members(seen, pairs)]
-        .into_iter()
-        .chain(of_pairs)
-        .flatten();
+    let all = [
+        of_group(seen, pairs, lock.is_absent()),
+        of_idle_members(seen, pairs),
+    ]
+    .into_iter()
+    .chain(of_pairs)
+    .flatten();
     all.reduce(|first, next| if next.need > first.need { next } else { first })
 }
 
-fn of_group(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
+fn of_group(seen: &Observed, pairs: &[Pair], is_unlocked: bool) -> Option<Demand> {
     if seen.settings().is_none() {
         return changing(Need::End, "The witness is being removed.".into());
     }
@@ -83,15 +88,38 @@ fn of_group(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
     }
     let first = pairs.first()?.primary.cluster;
     pairs.iter().find(|it| it.primary.cluster != first)?;
-    changing(Need::End, "The members are on different clusters.".into())
+    let mut message = String::from("The members are on both sites.");
+    if is_unlocked && let Some(command) = join_command(seen) {
+        message += &format!(" Join the group when you can afford the downtime. Run: {command}");
+    }
+    changing(Need::End, message)
+}
+
+/// A planned failover needs both sites.
+fn join_command(seen: &Observed) -> Option<String> {
+    let group = seen.group.as_ref()?;
+    let active = group.status.as_ref()?.active_cluster.as_ref()?;
+    if seen
+        .sites
+        .values()
+        .any(|it| it.resources.unknown().is_some())
+    {
+        return None;
+    }
+    let mut sites = seen.sites.keys();
+    let to = sites.find(|it| (*it != active) == group.is_mostly_away())?;
+    Some(format!(
+        "kubectl dr failover pg/{} -n {} --to {to} --wait",
+        seen.name, seen.namespace
+    ))
 }
 
 /// A member that is off and has lost its node causes no failover, and would keep the term open for good.
-fn of_idle_members(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
+fn of_idle_members(seen: &Observed, pairs: &[Pair]) -> Option<Demand> {
     let is_cut = |it: &&Pair| it.is_cut();
     let first = pairs.iter().find(is_cut)?;
     let is_idle = |it: &Pair| is_off(seen, &it.vm) && has_lost_node(it);
-    pairs.iter().filter(is_cut).all(is_idle).then(|| Obstacle {
+    pairs.iter().filter(is_cut).all(is_idle).then(|| Demand {
         need: Need::End,
         reason: reasons::NOT_IN_SYNC,
         message: format!("VM {} is powered off, and has lost its node.", first.vm),
@@ -99,9 +127,9 @@ fn of_idle_members(seen: &Observed, pairs: &[Pair]) -> Option<Obstacle> {
 }
 
 /// Nothing would pause that guest before its successor starts.
-fn of_agent(pair: &Pair) -> Option<Obstacle> {
+fn of_agent(pair: &Pair) -> Option<Demand> {
     let down = pair.primary.resource.filter(|it| is_stale(it))?;
-    Some(Obstacle {
+    Some(Demand {
         need: Need::OneCopy,
         reason: reasons::AGENT_DOWN,
         message: format!(
@@ -114,7 +142,7 @@ fn of_agent(pair: &Pair) -> Option<Obstacle> {
 }
 
 /// Why the standby may lack a write although DRBD has quorum.
-fn of_data(pair: &Pair) -> Option<Obstacle> {
+fn of_data(pair: &Pair) -> Option<Demand> {
     let (vm, of) = (&pair.vm, pair.request?);
     let has = |type_, status| of.condition(type_).is_some_and(|it| it.status == status);
     let is_legacy = |it: &DRBDResource| {
@@ -138,7 +166,7 @@ fn of_data(pair: &Pair) -> Option<Obstacle> {
     unsupported(format!("VM {vm} {cause}."))
 }
 
-fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Obstacle> {
+fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Demand> {
     let (primary, standby) = (pair.primary.seen(), pair.standby.seen());
     let mut all = Activities::on_hub(lock, pair.request?, primary, standby, now);
     // A deletion that has changed nothing yet waits for that site, and must not cost the group its failover.
@@ -146,7 +174,7 @@ fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Obsta
         all.remove(Activity::Unprotect);
     }
     let running = all.disarming()?;
-    Some(Obstacle {
+    Some(Demand {
         need: witness_need(running.activity),
         reason: match running.activity {
             Activity::Point | Activity::Test => reasons::HELD,
@@ -157,7 +185,7 @@ fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Obsta
 }
 
 /// What cannot begin before the witness is disarmed.
-fn of_requests(seen: &Observed, pair: &Pair, requested: Term) -> Option<Obstacle> {
+fn of_requests(seen: &Observed, pair: &Pair, requested: Term) -> Option<Demand> {
     let vm = &pair.vm;
     if !pair.annotation(REPLACE_NODE).is_empty() {
         let message = format!("VM {vm} has the annotation replace-node.");
@@ -186,7 +214,7 @@ fn of_requests(seen: &Observed, pair: &Pair, requested: Term) -> Option<Obstacle
     if order.mode != OrderMode::Enforce {
         return None;
     }
-    // A term has one automatic request, so one that did not take over must not leave the term open.
+    // Once the sites are connected again, a later loss gets a term of its own, whatever became of this request.
     let mut failovers = seen.failovers.iter();
     if let Some(used) = failovers.find(|it| term::term_of(&it.metadata) == Some(order.term)) {
         let name = meta::name(&used.metadata);
