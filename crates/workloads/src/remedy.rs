@@ -222,8 +222,8 @@ fn of_group(objects: &HubObjects, outage: &Outage, group: &ProtectionGroup) -> V
     let failed = failed_request(objects, outage, group);
     let result = failed.and_then(|it| it.status.as_ref());
     let left = |vm: &VmRef| result?.left_vms.iter().find(|it| it.vm == *vm);
-    let forecast = status.failover_forecast.as_ref();
-    let forecast = forecast.filter(|it| it.target_cluster != outage.id);
+    let mut forecasts = status.failover_forecast.iter().chain(&status.away_forecast);
+    let forecast = forecasts.find(|it| it.target_cluster != outage.id);
     let blocked = forecast.filter(|it| it.outcome == ForecastOutcome::Blocked);
 
     // What can start goes first, without a consent that only the others need.
