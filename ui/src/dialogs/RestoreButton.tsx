@@ -41,6 +41,8 @@ const GROUP_HELP = {
   skip: "The replaced disks are deleted, so the restore cannot be undone.",
 };
 
+const STAY_HELP = "Do not fail the VMs back to the site that they ran on.";
+
 const INSTANCE_HELP = {
   force: "Accept a partial point, a standby that may not start, and later objects that cannot be deleted.",
   skip: "The old site is not backed up, and there is no standby until you reprotect.",
@@ -50,6 +52,7 @@ function Restore({ id, subject, point, formerVms }: Props) {
   const [unplanned, setUnplanned] = useState(false);
   const [force, setForce] = useState(false);
   const [skipUndoPoint, setSkipUndoPoint] = useState(false);
+  const [stay, setStay] = useState(false);
   const [vm, setVm] = useState("");
   // An emptied name must not turn a copy into a restore of production, so only null means that there is no copy.
   const [copy, setCopy] = useState<string | null>(null);
@@ -58,7 +61,8 @@ function Restore({ id, subject, point, formerVms }: Props) {
   const vms = [...new Set([...members, ...formerVms])].map((name): [string, string] => [name, name]);
   const help = isGroup(id) ? GROUP_HELP : INSTANCE_HELP;
   const params = pointParams(id);
-  const body = { point: point.name, unplanned, force, skipUndoPoint, vms: vm ? [vm] : [], copy, createOnly: false };
+  const options = { unplanned, force, skipUndoPoint, stay };
+  const body = { point: point.name, ...options, vms: vm ? [vm] : [], copy, createOnly: false };
   const submit = (plan?: Schema["Plan"]) => {
     const request = {
       params,
@@ -92,6 +96,7 @@ function Restore({ id, subject, point, formerVms }: Props) {
           <Tick label="Unplanned" help={`Needs only ${point.site}.`} value={unplanned} onChange={setUnplanned} />
           <Tick label="Force" help={help.force} value={force} onChange={setForce} />
           <Tick label="Skip the undo point" help={help.skip} value={skipUndoPoint} onChange={setSkipUndoPoint} />
+          {isGroup(id) && <Tick label={`Stay on ${point.site}`} help={STAY_HELP} value={stay} onChange={setStay} />}
         </>
       ) : (
         <Field label="Name of the copy" help="A name, or namespace/name." value={copy} onChange={setCopy} />

@@ -91,7 +91,8 @@ fn of_run(run: RecoveryRun) -> Standing {
 
 fn of_request(request: FailoverRequest) -> Standing {
     let state = failover_status::state(&request);
-    let end = failover_status::has_ended(&request).then_some(state == FailoverState::Completed);
+    let end = (failover_status::has_ended(&request) && !request.awaits_failback())
+        .then_some(state == FailoverState::Completed && !request.has_missed_failback());
     let state = failover_status::shown_state(&request);
     Standing::new(state, request.status.and_then(|s| s.message), end)
 }

@@ -43,6 +43,9 @@ pub struct Restore {
     /// Keep no point that undoes this: VMs lose their present disks, and Testudo's old site is not backed up
     #[arg(long)]
     skip_undo_point: bool,
+    /// Leave VMs on the point's site, and do not fail them back after the resync; instances and plans always stay there
+    #[arg(long, conflicts_with = "copy")]
+    stay: bool,
     /// Site Recovery and plans: the reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -86,6 +89,7 @@ impl Restore {
             planned: self.kind == FailoverType::Planned,
             force: self.force,
             skip_undo_point: self.skip_undo_point,
+            stay: self.stay,
             reason: self.reason.as_deref(),
             vms: &self.vms,
             copy: self.copy.as_ref(),

@@ -142,6 +142,7 @@ impl FailoverOptions {
             point: None,
             vms: (!self.vms.is_empty()).then(|| self.vms.clone()),
             skip_undo_point: None,
+            fail_back: None,
             abort: false,
         };
         let metadata = json!({ "generateName": format!("{group}-to-{to}-") });
@@ -207,7 +208,8 @@ fn last_move(history: &[FailoverRequest]) -> Option<&FailoverRequest> {
         let source = status.and_then(|s| s.source_cluster.as_ref());
         let is_restore_in_place =
             request.point().is_some() && source == Some(&request.spec.target_cluster);
-        !is_restore_in_place
+        // A restore and its own failback together move nothing.
+        !(is_restore_in_place || request.has_failed_back() || request.follows_restore())
             && (runs_there || failover_status::state(request) == FailoverState::Completed)
     };
     history.iter().rfind(moved)

@@ -139,7 +139,8 @@ fn poll(request: &FailoverRequest) -> (Vec<Line>, bool) {
         None => Some("waiting for the zone manager".into()),
     };
     let head = line(&request.name_any(), &shown_state(request), why);
-    ([vec![head], vm_lines(request)].concat(), has_ended(request))
+    let is_over = has_ended(request) && !request.awaits_failback();
+    ([vec![head], vm_lines(request)].concat(), is_over)
 }
 
 fn describe(request: &FailoverRequest) -> String {
@@ -190,6 +191,16 @@ pub async fn follow(
 
 /// Anything but `Completed` is an error.
 pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
+    if request.has_missed_failback() {
+        anyhow::bail!(
+            "{} has restored its point, but the VMs have not failed back. To see where they run, run: {}",
+            title(request),
+            hub.dr_command(&format!(
+                "status pg/{}",
+                request.spec.protection_group_ref.name
+            ))
+        );
+    }
     if state(request) == FailoverState::Completed {
         return Ok(());
     }

@@ -36,6 +36,9 @@ pub struct NewRestore {
     /// Keeps no point that undoes the restore.
     #[serde(default)]
     skip_undo_point: bool,
+    /// Site Recovery: leaves the VMs on the point's site. Otherwise a planned restore fails them back after the resync.
+    #[serde(default)]
+    stay: bool,
     /// Site Recovery: only these VMs, as `namespace/name`. They may have been deleted.
     #[serde(default)]
     vms: Vec<String>,
@@ -93,6 +96,7 @@ impl Resolved {
             planned: !self.given.unplanned,
             force: self.given.force,
             skip_undo_point: self.given.skip_undo_point,
+            stay: self.given.stay,
             reason: self.given.reason.as_deref(),
             vms: &self.vms,
             copy: self.copy.as_ref(),

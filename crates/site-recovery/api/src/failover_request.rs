@@ -47,7 +47,7 @@ use crate::{LocalRef, VmRef};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = (
-    "self.protectionGroupRef == oldSelf.protectionGroupRef && self.targetCluster == oldSelf.targetCluster && self.failoverType == oldSelf.failoverType && self.force == oldSelf.force && self.queue == oldSelf.queue && has(self.timeoutSeconds) == has(oldSelf.timeoutSeconds) && (!has(self.timeoutSeconds) || self.timeoutSeconds == oldSelf.timeoutSeconds) && has(self.drainTimeoutSeconds) == has(oldSelf.drainTimeoutSeconds) && (!has(self.drainTimeoutSeconds) || self.drainTimeoutSeconds == oldSelf.drainTimeoutSeconds) && has(self.reason) == has(oldSelf.reason) && (!has(self.reason) || self.reason == oldSelf.reason) && has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks) && has(self.point) == has(oldSelf.point) && (!has(self.point) || self.point == oldSelf.point) && has(self.vms) == has(oldSelf.vms) && (!has(self.vms) || self.vms == oldSelf.vms) && has(self.skipUndoPoint) == has(oldSelf.skipUndoPoint) && (!has(self.skipUndoPoint) || self.skipUndoPoint == oldSelf.skipUndoPoint)",
+    "self.protectionGroupRef == oldSelf.protectionGroupRef && self.targetCluster == oldSelf.targetCluster && self.failoverType == oldSelf.failoverType && self.force == oldSelf.force && self.queue == oldSelf.queue && has(self.timeoutSeconds) == has(oldSelf.timeoutSeconds) && (!has(self.timeoutSeconds) || self.timeoutSeconds == oldSelf.timeoutSeconds) && has(self.drainTimeoutSeconds) == has(oldSelf.drainTimeoutSeconds) && (!has(self.drainTimeoutSeconds) || self.drainTimeoutSeconds == oldSelf.drainTimeoutSeconds) && has(self.reason) == has(oldSelf.reason) && (!has(self.reason) || self.reason == oldSelf.reason) && has(self.hooks) == has(oldSelf.hooks) && (!has(self.hooks) || self.hooks == oldSelf.hooks) && has(self.point) == has(oldSelf.point) && (!has(self.point) || self.point == oldSelf.point) && has(self.vms) == has(oldSelf.vms) && (!has(self.vms) || self.vms == oldSelf.vms) && has(self.skipUndoPoint) == has(oldSelf.skipUndoPoint) && (!has(self.skipUndoPoint) || self.skipUndoPoint == oldSelf.skipUndoPoint) && has(self.failBack) == has(oldSelf.failBack) && (!has(self.failBack) || self.failBack == oldSelf.failBack)",
     "FailoverRequest spec is immutable"
 ))]
 pub struct FailoverRequestSpec {
@@ -86,6 +86,9 @@ pub struct FailoverRequestSpec {
     pub vms: Option<Vec<VmRef>>,
     /// With a point: releases the replaced disks, so that the restore cannot be undone.
     pub skip_undo_point: Option<bool>,
+    /// With a point: `true` returns the VMs to the cluster that they ran on, with a planned failover after the resync. With
+    /// `false` they stay on the target. If it is not set they stay too, and `vms` takes the whole group there.
+    pub fail_back: Option<bool>,
     /// Aborts the failover and rolls it back. After the role change it is ignored, unless the target's disks cannot be
     /// promoted.
     #[serde(default)]
@@ -179,14 +182,29 @@ pub struct FailoverRequestStatus {
     pub point: Option<String>,
     /// The recovery point that holds the state from before this restore. Restore it to undo this one.
     pub undo_point: Option<String>,
+    /// The failover that follows this restore once it is Completed. The condition FailedBack has its result.
+    pub failback: Option<Failback>,
     /// The resync that the failover waits for before it stops anything.
     pub progress: Option<Progress>,
     /// Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete.
-    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, NeedsForce, PointRestored, and
+    /// Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, NeedsForce, PointRestored, FailedBack, and
     /// `Hook.pre-N` and `Hook.post-N` for each hook that has started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The planned failover that returns the VMs which a restore has moved.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Failback {
+    /// Name of its FailoverRequest.
+    pub request: String,
+    /// The cluster that the VMs ran on.
+    pub cluster: String,
+    /// Those VMs. Empty for the whole group.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub vms: Vec<VmRef>,
 }
 
 /// The spec of a FailoverRequest, without `abort`.

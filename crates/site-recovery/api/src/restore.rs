@@ -4,7 +4,7 @@
 
 use farshore_common::points::Point;
 use farshore_common::text::shell;
-use farshore_common::{Problem, meta};
+use farshore_common::{Problem, conditions, meta};
 use kube::core::ObjectMeta;
 
 use crate::{FailoverRequest, ProtectionGroup, TestFailover, VmRef};
@@ -25,6 +25,8 @@ pub const CLONING: &str = "Cloning";
 pub const CLONED: &str = "Cloned";
 /// Its reason once the disks may have been changed.
 pub const WRITING: &str = "Writing";
+/// Condition of a completed restore that fails back: Unknown until that has ended, then whether the VMs have returned.
+pub const FAILED_BACK: &str = "FailedBack";
 
 /// A request has failed: the cluster has no such point.
 pub const POINT_NOT_FOUND: &str = "PointNotFound";
@@ -71,6 +73,32 @@ impl FailoverRequest {
     pub fn skips_undo_point(&self) -> bool {
         let is_annotated = meta::annotation(&self.metadata, SKIP_UNDO_POINT) == "true";
         self.spec.skip_undo_point.unwrap_or(is_annotated)
+    }
+
+    /// Whether it is the failback that a restore has created.
+    pub fn follows_restore(&self) -> bool {
+        let mut owners = self.metadata.owner_references.iter().flatten();
+        owners.any(|it| it.kind == "FailoverRequest")
+    }
+
+    fn failed_back(&self) -> Option<&str> {
+        let found = conditions::get(&self.status.as_ref()?.conditions, FAILED_BACK)?;
+        Some(found.status.as_str())
+    }
+
+    /// Whether it is a completed restore whose failback has not ended.
+    pub fn awaits_failback(&self) -> bool {
+        self.failed_back() == Some("Unknown")
+    }
+
+    /// Whether it is a completed restore whose VMs have returned.
+    pub fn has_failed_back(&self) -> bool {
+        self.failed_back() == Some("True")
+    }
+
+    /// Whether it is a completed restore whose failback has ended without success.
+    pub fn has_missed_failback(&self) -> bool {
+        self.failed_back() == Some("False")
     }
 }
 

@@ -27,6 +27,8 @@ pub struct Restore<'a> {
     /// Whether it overrides the checks of the target, and accepts a partial point.
     pub force: bool,
     pub skip_undo_point: bool,
+    /// Whether production stays on the point's site, although it ran on the other.
+    pub stay: bool,
     /// Only Site Recovery has this field and the following.
     pub reason: Option<&'a str>,
     /// Empty for the whole group.
@@ -196,6 +198,10 @@ impl Group {
             "protectionGroupRef": { "name": self.name }, "targetCluster": asked.point.site, "failoverType": kind,
             "force": asked.force, "reason": asked.reason, "point": asked.point.name,
         });
+        // An unplanned restore has no site to return to.
+        if asked.planned || asked.stay {
+            spec["failBack"] = json!(!asked.stay);
+        }
         // The annotations repeat the fields. A zone's manager is upgraded after its CRDs, and must never take this for a failover.
         let annotations = &mut metadata["annotations"];
         annotations[restore::POINT] = json!(asked.point.name);

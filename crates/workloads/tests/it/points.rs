@@ -35,6 +35,7 @@ fn plain(point: &Point) -> Restore<'_> {
         planned: true,
         force: false,
         skip_undo_point: false,
+        stay: false,
         reason: None,
         vms: &[],
         copy: None,
@@ -148,6 +149,25 @@ fn both_engines_skip_the_undo_point_and_only_a_group_selects_vms() {
         ["point", "vms", "skipUndoPoint"].map(|it| &request["spec"][it]),
         [&json!("early"), &json!(vms), &json!(true)]
     );
+}
+
+#[test]
+fn a_planned_restore_of_a_group_fails_back_unless_it_is_to_stay() {
+    let group = workload("ProtectionGroup", json!({}));
+    let point = &group.select(Selection::Named("early"), &[]).unwrap();
+    for (planned, stay, expected) in [
+        (true, false, json!(true)),
+        (true, true, json!(false)),
+        (false, false, json!(null)),
+    ] {
+        let asked = Restore {
+            planned,
+            stay,
+            ..plain(point)
+        };
+        let request = group.restore(asked, Way::Replace, json!({})).unwrap();
+        assert_eq!(request["spec"]["failBack"], expected);
+    }
 }
 
 fn with_retired_vm() -> Workload {

@@ -77,6 +77,7 @@ async fn obstacle(west: &Site<'_>, force: bool) -> Result<Option<String>> {
         members: vec![member.into()],
         full_at: None,
         queue_advanced_at: None,
+        way_back: None,
         agents: Seen::Absent,
         neighbours: Seen::Absent,
         standby: Seen::Absent,

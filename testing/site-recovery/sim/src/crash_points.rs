@@ -45,6 +45,7 @@ fn moves(unplanned: bool) -> EventKind {
         unplanned,
         force: false,
         hooks: vec![],
+        first_vm_only: false,
     }
 }
 

@@ -194,6 +194,7 @@ fn restore(seed: u64, nodes: usize) -> Restore {
         in_place: rng.chance(30),
         first_vm_only: rng.chance(40) && !namespace_deleted,
         skip_undo_point: rng.chance(30),
+        fail_back: Rng::new(seed, "failback").chance(50) && !namespace_deleted,
         other_site_lost_ms: rng.chance(20).then(|| rng.between(30_000, 150_000)),
         meanwhile,
     }
@@ -311,6 +312,20 @@ fn drill(seed: u64, nodes: usize, groups: &[Group]) -> Phase {
             *hooks = (0..rng.between(1, 2)).map(|_| hook(rng)).collect();
         }
     }
+    let rng = &mut Rng::new(seed, "one VM");
+    for event in &mut part.events {
+        if let EventKind::FailOver {
+            group,
+            first_vm_only,
+            ..
+        } = &mut event.what
+            && groups
+                .iter()
+                .any(|it| it.name == *group && it.vms.len() > 1 && it.variant.is_none())
+        {
+            *first_vm_only = rng.chance(20);
+        }
+    }
     part.events.sort_by_key(|e| e.at_ms);
     part
 }
@@ -390,6 +405,7 @@ fn failover(rng: &mut Rng, at_ms: u64, name: &str, group: &str, target: &str) ->
         unplanned: false,
         force: rng.chance(10),
         hooks: Vec::new(),
+        first_vm_only: false,
     };
     Event { at_ms, what }
 }

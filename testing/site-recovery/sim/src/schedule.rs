@@ -54,6 +54,8 @@ pub struct Restore {
     pub first_vm_only: bool,
     /// Whether the undo point is waived.
     pub skip_undo_point: bool,
+    /// Whether the VMs return to their site afterwards.
+    pub fail_back: bool,
     /// For how long the other site is lost. The restore is then unplanned.
     pub other_site_lost_ms: Option<u64>,
     /// What goes wrong; times count from the request.
@@ -333,6 +335,9 @@ pub enum EventKind {
         /// Jobs around it.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         hooks: Vec<Hook>,
+        /// Leaves the group's other VMs where they are.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        first_vm_only: bool,
     },
     /// A user wants a failover stopped.
     Abort {

@@ -175,6 +175,12 @@ fn restore_options(new: &FailoverRequest) -> Result<(), Denial> {
             "spec.skipUndoPoint needs spec.point",
         ));
     }
+    if new.point().is_none() && spec.fail_back == Some(true) {
+        return Err(Denial::invalid(
+            "spec.point",
+            "spec.failBack needs spec.point",
+        ));
+    }
     if spec.vms.is_some() && spec.vms != new.restored_vms().ok() {
         return Err(differs("spec.vms", restore::RESTORE_VMS));
     }

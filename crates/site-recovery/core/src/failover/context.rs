@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use farshore_common::words;
 use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 
@@ -61,6 +62,14 @@ impl<'a> FailoverContext<'a> {
             }
         };
         Self { seen, whole, vms }
+    }
+
+    /// What takes part, for a message: `the group`, or `VM shop/db01`.
+    pub(super) fn subject(&self) -> String {
+        if self.members.len() == self.whole.members.len() {
+            return "the group".into();
+        }
+        format!("VM {}", words::list_by(&self.vms, |it| it.vm.to_string()))
     }
 
     /// The VMs whose role is not known to be on the target.

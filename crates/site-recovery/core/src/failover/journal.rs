@@ -266,7 +266,10 @@ impl Journal {
             let mut sentence = if let Some(vms) = &self.part {
                 let off = conditions::get(&self.status.conditions, VMS_POWERED_OFF);
                 let off = off.map_or(String::new(), |it| format!(" {}", it.message));
-                format!("Failed over VM {vms} to {}.{off}", self.target)
+                match self.status.point {
+                    Some(_) => format!("Restored VM {vms} on {}.{off}", self.target),
+                    None => format!("Failed over VM {vms} to {}.{off}", self.target),
+                }
             } else if self.reason_of(reason::TARGET_RUNNING) == Some(reason::GROUP_STOPPED) {
                 format!(
                     "The group is on {} and stays stopped, because its desiredState is stopped.",

@@ -2,7 +2,7 @@
 //!
 //! - those that `spec.vms` does not name;
 //! - those that an earlier request has brought to the target without the others;
-//! - those that an unplanned failover cannot start, if it can start another. They are *left*: it does not stop them and
+//! - those that an unplanned failover or restore cannot start, if it can start another. They are *left*: it does not stop them and
 //!   does not change their roles, so they run on their own site whenever that is up.
 //!
 //! The choice is made anew in each look until validation ends, and then stands in `status.vmStatuses`.
@@ -10,10 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use farshore_common::conditions::{self, Truth};
-use farshore_common::{Seen, hold, words};
+use farshore_common::{Problem, Seen, hold, words};
 use farshore_site_recovery_api::conditions::{failover as reason, request::HUB_BEHIND};
 use farshore_site_recovery_api::failover_request::{FailoverState as State, LeftVm};
 use farshore_site_recovery_api::protection_group::DesiredState;
+use farshore_site_recovery_api::restore::POINT_INCOMPLETE;
 use farshore_site_recovery_api::{ProtectionRequest, VmRef};
 use jiff::{SignedDuration, Timestamp};
 
@@ -22,7 +23,9 @@ use super::evidence::is_primary;
 use super::journal::{Failure, Journal, VMS_LEFT_OUT};
 use super::observed::Observed;
 use super::preflight::{self, Obstacle};
+use super::restore_scope::Scope;
 use super::{narrow, overlap, replica, unplanned};
+use crate::drbd::restore::{Delay, Restore};
 
 /// How long the others wait for a member. In the first seconds after the loss of a site, its reports are still changing.
 const PATIENCE: SignedDuration = SignedDuration::from_secs(15);
@@ -63,7 +66,7 @@ pub(super) fn choose(whole: &Observed, now: Timestamp) -> Part {
             need_force: None,
         },
     };
-    if !unplanned::is(whole) || whole.request.point().is_some() {
+    if !unplanned::is(whole) {
         return part;
     }
     let since = status.and_then(|it| it.steps.last());
@@ -118,11 +121,11 @@ fn wanted(whole: &Observed) -> BTreeSet<VmRef> {
     all.into_iter().map(ProtectionRequest::vm).collect()
 }
 
-/// Whether a restore of some VMs leaves the others running. One that would divide the group takes them along, and one that
-/// may have to keep the group stopped, or to start it, is about all of it.
+/// Whether a restore of some VMs leaves the others running. Without `spec.failBack`, one that would divide the group takes
+/// them along. One that may have to keep the group stopped, or to start it, is about all of it.
 fn restores_alone(whole: &Observed) -> bool {
     let group = whole.group.as_ref();
-    whole.any_flipped()
+    (whole.any_flipped() || whole.request.spec.fail_back.is_some())
         && !hold::forbids_rollback(&whole.request.metadata)
         && group.is_some_and(|it| it.spec.desired_state == DesiredState::Running)
 }
@@ -224,19 +227,73 @@ impl Check {
     }
 }
 
+/// The members whose disks a restore cannot replace, with or without `force`.
+fn unrestorable(whole: &Observed, vms: &BTreeSet<VmRef>, force: bool) -> Vec<Blocked> {
+    let (Some(name), Some(scope)) = (whole.request.point(), scope(whole)) else {
+        return Vec::new();
+    };
+    let scope = scope.with_force(force);
+    let blocked = |vm: &VmRef| {
+        let resource = whole.target.resource(vm).present().copied()?;
+        let cause = match Restore::of(resource).filter(|it| it.request == whole.uid()) {
+            Some(restore) => match restore.placement.delay? {
+                Delay::Failed(cause) => format!("for VM {vm}, {cause}"),
+                Delay::Waiting(_) | Delay::Error(_) => return None,
+            },
+            None => scope.disks(resource).err()?,
+        };
+        let problem = Problem::new(format!("Cannot restore point {name}"), cause);
+        Some(Blocked {
+            vm: vm.clone(),
+            obstacle: Obstacle::new(POINT_INCOMPLETE, problem),
+            is_refused: true,
+        })
+    };
+    vms.iter().filter_map(blocked).collect()
+}
+
+fn scope(whole: &Observed) -> Option<Scope<'_>> {
+    Scope::new(whole, whole.point.present()?).ok()
+}
+
+/// Whether one of these VMs is worth leaving the others for: it is not on the target yet, or it is to be restored.
+fn has_purpose<'a>(whole: &Observed, mut vms: impl Iterator<Item = &'a VmRef>) -> bool {
+    if whole.request.point().is_none() {
+        let arrived = arrived(whole);
+        return vms.any(|vm| !arrived.contains(vm));
+    }
+    // The point is read only during the checks.
+    let (scope, named) = (
+        scope(whole),
+        whole.request.restored_vms().unwrap_or_default(),
+    );
+    vms.any(|vm| match &scope {
+        Some(scope) => scope.restores(vm),
+        None => named.is_empty() || named.contains(vm),
+    })
+}
+
 impl Part {
     /// Leaves the members that cannot start, and finds those that need `force`.
     fn judge(&mut self, whole: &Observed, check: Check, waited: SignedDuration, now: Timestamp) {
         let seen = narrow::to(whole, &self.vms);
         let force = whole.request.spec.force;
-        let blocked = check.blocked(&seen, force, now);
         let vms = |all: &[Blocked]| BTreeSet::from_iter(all.iter().map(|it| it.vm.clone()));
+        let taking_part = self.vms.clone();
+        let find = |force: bool| {
+            let mut all = check.blocked(&seen, force, now);
+            if matches!(check, Check::Preflight) {
+                all.extend(unrestorable(whole, &(&taking_part - &vms(&all)), force));
+            }
+            all
+        };
+        let blocked = find(force);
         let (cannot, mut need_force) = (vms(&blocked), BTreeSet::new());
         if force {
-            let without = vms(&check.blocked(&seen, false, now));
+            let without = vms(&find(false));
             self.add_forced(without.difference(&cannot).cloned().collect());
         } else if !blocked.is_empty() {
-            need_force = &cannot - &vms(&check.blocked(&seen, true, now));
+            need_force = &cannot - &vms(&find(true));
         }
         let earlier = self.left.iter().filter(|it| it.needs_force);
         let earlier = earlier.map(|it| &it.vm);
@@ -245,8 +302,7 @@ impl Part {
         if (blocked.iter()).all(|it| it.obstacle.reason == reason::CLUSTER_UNREACHABLE) {
             return;
         }
-        let arrived = arrived(whole);
-        let can_start_any = (self.vms.difference(&cannot)).any(|vm| !arrived.contains(vm));
+        let can_start_any = has_purpose(whole, self.vms.difference(&cannot));
         let is_settling = |member: &ProtectionRequest| {
             let flaw = replica::judge(whole, member).flaw(force);
             waited < LEAVE_AFTER && flaw.is_some_and(|it| it.is_transient())
@@ -288,7 +344,7 @@ impl Part {
         status.left_vms.clone_from(&self.left);
         status.forced_vms.clone_from(&self.forced);
         let whole = seen.whole;
-        if seen.members.len() < whole.members.len() && seen.request.point().is_none() {
+        if seen.members.len() < whole.members.len() {
             journal.name_part(words::list_by(&seen.vms, |it| it.vm.to_string()));
         }
         let Some(need_force) = &self.need_force else {
@@ -322,9 +378,19 @@ impl Part {
 /// Why a failover that has done all it can is not complete.
 pub(super) fn incomplete(seen: &FailoverContext, left: &[LeftVm]) -> Option<Failure> {
     let (first, target) = (left.first()?, &seen.target.cluster);
+    let count = words::count(seen.vms.len(), "VM");
+    let (done, next) = match seen.request.point() {
+        Some(point) => (
+            format!("Restored point {point} and started {count} on {target}"),
+            "To restore what was left, select it with --vm".to_owned(),
+        ),
+        None => (
+            format!("Failed over {count} to {target}"),
+            format!("A new unplanned request to {target} takes only what was left"),
+        ),
+    };
     let message = format!(
-        "Failed over {} to {target}, but not VM {}. A new unplanned request to {target} takes only what was left. status.leftVMs has each cause. {}",
-        words::count(seen.vms.len(), "VM"),
+        "{done}, but not VM {}. {next}. status.leftVMs has each cause. {}",
         words::list_by(left, |it| it.vm.to_string()),
         first.message
     );

@@ -39,7 +39,8 @@
 //! Not every member has to take part ([`members`]). The states then see a group of only those that do.
 //!
 //! A request that names a recovery point is a restore. It passes the same states too, also where the group is on the target
-//! already, and replaces the disks between the promotion and the start (`stages::restore`).
+//! already, and replaces the disks between the promotion and the start (`stages::restore`). A second request may then
+//! return the VMs to the site that they came from ([`way_back`]).
 //!
 //! Four rules keep this true whatever dies on the way:
 //!
@@ -83,6 +84,7 @@ mod timeout;
 pub mod turn;
 pub mod unplanned;
 pub mod vm_status;
+pub mod way_back;
 mod witness;
 
 use std::borrow::Cow;
@@ -125,6 +127,7 @@ pub fn decide(whole: &Observed, now: Timestamp) -> Decision {
     let seen = &FailoverContext::within(&narrowed, whole);
     let mut journal = Journal::open(seen, now);
     part.record(seen, &mut journal);
+    way_back::choose(seen, &mut journal);
     let mut decision = advance(seen, journal, now);
     if matches!(narrowed, Cow::Owned(_)) {
         narrow::widen(whole, &part.vms, &mut decision.steps);
@@ -215,7 +218,8 @@ fn walk(
 /// Ends a failover that has done its work. `Completed` means that every member that it was for runs.
 fn complete(seen: &FailoverContext, journal: &mut Journal, because: &str, now: Timestamp) {
     let Some(cause) = members::incomplete(seen, &journal.status().left_vms) else {
-        return journal.enter(FailoverState::Completed, because);
+        journal.enter(FailoverState::Completed, because);
+        return way_back::begin(journal);
     };
     // No VM counts as arrived once the state is Failed.
     vm_status::refresh(seen, journal, now);
@@ -344,14 +348,15 @@ fn keep_the_lock(
 }
 
 /// A request that has ended lets go of the lock, then of its finalizer. One that holds neither has
-/// nothing to do, ever.
+/// nothing to do, but to report its failback.
 fn after_the_end(
     seen: &FailoverContext,
     lock_state: &LockState,
     mut journal: Journal,
     now: Timestamp,
 ) -> Decision {
-    let mut steps = Vec::new();
+    let (failback, again) = way_back::follow(seen, &mut journal, now).unzip();
+    let mut steps = Vec::from_iter(failback);
     let ended = journal.state().is_terminal(seen.request.spec.queue);
     // What was said on the way, that it goes on, holds no longer.
     let answered = journal.reason_of(reason::ABORTED) == Some(reason::ABORTED);
@@ -370,7 +375,7 @@ fn after_the_end(
     if seen.has_finalizer() {
         steps.push(Step::RemoveFinalizer);
     }
-    journal.close(steps, None)
+    journal.close(steps, again)
 }
 
 /// What a look must take in so that [`decide`] can go as far as the world allows. Nothing is looked

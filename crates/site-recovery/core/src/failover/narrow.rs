@@ -31,7 +31,15 @@ pub(super) fn to<'a>(whole: &'a Observed, vms: &BTreeSet<VmRef>) -> Cow<'a, Obse
         seen.unresolved.clear();
     }
     // They are written for the whole group, and may send its clients to the target.
-    if let Some(group) = seen.group.as_mut().filter(|_| selects && hides_members) {
+    let divides = match whole.request.point() {
+        Some(_) => {
+            let mut others = whole.members.iter().filter(|it| !vms.contains(&it.vm()));
+            (whole.request.restored_vms()).is_ok_and(|all| !all.is_empty())
+                && others.any(|it| !whole.flipped(it))
+        }
+        None => selects && hides_members,
+    };
+    if let Some(group) = seen.group.as_mut().filter(|_| divides) {
         group.spec.hooks = None;
     }
     if let Some(status) = &mut seen.request.status {

@@ -52,8 +52,10 @@ pub struct Observed {
     /// The request for the same group whose turn is before this one, while this one is pending: by
     /// creationTimestamp, then by name.
     pub ahead: Option<String>,
-    /// An unplanned request for the same group that waits for the lock.
+    /// A request for the same group that waits for the lock, and goes first ([`turn::urgent`](super::turn::urgent)).
     pub urgent: Option<String>,
+    /// The failback of a restore that has ended. Before its end, the one that it displaces ([`way_back`](super::way_back)).
+    pub way_back: Option<Box<FailoverRequest>>,
     /// The request of another group that queues for the same cluster and came earlier; looked for by one that queues.
     pub queued_ahead: Option<String>,
     /// The zone's limit of VMs in flight, if it leaves no room for this request ([`turn`](super::turn)).

@@ -411,16 +411,13 @@ fn protected(seen: &FailoverContext, advice: &str) -> Option<Obstacle> {
     if seen.members.is_empty() && bad.is_empty() {
         bad.push("the group has no members".into());
     }
-    let others = seen.members.len() + seen.unresolved.len() > bad.len();
     let mut phases = seen.members.iter().filter_map(|m| m.status.as_ref()?.phase);
     let restores_degraded =
         seen.request.point().is_some() && phases.any(|phase| phase == ProtectionPhase::Degraded);
-    let way_out = match unplanned::is(seen) {
-        true if others && seen.request.point().is_some() => {
-            "A VM without a consistent replica cannot fail over. Remove it from spec.members of the group to fail over the others".into()
-        }
-        false if restores_degraded => unplanned_instead(seen),
-        _ => String::new(),
+    let way_out = if restores_degraded && !unplanned::is(seen) {
+        unplanned_instead(seen)
+    } else {
+        String::new()
     };
     (!bad.is_empty()).then(|| {
         let problem = Problem::new("Not every member is Protected", words::list(&bad))

@@ -15,6 +15,7 @@ pub(super) struct Scope<'a> {
     name: &'a str,
     /// Empty for all members.
     selected: Vec<VmRef>,
+    force: bool,
 }
 
 impl<'a> Scope<'a> {
@@ -25,6 +26,7 @@ impl<'a> Scope<'a> {
             point,
             name: seen.request.point().unwrap_or_default(),
             selected: seen.request.restored_vms()?,
+            force: seen.request.spec.force,
         };
         for vm in &scope.selected {
             if !point.vms.contains_key(vm) {
@@ -38,6 +40,11 @@ impl<'a> Scope<'a> {
             }
         }
         Ok(scope)
+    }
+
+    /// The same request with or without `force`.
+    pub fn with_force(self, force: bool) -> Self {
+        Self { force, ..self }
     }
 
     fn is_member(&self, vm: &VmRef) -> bool {
@@ -80,7 +87,7 @@ impl<'a> Scope<'a> {
                 "VM {vm} would keep its present data, which is half restored"
             ));
         }
-        if self.is_selected(&vm) && self.is_partial() && !self.seen.request.spec.force {
+        if self.is_selected(&vm) && self.is_partial() && !self.force {
             return Err(format!(
                 "it is partial, and lacks VM {vm}. That VM keeps its present data if you select the others (--vm), or with force: true"
             ));
@@ -89,7 +96,7 @@ impl<'a> Scope<'a> {
     }
 
     fn matching_disks(&self, resource: &DRBDResource) -> Result<Vec<Disk>, String> {
-        let (point, point_name, force) = (self.point, self.name, self.seen.request.spec.force);
+        let (point, point_name, force) = (self.point, self.name, self.force);
         let (vm, mut all) = (resource.vm(), Vec::new());
         if !force && let Some(removed) = point.removed(resource).first() {
             return Err(format!(

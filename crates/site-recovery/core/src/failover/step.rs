@@ -56,6 +56,8 @@ pub enum Step {
         object: Annotated,
         patch: serde_json::Value,
     },
+    /// Creates the FailoverRequest that follows a restore.
+    CreateFailback { request: serde_json::Value },
     /// Stops the hub's group and marks it as interrupted, or takes both back.
     InterruptGroup { stopped: bool },
     /// Leaves a node with these taints only.
@@ -87,6 +89,10 @@ impl Step {
     /// Whether the steps after this one are left out if it is refused. An unplanned failover that has continued without
     /// its source keeps telling that to stop. The target's start rests on the observed roles, not on that write.
     pub fn blocks_later_steps(&self, request: &FailoverRequest) -> bool {
+        // The lock is released all the same: an unplanned failover may need it.
+        if matches!(self, Self::CreateFailback { .. }) {
+            return false;
+        }
         let stops_source = matches!(self, Self::SetDesiredState { cluster, desired: DesiredState::Stopped, .. }
             if *cluster != request.spec.target_cluster);
         !(stops_source && request.spec.failover_type == FailoverType::Unplanned)

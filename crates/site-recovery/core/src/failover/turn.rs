@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::journal::Journal;
 use super::observed::{Observed, turn};
-use super::unplanned;
+use super::{unplanned, way_back};
 
 /// Longest wait for room in a queue that does not advance. The failover's own timeout begins after it.
 pub const TURN_LIMIT: SignedDuration = SignedDuration::from_secs(3600);
@@ -72,9 +72,10 @@ pub(super) fn lacks_force(request: &FailoverRequest) -> bool {
 }
 
 /// Of a group's other requests, an unplanned one that waits for the lock. One that would lack the same consent is not urgent.
+/// Every request goes before the failback of a restore that has stopped nothing.
 pub fn urgent(own: &FailoverRequest, of_group: &[FailoverRequest]) -> Option<String> {
     let found = of_group.iter().find(|request| {
-        request.spec.failover_type == FailoverType::Unplanned
+        (request.spec.failover_type == FailoverType::Unplanned || way_back::waits(own))
             && request.metadata.name != own.metadata.name
             && (request.spec.force || !lacks_force(own))
             && request.status.as_ref().and_then(|s| s.state) == Some(State::Pending)

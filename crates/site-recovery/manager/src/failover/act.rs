@@ -121,6 +121,10 @@ async fn run(
                 Annotated::Point(name) => point_reads::records(&cluster).merge(name, patch).await,
             }
         }
+        Step::CreateFailback { request } => {
+            let requests = hub.objects::<FailoverRequest>();
+            requests.create(request).await.map(drop)
+        }
         Step::InterruptGroup { stopped } => interrupt(hub, seen.group_name(), *stopped).await,
         Step::PowerOff { cluster, vm } => {
             let cluster = workload(hub, seen, cluster).await?;

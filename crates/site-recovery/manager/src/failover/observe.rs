@@ -18,7 +18,7 @@ use farshore_site_recovery_api::{
 };
 use farshore_site_recovery_core::failover::{
     Needs, Neighbour, Observed, Side, accepted, arriving, first_ahead, first_queued, hooks,
-    last_move, lock, needs, resolve_members, safety, scheduling, turn, unplanned,
+    last_move, lock, needs, resolve_members, safety, scheduling, turn, unplanned, way_back,
 };
 use farshore_site_recovery_core::group::mirror_selector;
 use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, VM};
@@ -102,6 +102,7 @@ async fn look(
         queued_ahead: None,
         full_at: None,
         queue_advanced_at: None,
+        way_back: None,
         last_move: None,
         source: Side::unknown("", "it was not read"),
         source_silent_since: None,
@@ -124,6 +125,11 @@ async fn look(
         lease,
         trouble: hub.failed_steps().map(Into::into),
     };
+    if let Some(name) = way_back::awaited(&seen.request) {
+        let requests = hub.objects::<FailoverRequest>();
+        let requests = requests.wake_on(&["/status/state", "/status/message"]);
+        seen.way_back = requests.get(name).await?.map(Box::new);
+    }
     if !needs.clusters {
         return Ok(seen);
     }
@@ -144,6 +150,8 @@ async fn look(
     let of_group = reads::failovers(hub, &group_name, seen.lease.as_ref()).await?;
     seen.ahead = first_ahead(&seen.request, &of_group);
     seen.urgent = turn::urgent(&seen.request, &of_group);
+    let displaced = way_back::displaced(&seen.request, &of_group);
+    seen.way_back = displaced.cloned().map(Box::new);
     seen.last_move = last_move(&seen.request, &of_group);
     let named = |r: &FailoverRequest| Some((r.uid()?, r.name_any()));
     seen.others = of_group.iter().filter_map(named).collect();

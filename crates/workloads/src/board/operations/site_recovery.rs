@@ -39,7 +39,7 @@ impl OperationRecord for FailoverRequest {
             state.as_str()
         };
         let health = match state {
-            _ if aborted => Health::Warning,
+            _ if aborted || self.has_missed_failback() => Health::Warning,
             FailoverState::Completed => Health::Ok,
             FailoverState::Failed if status.rolled_back != Some(true) => Health::Critical,
             FailoverState::Failed | FailoverState::Blocked | FailoverState::RollingBack => {

@@ -334,7 +334,7 @@ impl Checker {
         let inner = self.lock();
         let open = inner.model.all("hub", "FailoverRequest");
         let restores = inner.model.all("hub", "RestoreRequest");
-        open.filter(|f| !ended(f))
+        open.filter(|f| !ended(f) || has_condition(f, "FailedBack", "Unknown"))
             .chain(restores.filter(|it| it["status"]["completionTime"].is_null()))
             .map(|f| {
                 format!(
@@ -885,13 +885,24 @@ impl Inner {
             .into_iter()
             .flatten();
         let part = Vec::from_iter(part.map(named));
+        let chosen = after["spec"]["vms"].as_array().into_iter().flatten();
+        let chosen = chosen.map(|it| format!("{}/{}", text(it, "/namespace"), text(it, "/name")));
+        let chosen = Vec::from_iter(chosen.filter(|_| after["status"]["point"].is_null()));
+        if !chosen.is_empty() && part.iter().any(|vm| !chosen.contains(vm)) {
+            let what = format!(
+                "FailoverRequest {} for {chosen:?} has moved {part:?}",
+                key(after)
+            );
+            self.broken("completed-is-true", &what);
+        }
         for vm in self.members(group) {
-            // An earlier request has brought it, or a restore is for other VMs.
+            // An earlier request has brought it, or the request is for other VMs.
             let is_there =
                 |it: &Value| named(&it["spec"]) == vm && it["spec"]["sourceCluster"] == target;
             if !part.is_empty()
                 && !part.contains(&vm)
                 && (after["status"]["point"].is_string()
+                    || (!chosen.is_empty() && !chosen.contains(&vm))
                     || self.model.all("hub", "ProtectionRequest").any(is_there))
             {
                 continue;

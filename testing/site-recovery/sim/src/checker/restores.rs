@@ -153,6 +153,16 @@ impl Inner {
         let Some(restore) = self.restoring.clone() else {
             return;
         };
+        let stopped = request["status"]["vmStatuses"]
+            .as_array()
+            .map_or(0, Vec::len);
+        if request["spec"]["failBack"] == true && stopped > restore.vms.len() {
+            let what = format!(
+                "the restore of {:?} has restarted {stopped} VMs",
+                restore.vms
+            );
+            self.broken("restored-data", &what);
+        }
         for key in self.members(&restore.group) {
             let wanted = if restore.vms.contains(&key) {
                 Mark::Good

@@ -47,6 +47,7 @@ impl SiteRecoveryRun<'_> {
                     unplanned,
                     force,
                     hooks,
+                    first_vm_only,
                 } => {
                     let mut manifest = self.user.failover_manifest(name, group, target);
                     manifest["spec"]["queue"] = json!(queue);
@@ -56,6 +57,10 @@ impl SiteRecoveryRun<'_> {
                     }
                     if let Some(seconds) = timeout {
                         manifest["spec"]["timeoutSeconds"] = json!(seconds);
+                    }
+                    if *first_vm_only && let Some((vm, _)) = self.first_vm(group) {
+                        manifest["spec"]["vms"] =
+                            json!([{ "namespace": vm.namespace, "name": vm.name }]);
                     }
                     if !hooks.is_empty() {
                         manifest["spec"]["hooks"] = jobs(group, hooks);

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use farshore_lab::objects::{items, name_of};
+use farshore_lab::objects::{condition, items, name_of};
 use farshore_lab::storage::DISK_IMAGE;
 use farshore_lab::topology::{SITES, peer_of};
 use farshore_simulation::invariant;
 use farshore_simulation::model::{key, number, text};
 use farshore_site_recovery_api::recovery_points::REQUEST;
-use farshore_site_recovery_api::restore::{POINT, RESTORE_VMS, SKIP_UNDO_POINT};
+use farshore_site_recovery_api::restore::{FAILED_BACK, POINT, RESTORE_VMS, SKIP_UNDO_POINT};
 use farshore_site_recovery_lab::points;
 use farshore_site_recovery_lab::user::Vm;
 use serde_json::{Value, json};
@@ -100,7 +100,25 @@ impl SiteRecoveryRun<'_> {
         self.end_faults().await;
         if self.ends(&request).await?.is_err() && self.needs_another_request(group, restore).await?
         {
-            self.complete(&prepare("restore-again")).await?;
+            let again = prepare("restore-again");
+            self.complete(&again).await?;
+            let failback = self.failback_of(&again);
+            invariant!(
+                failback["status"] != "False",
+                "restores",
+                "a failback has failed without any fault: {failback}"
+            );
+        } else if self.failback_of(&request)["status"] == "True" {
+            self.recover().await?;
+            for vm in group.running_machines() {
+                let places = self.lab.guests.places(&vm.key());
+                invariant!(
+                    places == [home.as_str()],
+                    "completed-is-true",
+                    "the restore has failed back, but {} runs on {places:?}",
+                    vm.key()
+                );
+            }
         }
         self.recover().await?;
         self.quiet().await?;
@@ -113,6 +131,12 @@ impl SiteRecoveryRun<'_> {
         self.checker.at_rest();
         self.checker.restoring(None);
         Ok(())
+    }
+
+    /// The condition with the result of a restore's failback. Null without one.
+    fn failback_of(&self, request: &Value) -> Value {
+        let stored = self.checker.object("hub", "FailoverRequest", &key(request));
+        condition(&stored.unwrap_or_default(), FAILED_BACK).clone()
     }
 
     /// Leaves a standby on new claims, as when GitOps reaches one site long before the other.
@@ -151,6 +175,9 @@ impl SiteRecoveryRun<'_> {
         }
         if is_unplanned {
             request["spec"]["failoverType"] = "unplanned".into();
+        }
+        if restore.fail_back && !is_unplanned {
+            request["spec"]["failBack"] = true.into();
         }
         let annotations = &mut request["metadata"]["annotations"];
         annotations[POINT] = POINT_NAME.into();

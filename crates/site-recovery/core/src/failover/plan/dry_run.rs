@@ -81,6 +81,9 @@ pub fn take(seen: &mut Observed, step: &Step) {
             }
         }
         Step::PowerOff { .. } => {}
+        Step::CreateFailback { request } => {
+            seen.way_back = serde_json::from_value(request.clone()).ok();
+        }
         Step::InterruptGroup { stopped } => {
             if let Some(group) = &mut seen.group {
                 group.spec.desired_state = match stopped {

@@ -339,6 +339,7 @@ fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
     let vms = if seen.members.len() == 1 { "VM" } else { "VMs" };
     Some(match steps.first()? {
         Step::AddFinalizer | Step::RemoveFinalizer | Step::PowerOff { .. } => return None,
+        Step::CreateFailback { request } => restore::failback(request),
         Step::InterruptGroup { stopped: true } => "Keep the group stopped.".into(),
         Step::InterruptGroup { stopped: false } => {
             "Set the group's desiredState to running.".into()

@@ -3,7 +3,7 @@
 use farshore_common::progress::rounded;
 use farshore_common::words;
 use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, RISKS};
-use farshore_site_recovery_api::{DRBDResource, restore};
+use farshore_site_recovery_api::{DRBDResource, VmRef, restore};
 
 use crate::drbd::link_test;
 use crate::drbd::sync::Link;
@@ -57,6 +57,19 @@ pub(super) fn downtime(seen: &Observed, last: Option<&(String, i64)>) -> String 
         text += " Strict mode is off until the resync ends.";
     }
     text
+}
+
+/// The step that follows a restore, from its manifest.
+pub(super) fn failback(request: &serde_json::Value) -> String {
+    let spec = &request["spec"];
+    let what = match serde_json::from_value::<Vec<VmRef>>(spec["vms"].clone()) {
+        Ok(vms) => format!("VM {}", words::list_by(&vms, VmRef::to_string)),
+        Err(_) => "the group".into(),
+    };
+    format!(
+        "After the resync, fail {what} back to {}. That is a second restart.",
+        spec["targetCluster"].as_str().unwrap_or_default()
+    )
 }
 
 /// What a restore takes from production.

@@ -239,11 +239,11 @@ impl<'a> Stage<'a> {
         }
         if is_unrestored && seen.all_flipped() && !self.state.is_past_flip() {
             // In place. The group starts its VMs again once the lock is released.
-            return fail(format!("The group continues on {target}"), None, None);
+            return fail(format!("The VMs continue on {target}"), None, None);
         }
         if untouched && !seen.any_flipped() {
             return fail(
-                format!("Nothing was stopped; the group stays on {source}"),
+                format!("Nothing was stopped; {} stays on {source}", seen.subject()),
                 None,
                 None,
             );

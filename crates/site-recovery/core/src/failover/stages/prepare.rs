@@ -51,10 +51,14 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
     }
 }
 
-/// Ends, so that an unplanned failover gets the group's lock.
+/// Ends, so that a more urgent request gets the group's lock.
 fn give_way(stage: &Stage, urgent: &str) -> Next {
     let urgent = ObjectRef::new("FailoverRequest", stage.seen.namespace(), urgent);
-    let cause = Cause::of(urgent, "is unplanned, and goes first");
+    let cause = if stage.seen.request.follows_restore() {
+        Cause::of(urgent, "goes first")
+    } else {
+        Cause::of(urgent, "is unplanned, and goes first")
+    };
     stage.fail_or_roll_back(
         reason::ABORTED,
         Problem::new("Ended before its turn", cause),
@@ -225,7 +229,9 @@ fn wait_for_resync(stage: &Stage, journal: &Journal, obstacle: Obstacle) -> Next
 /// keeps others waiting.
 fn wait_for_preflight(stage: &Stage, obstacle: Obstacle) -> Next {
     let half = stage.deadline.duration_since(stage.since).unsigned_abs() / 2;
-    let limit = match readiness::reattaches(stage.seen) {
+    // The resync after a restore may wait a minute for a point of the disks that it overwrites.
+    let is_slow = readiness::reattaches(stage.seen) || stage.seen.request.follows_restore();
+    let limit = match is_slow {
         true => half.clamp(PREFLIGHT_LIMIT, REATTACH_LIMIT),
         false => PREFLIGHT_LIMIT,
     };

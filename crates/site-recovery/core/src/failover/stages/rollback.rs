@@ -81,7 +81,8 @@ pub(super) fn rolling_back(stage: &Stage, journal: &mut Journal) -> Next {
         let cause = Failure::new(
             cause,
             format!(
-                "Rolled back: the group is {reached} on {}. {why}",
+                "Rolled back: {} is {reached} on {}. {why}",
+                seen.subject(),
                 source.cluster
             ),
         );

@@ -5,17 +5,20 @@ use std::sync::Arc;
 use farshore_common::Seen;
 use farshore_common::hold::{HOLD_UNTIL, NO_ROLLBACK};
 use farshore_common::points::{Point, PointReason};
-use farshore_site_recovery_api::failover_request::FailoverState::{Completed, Failed};
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_api::drbd::DiskState;
+use farshore_site_recovery_api::failover_request::FailoverState::{Completed, Failed, Validating};
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::failover_request::plan::Line;
 use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
 use farshore_site_recovery_api::protection_group::DesiredState::{Running, Stopped};
 use farshore_site_recovery_api::restore::{
-    POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, RESTORE_VMS, SKIP_UNDO_POINT,
+    FAILED_BACK, POINT, POINT_INCOMPLETE, POINT_NOT_FOUND, POINT_RESTORED, RESTORE_VMS,
+    SKIP_UNDO_POINT,
 };
 use farshore_site_recovery_core::drbd::restore::{MARK, Phase, Restore, STANDBY_PREDATES_RESTORE};
-use farshore_site_recovery_core::failover::Step;
 use farshore_site_recovery_core::failover::plan::plan;
+use farshore_site_recovery_core::failover::{Step, turn, way_back};
 use farshore_site_recovery_core::points::contents::{Contents, RESTORE_FROM};
 use farshore_site_recovery_core::points::record::Snapshot;
 use farshore_site_recovery_core::points::restorable::Site;
@@ -353,10 +356,158 @@ fn shared_storage_blocks_only_a_restore_that_promises_an_undo_point() {
     ] {
         world.seen.request.spec.failover_type = FailoverType::Unplanned;
         let shared = json!({"type": "SharedStorage", "status": "True", "reason": "", "message": "", "lastTransitionTime": world.now});
-        let member = Arc::make_mut(&mut world.seen.members[0]);
-        let all = &mut member.status.as_mut().unwrap().conditions;
-        all.push(serde_json::from_value(shared).unwrap());
+        for member in &mut world.seen.members {
+            let all = &mut Arc::make_mut(member).status.as_mut().unwrap().conditions;
+            all.push(serde_json::from_value(shared.clone()).unwrap());
+        }
         assert_eq!(world.run(), end);
         assert_eq!(world.touched_production(), end == Completed);
+    }
+}
+
+fn failing_back() -> World {
+    let mut world = restoring(|_| {});
+    world.seen.request.spec.fail_back = Some(true);
+    world
+}
+
+fn failbacks(world: &World) -> Vec<FailoverRequest> {
+    let all = world.trace.iter().filter_map(|step| match step {
+        Step::CreateFailback { request } => serde_json::from_value(request.clone()).ok(),
+        _ => None,
+    });
+    all.collect()
+}
+
+#[test]
+fn only_a_restore_that_asks_for_it_and_has_moved_its_vms_fails_back() {
+    for (fail_back, expected) in [(Some(true), 1), (Some(false), 0), (None, 0)] {
+        let mut world = restoring(|_| {});
+        world.seen.request.spec.fail_back = fail_back;
+        assert_eq!(world.plan().contains("back to east"), expected == 1);
+        assert_eq!(world.run(), Completed);
+        assert_eq!(failbacks(&world).len(), expected);
+    }
+    let mut in_place = failing_back();
+    in_place.roles_have_flipped();
+    in_place.source_has_stopped();
+    assert_eq!(in_place.run(), Completed);
+    assert!(failbacks(&in_place).is_empty());
+}
+
+#[test]
+fn a_restore_reports_how_its_failback_has_ended_and_never_repeats_it() {
+    for (state, expected) in [
+        (Some("Completed"), "FailedBack"),
+        (Some("Failed"), "Failed"),
+        (Some("Validating"), "InProgress"),
+        (None, "Deleted"),
+    ] {
+        let mut world = failing_back();
+        world.run();
+        let mut request = failbacks(&world).remove(0);
+        let spec = &request.spec;
+        assert_eq!((spec.target_cluster.as_str(), &spec.vms), ("east", &None));
+        request.status =
+            serde_json::from_value(json!({"state": state, "message": "As it is."})).unwrap();
+        world.seen.way_back = state.map(|_| Box::new(request));
+        assert_eq!(world.run(), Completed);
+        assert_eq!(world.condition(FAILED_BACK).0, expected);
+        assert_eq!(failbacks(&world).len(), 1);
+        let message = world.status().message.unwrap();
+        assert_eq!(message.ends_with("As it is."), state.is_some(), "{message}");
+    }
+}
+
+#[test]
+fn a_failback_that_cannot_be_created_keeps_no_lock_and_is_not_tried_for_ever() {
+    let mut world = failing_back();
+    while !world.ended() {
+        world.settle();
+        let decision = world.round();
+        world.pass(decision.requeue.unwrap_or_default());
+    }
+    let decision = world.round();
+    assert!(matches!(
+        decision.steps[..2],
+        [Step::CreateFailback { .. }, Step::WriteLock { .. }]
+    ));
+    assert!(!decision.steps[0].blocks_later_steps(&world.seen.request));
+    world.seen.way_back = None;
+    world.pass(std::time::Duration::from_secs(600));
+    assert!(world.round().steps.is_empty());
+    assert!(world.seen.request.has_missed_failback());
+}
+
+#[test]
+fn one_vm_is_restored_on_the_other_site_alone_and_without_the_hooks_of_its_group() {
+    let mut world = failing_back();
+    world.hooks(json!({"postFailover": [{"name": "dns", "namespace": "ops", "jobTemplate": {}}]}));
+    annotate(&mut world, RESTORE_VMS, &vms()[1].to_string());
+    while !world.ended() {
+        world.settle();
+        let decision = world.round();
+        world.pass(decision.requeue.unwrap_or_default());
+        assert!(World::mirror(&mut world.seen.source).runs(&vms()[0]));
+        assert!(!World::mirror(&mut world.seen.target).runs(&vms()[0]));
+    }
+    assert_eq!(world.run(), Completed);
+    assert!(World::mirror(&mut world.seen.target).runs(&vms()[1]));
+    assert!(
+        !world
+            .trace
+            .iter()
+            .any(|it| matches!(it, Step::CreateHookJob { .. }))
+    );
+    assert_eq!(failbacks(&world)[0].spec.vms, Some(vec![vms()[1].clone()]));
+}
+
+#[test]
+fn a_failback_that_waits_gives_way_and_the_next_restore_takes_its_vms_back() {
+    let mut first = failing_back();
+    first.run();
+    let mut waiting = failbacks(&first).remove(0);
+    waiting.status.get_or_insert_default().state = Some(Validating);
+
+    let mut second = failing_back();
+    second.roles_have_flipped();
+    second.source_has_stopped();
+    let of_group = [waiting];
+    let displaced = way_back::displaced(&second.seen.request, &of_group);
+    second.seen.way_back = displaced.cloned().map(Box::new);
+    second.round();
+    let pending = [second.seen.request.clone()];
+    assert!(turn::urgent(&of_group[0], &pending).is_some());
+    assert_eq!(second.run(), Completed);
+    assert_eq!(second.status().failback.unwrap().cluster, "east");
+}
+
+#[test]
+fn an_unplanned_restore_leaves_a_member_that_it_cannot_restore_or_start() {
+    let without_snapshots = restoring(|point| point.damaged.extend([vms()[0].clone()]));
+    let mut diskless = restoring(|_| {});
+    let first = World::each_resource(&mut diskless.seen.target)
+        .next()
+        .unwrap();
+    first.status.as_mut().unwrap().volumes[0].disk_state = DiskState::Diskless;
+    for (mut world, why) in [
+        (without_snapshots, POINT_INCOMPLETE),
+        (diskless, "TargetInconsistent"),
+    ] {
+        world.seen.request.spec.failover_type = FailoverType::Unplanned;
+        let mut selected = world.clone();
+        assert_eq!(world.run(), Failed);
+        assert_eq!(world.condition("Failed").0, "VMsLeft");
+        let left = world.status().left_vms.remove(0);
+        assert_eq!((&left.vm, left.reason.as_str()), (&vms()[0], why));
+        assert_eq!(marked(&world), ["west"]);
+        assert!(World::mirror(&mut world.seen.target).runs(&vms()[1]));
+
+        // The others are not moved for nothing.
+        annotate(&mut selected, RESTORE_VMS, &vms()[0].to_string());
+        assert_eq!(
+            (selected.run(), selected.touched_production()),
+            (Failed, false)
+        );
     }
 }

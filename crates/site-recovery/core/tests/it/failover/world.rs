@@ -78,6 +78,7 @@ impl World {
             members: members.into_iter().map(Arc::new).collect(),
             full_at: None,
             queue_advanced_at: None,
+            way_back: None,
             former: vec![],
             unresolved: vec![],
             lease: None,

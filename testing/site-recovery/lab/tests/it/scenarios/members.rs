@@ -1,6 +1,7 @@
 //! Some members of a group fail over without the others.
 
 use farshore_lab::objects::{condition, items};
+use farshore_site_recovery_api::recovery_points::REQUEST;
 use farshore_site_recovery_lab::{SiteRecoveryLab, points};
 use serde_json::{Value, json};
 
@@ -52,12 +53,39 @@ async fn one_vm_fails_over_and_is_restored_while_the_other_keeps_running() {
     })
     .await;
 
-    user(&lab).protected(web).await.unwrap();
-    let restored = to_west(&lab, "restore", &[only_web, ("point", json!(point))]).await;
-    assert_eq!(restored["status"]["state"], "Completed", "{restored}");
-    user(&lab).protected(web).await.unwrap();
-
+    let ask = json!({"metadata": {"annotations": {REQUEST: "now"}}});
+    groups.patch("shop", ask).await.unwrap();
+    let group = group_when(&lab, |it| {
+        it["status"]["requestedPoint"]["phase"] == "Ready"
+    })
+    .await;
+    for (name, site) in [("now", "west"), ("now-away", "east")] {
+        let mut listed = items(&group["status"]["recoveryPoints"]);
+        assert!(
+            listed.any(|it| it["name"] == name && it["site"] == site),
+            "{group}"
+        );
+    }
+    for vm in &vms {
+        user(&lab).protected(vm).await.unwrap();
+    }
     user(&lab).fail_over("join", "shop", "east").await.unwrap();
+    user(&lab).group_ready("shop").await.unwrap();
+
+    let fields = [only_web, ("point", json!(point)), ("failBack", json!(true))];
+    let restored = to_west(&lab, "restore", &fields).await;
+    assert_eq!(restored["status"]["state"], "Completed", "{restored}");
+    let requests = user(&lab).hub("FailoverRequest");
+    let has_ended = |it: &Value| condition(it, "FailedBack")["status"] != "Unknown";
+    let restored = requests
+        .until("restore", user(&lab).patience(), &has_ended)
+        .await
+        .unwrap();
+    assert_eq!(
+        condition(&restored, "FailedBack")["status"],
+        "True",
+        "{restored}"
+    );
     user(&lab).group_ready("shop").await.unwrap();
     user(&lab).vm_runs("east", web).await.unwrap();
     assert_eq!(instance_uid(&lab, "east", db).await, instance);

@@ -271,7 +271,10 @@ fn end(stage: &Stage, journal: &Journal, reason: &'static str, problem: Problem)
         Some(WRITING) if !cannot_begin(stage.seen) => format!(
             "Cluster {target} continues with the VMs that it has begun to restore, and starts none with half-restored disks. To repeat or undo the restore, create a new one"
         ),
-        _ => format!("Nothing was restored. The group continues on {target} with its present data"),
+        _ => format!(
+            "Nothing was restored, and {} continues on {target} with its present data",
+            stage.seen.subject()
+        ),
     };
     Next::fail_in_place(Failure::new(reason, problem.advise(outcome)), Some(false))
 }
