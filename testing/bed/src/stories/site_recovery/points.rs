@@ -43,7 +43,7 @@ pub async fn restore() -> anyhow::Result<()> {
     let points = output(&format!("{KUBECTL} get {GROUP} -o {requested}")).await?;
     let point = points.split_whitespace().next();
     let point = point.context("the group lists no requested point")?;
-    let restore = format!("kubectl dr restore pg/shop --point {point}");
+    let restore = format!("kubectl dr restore pg/shop --point {point} --stay");
     until("later writes on west, and the resync's end", async || {
         for disk in DISKS {
             checks::holds(West, disk, most[0] + 5).await?;
