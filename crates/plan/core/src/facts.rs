@@ -188,6 +188,11 @@ pub enum Command {
 /// An answer as the type that a decision has asked for.
 type Decoded = Arc<dyn Any + Send + Sync>;
 
+/// A type that a step's workload is read as.
+pub(crate) trait Workload: DeserializeOwned + Clone + Send + Sync + 'static {}
+
+impl<T: DeserializeOwned + Clone + Send + Sync + 'static> Workload for T {}
+
 /// The answers that were read so far.
 #[derive(Debug, Default)]
 pub struct Facts {
@@ -236,7 +241,12 @@ impl Facts {
         self.decode_once(Query::Get(key.clone()))
     }
 
-    /// The same for [`Self::list`].
+    /// The same as a copy, which costs less than decoding it in each round.
+    pub(crate) fn workload<T: Workload>(&self, key: &Key) -> Seen<T> {
+        self.get_shared(key).map_into(Arc::unwrap_or_clone)
+    }
+
+    /// As [`Self::list`], and decoded once.
     pub(crate) fn list_shared<T>(&self, kind: Kind, namespace: &str) -> Seen<Arc<Vec<T>>>
     where
         T: DeserializeOwned + Send + Sync + 'static,

@@ -19,12 +19,12 @@ pub(crate) type Chosen = BTreeMap<String, StepPoint>;
 pub(crate) const NONE: &str = "No workload of the plan has a recovery point before that time.";
 
 /// A workload of any engine, read for its points.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(crate) struct Listed {
     status: Option<Status>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Status {
     #[serde(default)]

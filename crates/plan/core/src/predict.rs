@@ -26,11 +26,16 @@ pub(crate) fn history(plan: &RecoveryPlan, facts: &Facts) -> Vec<RecoveryRun> {
 /// The median milliseconds of each action in the plan's runs. For one that no run has any more, the status has it.
 /// A restore rewrites data in its actions, so restores and other runs do not predict each other.
 pub(crate) fn measured(plan: &RecoveryPlan, mode: Mode, facts: &Facts) -> BTreeMap<String, i64> {
-    let mut history = history(plan, facts);
-    history.retain(|run| (run.spec.mode == Mode::Restore) == (mode == Mode::Restore));
+    let (namespace, name) = meta::namespace_and_name(&plan.metadata);
+    let all = facts.list_shared::<RecoveryRun>(RUN, namespace);
+    let mut history = Vec::from_iter(all.present().into_iter().flat_map(|it| it.iter()));
+    history.retain(|run| {
+        run.spec.plan_ref.name == name
+            && (run.spec.mode == Mode::Restore) == (mode == Mode::Restore)
+    });
     history.sort_by_key(|run| std::cmp::Reverse(run.status.as_ref().map(|s| s.start_time.clone())));
     let mut times = BTreeMap::<String, Vec<i64>>::new();
-    let tasks = history.iter().flat_map(RecoveryRun::tasks);
+    let tasks = history.into_iter().flat_map(RecoveryRun::tasks);
     for task in tasks.filter(|t| t.state == State::Completed && !alike(t.action).is_empty()) {
         times
             .entry(task.name.clone())

@@ -22,7 +22,7 @@ pub(super) const ACCEPT_LOSS: &str = "accept-loss.";
 /// None if the step has no group, or that cannot be read.
 pub(crate) fn group_of(step: &Step, facts: &Facts) -> Option<ProtectionGroup> {
     let key = Key::of(GROUP, step.protection_group.as_ref()?);
-    facts.get(&key).known().ok()?
+    facts.workload(&key).known().ok()?
 }
 
 /// Whether all members have their role on this site.

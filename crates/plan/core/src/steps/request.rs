@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::facts::{Command, Facts, Key, Settings};
+use crate::facts::{Command, Facts, Key, Settings, Workload};
 use crate::graph;
 use crate::points::Chosen;
 
@@ -97,8 +97,8 @@ impl<'a> Scope<'a> {
     }
 
     /// A step's workload, or the check that it fails.
-    pub fn find<T: DeserializeOwned>(&self, key: &Key) -> Result<T, Finding> {
-        match self.facts.get(key) {
+    pub fn find<T: Workload>(&self, key: &Key) -> Result<T, Finding> {
+        match self.facts.workload(key) {
             Seen::Present(object) => Ok(object),
             Seen::Unknown(cause) => Err(("Exists", CheckResult::Unknown, unreadable(key, cause))),
             Seen::Absent => {
@@ -120,7 +120,7 @@ impl<'a> Scope<'a> {
     }
 
     /// A step's workload, for an action.
-    pub fn workload<T: DeserializeOwned>(&self, key: &Key) -> Outcome<T> {
+    pub fn workload<T: Workload>(&self, key: &Key) -> Outcome<T> {
         self.find(key).map_err(|(_, result, message)| match result {
             CheckResult::Unknown => Halt::Wait(message),
             _ => Halt::Fail(message),
