@@ -44,7 +44,18 @@ pub fn run_of<'a>(
 fn steer(inventory: &Inventory, plan: &Object, has_commands: bool) -> Option<Advice> {
     let (object, run) = run_of(inventory, plan)?;
     let name = format!("-n {} {}", object.namespace, object.name);
-    Some(match waiting_steps(run).first() {
+    let waiting = waiting_steps(run);
+    let target = run
+        .status
+        .as_ref()
+        .and_then(|it| it.target_cluster.as_deref());
+    let is_target_lost = target.is_some_and(|it| inventory.lost_sites().contains_key(it));
+    // Its next steps would send workloads or clients to the lost site, and it holds those that it has stopped.
+    if is_target_lost && (run.spec.paused || !waiting.is_empty()) {
+        let abort = ("end the run to the lost site", format!("run abort {name}"));
+        return (run.spec.mode.stops_first() && !run.spec.abort).then_some(abort);
+    }
+    Some(match waiting.first() {
         _ if run.spec.paused => ("continue the run", format!("run resume {name}")),
         Some(step) if has_commands && step.starts_with("force.") => return None,
         Some(step) => ("approve", format!("run approve {name} {step}")),
@@ -130,6 +141,33 @@ mod tests {
         let mut shop = instance("shop");
         shop["status"] = json!({ "fsmState": "Active", "primaryCluster": "west", "secondaryCluster": "east", "standbyLock": "FormerPrimary" });
         shop
+    }
+
+    #[test]
+    fn a_run_to_a_lost_site_is_aborted_and_neither_approved_nor_resumed() {
+        let approval = json!({ "name": "approval/go", "step": "go", "action": "Approval", "stage": "Recover", "state": "Running" });
+        let run = |mode: &str, paused: bool| {
+            json!({
+                "apiVersion": "farshore.io/v1alpha1", "kind": "RecoveryRun", "metadata": { "name": "one", "namespace": "dr-plans" },
+                "spec": { "planRef": { "name": "night" }, "mode": mode, "paused": paused },
+                "status": { "phase": "WaitingForApproval", "targetCluster": "west", "steps": [approval] },
+            })
+        };
+        let advice = |config: Value, run: Value| {
+            let command = next(&[config, instance("shop"), plan("night", "shop"), run]);
+            command.filter(|it| it.starts_with("run "))
+        };
+        let abort = "run abort -n dr-plans one";
+        for (paused, go_on) in [
+            (false, "run approve -n dr-plans one go"),
+            (true, "run resume -n dr-plans one"),
+        ] {
+            let planned = || run("Planned", paused);
+            assert_eq!(advice(config(), planned()).unwrap(), go_on);
+            assert_eq!(advice(config_without("west"), planned()).unwrap(), abort);
+            let unplanned = run("Unplanned", paused);
+            assert_eq!(advice(config_without("west"), unplanned), None);
+        }
     }
 
     #[test]
