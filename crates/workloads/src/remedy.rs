@@ -69,8 +69,8 @@ pub fn cordoned_nodes<'a>(objects: &'a HubObjects, id: &str, cluster: &str) -> B
         let vm = request.vm();
         let mut all = group.status.iter().flat_map(|it| &it.vms);
         let found = all.find(|it| it.namespace == vm.namespace && it.name == vm.name);
-        let is_there = request.spec.source_cluster == cluster;
-        found.is_none_or(|it| !it.off && (!is_there || it.state != CurrentState::Running))
+        request.spec.source_cluster != cluster
+            || found.is_none_or(|it| !it.off && it.state != CurrentState::Running)
     };
     let mut nodes = BTreeSet::new();
     for request in objects.within::<ProtectionRequest>(namespace_of(group)) {
@@ -205,20 +205,18 @@ fn point_for<'a>(
 
 fn of_group(objects: &HubObjects, outage: &Outage, group: &ProtectionGroup) -> Vec<Remedy> {
     let requests = objects.within::<ProtectionRequest>(namespace_of(group));
-    let down = Vec::from_iter(
+    let mut down = Vec::from_iter(
         requests.filter(|it| it.spec.source_cluster == outage.id && is_in(group, it)),
     );
+    let all_down = down.len();
+    // A cordon hides whatever else is in a VM's way, and the status has its command.
+    down.retain(|vm| {
+        let target = vm.status.as_ref().and_then(|it| it.target_cluster.as_ref());
+        is_torn(vm) || target.is_none_or(|cluster| cordoned_node(vm, cluster).is_none())
+    });
     let Some(status) = group.status.as_ref().filter(|_| !down.is_empty()) else {
         return Vec::new();
     };
-    // A cordon hides whatever else is in the way, and the status has its command.
-    let is_cordoned = |vm: &ProtectionRequest| {
-        let target = vm.status.as_ref().and_then(|it| it.target_cluster.as_ref());
-        target.is_some_and(|cluster| cordoned_node(vm, cluster).is_some())
-    };
-    if down.iter().any(|it| is_cordoned(it)) && !down.iter().any(|it| is_torn(it)) {
-        return Vec::new();
-    }
     let failed = failed_request(objects, outage, group);
     let result = failed.and_then(|it| it.status.as_ref());
     let left = |vm: &VmRef| result?.left_vms.iter().find(|it| it.vm == *vm);
@@ -274,7 +272,7 @@ fn of_group(objects: &HubObjects, outage: &Outage, group: &ProtectionGroup) -> V
     }
     if !forced.is_empty() {
         // A request that names VMs does not run the group's hooks.
-        if forced.len() == down.len() {
+        if forced.len() == all_down {
             forced.clear();
         }
         all.push(Remedy::Force { vms: forced });

@@ -455,6 +455,8 @@ mod tests {
             let status = &mut all[1]["status"];
             status["vms"] = json!([{ "namespace": "shop", "name": "vm-0", "state": state }]);
             status["failoverForecast"] = json!({ "targetCluster": "west", "outcome": "Blocked" });
+            all[1]["spec"]["members"] = json!([{ "protectionRequestRef": "vm-0" }]);
+            all.truncate(4);
             let status = &mut all[3]["status"];
             status["targetCluster"] = json!("west");
             status["nodes"] = json!({ "east": "e1", "west": "w1" });
