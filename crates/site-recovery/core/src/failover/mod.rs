@@ -360,7 +360,7 @@ fn after_the_end(
     let ended = journal.state().is_terminal(seen.request.spec.queue);
     // What was said on the way, that it goes on, holds no longer.
     let answered = journal.reason_of(reason::ABORTED) == Some(reason::ABORTED);
-    if ended && seen.request.spec.abort && !answered {
+    if ended && seen.request.spec.abort && !answered && !way_back::takes_abort(&journal) {
         journal.ignore_abort(&format!(
             "Abort ignored: the failover has already ended as {}. To fail over again, create a new FailoverRequest.",
             journal.state()

@@ -58,6 +58,8 @@ pub enum Step {
     },
     /// Creates the FailoverRequest that follows a restore.
     CreateFailback { request: serde_json::Value },
+    /// Passes the abort of a restore on to that request.
+    AbortFailback { name: String },
     /// Stops the hub's group and marks it as interrupted, or takes both back.
     InterruptGroup { stopped: bool },
     /// Leaves a node with these taints only.
@@ -90,7 +92,10 @@ impl Step {
     /// its source keeps telling that to stop. The target's start rests on the observed roles, not on that write.
     pub fn blocks_later_steps(&self, request: &FailoverRequest) -> bool {
         // The lock is released all the same: an unplanned failover may need it.
-        if matches!(self, Self::CreateFailback { .. }) {
+        if matches!(
+            self,
+            Self::CreateFailback { .. } | Self::AbortFailback { .. }
+        ) {
             return false;
         }
         let stops_source = matches!(self, Self::SetDesiredState { cluster, desired: DesiredState::Stopped, .. }

@@ -111,7 +111,12 @@ pub(super) fn begin(journal: &mut Journal) {
     }
 }
 
-/// Creates the failback of a restore that has ended, and reports it. Returns the step, and when to look again.
+/// Whether the abort of a completed restore is its failback's to answer.
+pub(super) fn takes_abort(journal: &Journal) -> bool {
+    (journal.reason_of(FAILED_BACK)).is_some_and(|it| it != FAILED_BACK)
+}
+
+/// Creates or aborts the failback of a restore that has ended, and reports it. Returns the step, and when to look again.
 pub(super) fn follow(
     seen: &Observed,
     journal: &mut Journal,
@@ -122,7 +127,10 @@ pub(super) fn follow(
     let found = (seen.way_back.as_ref()).filter(|it| meta::name(&it.metadata) == name);
     if let Some(found) = found {
         report_request(journal, &failback, found);
-        return None;
+        let is_due = seen.request.spec.abort
+            && !found.spec.abort
+            && journal.reason_of(FAILED_BACK) == Some(reason::IN_PROGRESS);
+        return is_due.then(|| (Step::AbortFailback { name: name.into() }, LOOK_AGAIN));
     }
     let is_requested = journal.reason_of(FAILED_BACK) != Some(REQUESTING);
     let is_withdrawn =

@@ -121,6 +121,10 @@ async fn run(
                 Annotated::Point(name) => point_reads::records(&cluster).merge(name, patch).await,
             }
         }
+        Step::AbortFailback { name } => {
+            let patch = json!({"spec": {"abort": true}});
+            hub.objects::<FailoverRequest>().merge(name, &patch).await
+        }
         Step::CreateFailback { request } => {
             let requests = hub.objects::<FailoverRequest>();
             requests.create(request).await.map(drop)

@@ -81,6 +81,11 @@ pub fn take(seen: &mut Observed, step: &Step) {
             }
         }
         Step::PowerOff { .. } => {}
+        Step::AbortFailback { .. } => {
+            if let Some(request) = &mut seen.way_back {
+                request.spec.abort = true;
+            }
+        }
         Step::CreateFailback { request } => {
             seen.way_back = serde_json::from_value(request.clone()).ok();
         }

@@ -338,7 +338,10 @@ fn in_waves(seen: &Observed, desired: DesiredState) -> String {
 fn sentence(steps: &[Step], seen: &Observed) -> Option<String> {
     let vms = if seen.members.len() == 1 { "VM" } else { "VMs" };
     Some(match steps.first()? {
-        Step::AddFinalizer | Step::RemoveFinalizer | Step::PowerOff { .. } => return None,
+        Step::AddFinalizer
+        | Step::RemoveFinalizer
+        | Step::PowerOff { .. }
+        | Step::AbortFailback { .. } => return None,
         Step::CreateFailback { request } => restore::failback(request),
         Step::InterruptGroup { stopped: true } => "Keep the group stopped.".into(),
         Step::InterruptGroup { stopped: false } => {

@@ -420,6 +420,22 @@ fn a_restore_reports_how_its_failback_has_ended_and_never_repeats_it() {
 }
 
 #[test]
+fn the_abort_of_a_completed_restore_reaches_its_failback() {
+    let mut world = failing_back();
+    world.run();
+    world.seen.request.spec.abort = true;
+    assert_eq!(world.run(), Completed);
+    assert!(
+        !world
+            .status()
+            .conditions
+            .iter()
+            .any(|it| it.type_ == "Aborted")
+    );
+    assert!(world.seen.way_back.unwrap().spec.abort);
+}
+
+#[test]
 fn a_failback_that_cannot_be_created_keeps_no_lock_and_is_not_tried_for_ever() {
     let mut world = failing_back();
     while !world.ended() {

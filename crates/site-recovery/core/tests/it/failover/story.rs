@@ -17,6 +17,7 @@ use super::world::{World, vms};
 fn kinds(world: &World) -> Vec<String> {
     let name = |step: &Step| match step {
         Step::InterruptGroup { stopped } => format!("interrupt {stopped}"),
+        Step::AbortFailback { .. } => "AbortFailback".into(),
         Step::CreateFailback { .. } => "CreateFailback".into(),
         Step::AddFinalizer => "AddFinalizer".to_string(),
         Step::RemoveFinalizer => "RemoveFinalizer".into(),
