@@ -30,6 +30,12 @@ pub(super) fn follow(seen: &Observed, status: &mut DisasterInstanceStatus) -> Op
         return None;
     }
     status.cluster_to_stop = None;
+    if let Some(pods) = left.left_running() {
+        let message = format!(
+            "The workloads have stopped on cluster {secondary}, but not {pods}, which Testudo cannot stop. Stop each yourself."
+        );
+        return Some(Note::warning("NotFenced", message));
+    }
     let message = format!(
         "The application is stopped on cluster {secondary}. Its volumes there keep their data."
     );
