@@ -9,7 +9,7 @@ use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, ProtectionZ
 use farshore_site_recovery_core::failover::{forecast, lock};
 use k8s_openapi::api::coordination::v1::Lease;
 
-use super::observe::observe_without_source;
+use super::observe::{Purpose, observe};
 use crate::hub::Hub;
 
 /// How long a slow site may hold up the group's reconcile.
@@ -31,7 +31,7 @@ pub(crate) async fn of_group(
     let (frame, _) = hub.following("forecasts");
     let hub = hub.with(|_| frame.cached().unwatched().needing_only(""));
     for (found, request) in all.iter_mut().zip(forecast::requests(group, zone, members)) {
-        let seen = Box::pin(observe_without_source(&hub, request, SITE_TIMEOUT)).await?;
+        let seen = Box::pin(observe(&hub, request, SITE_TIMEOUT, Purpose::Forecast)).await?;
         *found = forecast::after_site_loss(seen, hub.now());
     }
     Ok(all)

@@ -26,16 +26,18 @@ use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::{DRBDResource, FailoverRequest};
 use farshore_site_recovery_core::failover::evidence::is_primary;
-use farshore_site_recovery_core::failover::plan::plan;
+use farshore_site_recovery_core::failover::plan::preview;
 use farshore_site_recovery_core::failover::{
     LOOK_AGAIN, Observed, Side, decide, needs, turn, unplanned,
 };
+use farshore_site_recovery_core::group::hub::lock_holder;
 use kube::ResourceExt;
-use observe::ZoneFailovers;
+use observe::{Purpose, ZoneFailovers};
 use survey::Survey;
 use tokio::time::{Instant, timeout};
 
 use crate::hub::Hub;
+use crate::reads;
 
 /// With more members than are reconciled at a time, the reports of their role changes would delay the starts of the others.
 const LARGE_GROUP: usize = 16;
@@ -106,7 +108,7 @@ pub(crate) async fn planned(
         FailoverType::Unplanned => UNPLANNED_TIMEOUT,
         FailoverType::Planned => Duration::MAX,
     };
-    let mut seen = observe::observe(hub, request, limit).await?;
+    let mut seen = observe::observe(hub, request, limit, Purpose::Preview).await?;
     // It is planned as at its turn.
     seen.full_at = None;
     let mut survey = Survey::default();
@@ -121,7 +123,9 @@ pub(crate) async fn planned(
             "planning without dry runs: they timed out"
         );
     }
-    Ok(plan(&seen, hub.now()).lines(&seen))
+    let of_group = reads::failovers(hub, seen.group_name(), seen.lease.as_ref()).await?;
+    let holder = lock_holder(seen.lease.as_ref(), &of_group, hub.now());
+    Ok(preview(&seen, holder, hub.now()))
 }
 
 async fn reconcile(
@@ -154,7 +158,7 @@ async fn round(context: &Failovers, request: FailoverRequest) -> Result<Requeue,
         request.status.clone().unwrap_or_default(),
     );
     let needs = needs(before.state, request.spec.queue);
-    let mut seen = observe::observe(hub, request, Duration::MAX).await?;
+    let mut seen = observe::observe(hub, request, Duration::MAX, Purpose::Round).await?;
     let (name, uid) = (seen.name().to_owned(), seen.uid().to_owned());
     let kept = lock(&context.surveys).get(&name).cloned();
     let kept = kept.filter(|(of, _)| *of == uid);

@@ -43,38 +43,26 @@ use crate::{point_reads, reads};
 /// Requests to one cluster at a time.
 const AT_ONCE: usize = 16;
 
+/// What a look is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A round of a stored request.
+    Round,
+    /// A preview. It also reads the clusters while another request holds the lock, because that one may make room.
+    Preview,
+    /// A forecast, which takes the source for lost and waits in no queue.
+    Forecast,
+}
+
 /// Everything that the decision needs. An error is about the hub; a workload cluster that is
 /// unreachable, or takes longer than `limit`, is Unknown.
 pub(super) async fn observe(
     hub: &Hub,
     request: FailoverRequest,
     limit: Duration,
+    purpose: Purpose,
 ) -> Result<Observed, ReconcileError> {
-    look(hub, request, limit, Source::Read).await
-}
-
-/// The same for a forecast, which takes the source for lost and waits in no queue.
-pub(super) async fn observe_without_source(
-    hub: &Hub,
-    request: FailoverRequest,
-    limit: Duration,
-) -> Result<Observed, ReconcileError> {
-    look(hub, request, limit, Source::Lost).await
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Source {
-    Read,
-    Lost,
-}
-
-async fn look(
-    hub: &Hub,
-    request: FailoverRequest,
-    limit: Duration,
-    source: Source,
-) -> Result<Observed, ReconcileError> {
-    let reads_source = source == Source::Read;
+    let reads_source = purpose != Purpose::Forecast;
     let (request, changed) = accepted::hold(request);
     let needs = needs(
         request.status.as_ref().and_then(|s| s.state),
@@ -182,10 +170,8 @@ async fn look(
             false => hub.clone(),
         };
         // A request that waits for another's lock has no business on the clusters yet.
-        if !matches!(
-            lock::observed_state(&seen, hub.now()),
-            lock::LockState::Held { .. }
-        ) {
+        let lock = lock::observed_state(&seen, hub.now());
+        if purpose == Purpose::Preview || !matches!(lock, lock::LockState::Held { .. }) {
             let of_source = async {
                 if !reads_source {
                     return seen.source.clone();

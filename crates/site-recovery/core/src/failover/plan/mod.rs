@@ -2,18 +2,19 @@
 //! the real failover takes the same steps. Clients get the plan as admission warnings and sort its lines by their labels.
 
 pub mod dry_run;
+mod overtake;
 mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use farshore_common::{conditions, words};
+use farshore_common::{conditions, meta, words};
 use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::plan::{DOWNTIME, LEFT_BEHIND, NO_RISK, RISKS};
 pub use farshore_site_recovery_api::failover_request::plan::{ENDS, UNDECIDED, WAITS, WHOLE};
 use farshore_site_recovery_api::failover_request::{FailoverState, LeftVm};
 use farshore_site_recovery_api::protection_group::DesiredState;
-use farshore_site_recovery_api::{VmRef, names};
+use farshore_site_recovery_api::{FailoverRequest, VmRef, names};
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -62,6 +63,21 @@ pub struct Plan {
     pub unreplicated: Vec<String>,
     /// VMs of which nobody can say what the target holds.
     pub unknown: Vec<VmRef>,
+}
+
+/// The plan's lines for a request that is made now. `holder` has the group's lock.
+pub fn preview(seen: &Observed, holder: Option<&FailoverRequest>, now: Timestamp) -> Vec<String> {
+    let after = holder.and_then(|it| overtake::after_holder(seen, it, now));
+    let Some((holder, seen)) = holder.zip(after.as_ref()) else {
+        return plan(seen, now).lines(seen);
+    };
+    let mut lines = plan(seen, now).lines(seen);
+    let name = meta::name(&holder.metadata);
+    lines.insert(
+        0,
+        format!("End FailoverRequest {name}, which holds the group's lock."),
+    );
+    lines
 }
 
 /// Plans a failover from a fresh look at the world, as it would begin now.

@@ -2,13 +2,13 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState};
-use farshore_site_recovery_api::failover_request::FailoverState;
+use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
 use farshore_site_recovery_api::protection_group::CurrentState;
-use farshore_site_recovery_core::failover::plan::{Plan, WHOLE, for_display, plan};
+use farshore_site_recovery_core::failover::plan::{Plan, WHOLE, for_display, plan, preview};
 use farshore_site_recovery_core::failover::{LockPurpose, Side, Step};
 use serde_json::json;
 
-use super::world::{World, vms};
+use super::world::{UID, World, vms};
 
 /// Steps without renewals of the lock, and without what depends on the clock and on versions.
 fn essence(steps: &[Step]) -> Vec<serde_json::Value> {
@@ -257,4 +257,39 @@ fn the_vms_outside_the_group_are_named_and_block_nothing() {
     assert!(!plan.contains("Data at risk: none"), "{plan}");
     assert_eq!(world.run().as_str(), "Completed");
     assert_eq!(world.condition("VMsOutsideGroup").1, message);
+}
+
+#[test]
+fn a_preview_waits_only_for_a_request_that_would_not_make_room() {
+    use FailoverType::{Planned, Unplanned};
+    for (type_, is_lost, overtakes) in [
+        (Unplanned, true, true),
+        (Unplanned, false, false),
+        (Planned, true, false),
+    ] {
+        let mut world = World::in_state(FailoverState::StoppingOnSource);
+        if is_lost {
+            world.seen.source = Side::unknown("east", "connection refused");
+            farshore_site_recovery_core::failover::plan::dry_run::lose_peers(
+                &mut world.seen.target,
+            );
+        }
+        let holder = std::mem::replace(&mut world.seen.request, World::new().seen.request);
+        let request = &mut world.seen.request;
+        (request.metadata.name, request.metadata.uid) = (None, Some("new".into()));
+        request.spec.failover_type = type_;
+        world.seen.others.insert(UID.into(), "shop-1".into());
+        let lines = preview(&world.seen, Some(&holder), world.now).join("\n");
+        assert_eq!(
+            lines.starts_with("End FailoverRequest shop-1"),
+            overtakes,
+            "{lines}"
+        );
+        assert_eq!(
+            lines.contains("Waiting for another failover"),
+            !overtakes,
+            "{lines}"
+        );
+        assert_eq!(lines.contains("Promote the disks"), overtakes, "{lines}");
+    }
 }
