@@ -10,6 +10,7 @@ use farshore_plan_core::changes;
 use farshore_ramen_api::conditions::PEER_READY;
 use farshore_ramen_api::test::{TestPhase, TestStatus, reason};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
+use farshore_site_recovery_api::conditions::test::{FAILED, INTERRUPTIONS};
 use farshore_site_recovery_api::{ProtectionGroup, ProtectionRequest, TestFailover};
 use farshore_testudo_api::{DisasterDrill, DisasterInstance};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
@@ -186,10 +187,16 @@ fn is_conclusive(status: &TestStatus) -> bool {
 /// application on the other cluster with all of its PVCs.
 fn own_tests(objects: &HubObjects, newest_first: &[Operation]) -> BTreeMap<String, Operation> {
     let conclusive = dr_tests(objects, is_conclusive);
+    let is_interrupted = |test: &&TestFailover| {
+        let mut all = test.status.iter().flat_map(|it| &it.conditions);
+        all.any(|it| it.type_ == FAILED && INTERRUPTIONS.contains(&it.reason.as_str()))
+    };
+    let interrupted = objects.all::<TestFailover>().filter(is_interrupted);
+    let interrupted = BTreeSet::from_iter(interrupted.map(id_of));
     let counts = |operation: &&Operation| match operation.engine {
         Engine::Ramen if operation.sort == Sort::Test => conclusive.contains(&operation.id),
         Engine::Ramen => operation.verdict.health == Health::Ok && !operation.is_noop,
-        _ if operation.from_point => false,
+        _ if operation.from_point || interrupted.contains(&operation.id) => false,
         _ => operation.sort == Sort::Test && operation.verdict.health != Health::Busy,
     };
     let oldest_first = newest_first.iter().rev().filter(counts);

@@ -53,3 +53,6 @@ pub const RESTORED: &str = "Restored";
 pub const STATE_RESTORED: &str = "StateRestored";
 /// Reason of `StateRestored=False`.
 pub const NEW_STATE: &str = "NewState";
+
+/// The reasons of `Failed` that end a test without a finding about the group.
+pub const INTERRUPTIONS: [&str; 2] = [FAILOVER_STARTED, RESTORED];

@@ -390,11 +390,16 @@ fn ended(
     } else if expiry.is_some() {
         "spec.ttlSeconds expired".into()
     } else if let Some(failover) = preflight::failover_that_runs(ctx) {
-        let message = format!(
-            "The test was ended and its VMs are being removed: FailoverRequest {}/{failover} is failing over the group.",
+        let cause = format!(
+            "FailoverRequest {}/{failover} is failing over the group",
             ctx.hub_namespace()
         );
-        return Some(Err(Failure::new(condition::FAILOVER_STARTED, message)));
+        // A test that has its result keeps it.
+        if status.phase != Some(TestPhase::Running) {
+            let message = format!("The test was ended and its VMs are being removed: {cause}.");
+            return Some(Err(Failure::new(condition::FAILOVER_STARTED, message)));
+        }
+        cause
     } else {
         return cannot.map(Err);
     };

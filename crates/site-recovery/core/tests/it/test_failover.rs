@@ -703,7 +703,7 @@ fn copies_that_are_not_to_start_are_only_made() {
 }
 
 #[test]
-fn a_test_gives_way_to_a_failover_at_any_time() {
+fn a_test_gives_way_to_a_failover_at_any_time_and_keeps_its_result() {
     for phase in [
         TestPhase::Snapshotting,
         TestPhase::Starting,
@@ -719,12 +719,13 @@ fn a_test_gives_way_to_a_failover_at_any_time() {
         let lock = json!({ "leaseName": "l", "holder": "h", "acquiredAt": "2026-01-01T00:00:00.000000Z", "leaseDurationSeconds": 300 });
         failover.status.as_mut().unwrap().lock = Some(from(lock));
         world.seen.failovers = vec![failover];
-        world.until(TestPhase::Failed);
-        assert_eq!(
-            world.said("Failed"),
-            ("True".into(), "FailoverStarted".into()),
-            "{phase}"
-        );
+        if phase == TestPhase::Running {
+            world.until(TestPhase::Completed);
+        } else {
+            world.until(TestPhase::Failed);
+            let expected = ("True".into(), "FailoverStarted".into());
+            assert_eq!(world.said("Failed"), expected, "{phase}");
+        }
         world.left_alone();
     }
 }

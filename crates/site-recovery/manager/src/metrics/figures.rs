@@ -76,10 +76,8 @@ fn passed_at(test: &TestFailover) -> Option<Timestamp> {
 fn test_result(failover: &TestFailover) -> Option<(TestPhase, Timestamp)> {
     let all = &failover.status.as_ref()?.conditions;
     let hooks = conditions::get(all, test::VERIFIED).filter(|c| c.status == "False");
-    // These reasons end a test without a finding about the group.
-    let interruptions = [test::FAILOVER_STARTED, test::RESTORED];
     let failed = conditions::get(all, test::FAILED)
-        .filter(|c| c.status == "True" && !interruptions.contains(&c.reason.as_str()));
+        .filter(|c| c.status == "True" && !test::INTERRUPTIONS.contains(&c.reason.as_str()));
     match hooks.or(failed) {
         Some(failure) => Some((TestPhase::Failed, failure.last_transition_time.0)),
         None => Some((TestPhase::Completed, passed_at(failover)?)),
