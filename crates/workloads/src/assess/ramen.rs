@@ -10,6 +10,7 @@ use farshore_common::words;
 use farshore_ramen_api::conditions::{
     CONSENT_NEEDED, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
 };
+use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::policy::DrType;
@@ -275,6 +276,12 @@ pub(crate) fn check_member(
     if is_true(all, DOUBTED) && !get(all, RECOVERABLE).is_some_and(|it| is_doubt(&it.reason)) {
         found.push(Finding::quoting(Warning, &own, all, DOUBTED));
     }
+    // PeerReady is False for the whole relocation, whose target has passed the checks of a failover.
+    if !planned && is_relocating_to(drpc, asked.target) {
+        let why = "This replaces its relocation, which has not ended.";
+        found.push(Finding::new(Warning, &own, why));
+        return found;
+    }
     let unmet = [PEER_READY, PROTECTED]
         .into_iter()
         .find(|it| !is_true(all, it));
@@ -289,6 +296,15 @@ pub(crate) fn check_member(
     };
     found.push(Finding::quoting(severity, &own, all, type_));
     found
+}
+
+fn is_relocating_to(drpc: &DRPlacementControl, target: &str) -> bool {
+    let primary = drpc.status.as_ref().and_then(|it| it.primary.as_ref());
+    primary.is_some_and(|it| match it.stage {
+        Stage::Vacating => it.cluster != target,
+        Stage::Promoting => it.cluster == target && it.action == Some(Action::Relocate),
+        Stage::Placed => false,
+    })
 }
 
 /// Only the source knows whether their pods still use the group's storage.
@@ -330,6 +346,32 @@ pub fn steps(drpc: &DRPlacementControl, asked: Request) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failover_does_not_wait_for_the_relocation_that_it_replaces() {
+        for (stage, expected) in [("Vacating", Warning), ("Placed", Stalls)] {
+            let peer = json!({"type": PEER_READY, "status": "False", "reason": "NotStarted", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            let record = json!({"kind": "VolumeReplicationGroup", "name": "shop", "namespace": "apps", "protectedpvcs": ["data"]});
+            let drpc = serde_json::from_value(json!({
+                "metadata": {},
+                "spec": {"placementRef": {}, "drPolicyRef": {"name": "pair"}, "pvcSelector": {}},
+                "status": {
+                    "primary": {"cluster": "east", "epoch": 2, "stage": stage},
+                    "resourceConditions": {"resourceMeta": record},
+                    "conditions": [peer],
+                },
+            }));
+            let asked = Request {
+                action: Action::Failover,
+                target: "west",
+            };
+            let found = check_member(&HubObjects::default(), &drpc.unwrap(), asked, true);
+            assert_eq!(
+                Vec::from_iter(found.iter().map(|it| it.severity)),
+                [expected]
+            );
+        }
+    }
 
     #[test]
     fn only_storage_with_its_own_schedule_can_be_asked_for_its_lag() {
