@@ -20,6 +20,8 @@ use crate::has_begun;
 
 /// The pause after a request, in which the group's forecast is renewed. Each further request adds as much.
 const PAUSE: SignedDuration = SignedDuration::from_secs(15);
+/// The most requests of a term, in case the forecast misses what keeps them back.
+const MOST: usize = 10;
 
 /// What has become of a term's requests.
 pub(super) enum Standing<'a> {
@@ -66,7 +68,8 @@ pub(super) fn standing<'a>(seen: &'a Observed, memory: &Memory, term: Term) -> S
     };
     // A user who has created a request since then has taken charge.
     let is_over = |it: &'a FailoverRequest| has_ended(it) && age(&it) <= age(&last);
-    if is_automatic(seen) && was_held_back(last) && seen.failovers.iter().all(is_over) {
+    let may_repeat = is_automatic(seen) && of_term(seen, term).count() < MOST;
+    if may_repeat && was_held_back(last) && seen.failovers.iter().all(is_over) {
         Standing::HeldBack(last)
     } else {
         Standing::Last(last)
@@ -75,7 +78,8 @@ pub(super) fn standing<'a>(seen: &'a Observed, memory: &Memory, term: Term) -> S
 
 /// The members that a takeover has left on the lost site, if a failover of those alone would be due in its term.
 ///
-/// Their primaries stay suspended until the hub has seen both sites, so their standbys still have every write.
+/// Their primaries stay suspended until the hub has seen both sites, so their standbys still have every write. As for the
+/// first request, only the term's holder decides this. Its successor would not know of a request that a user has deleted.
 pub(super) fn left_and_due<'a>(
     seen: &Observed,
     pairs: &[Pair<'a>],
@@ -92,7 +96,6 @@ pub(super) fn left_and_due<'a>(
     }
     let need = needs::strongest(seen, &left, None, record.term, now);
     let is_due = hub::is_failover_due(&Facts {
-        me: record.holder?,
         record: Some(Record {
             state: State::Armed,
             ..record

@@ -11,7 +11,8 @@ use serde_json::{Value, from_value, json};
 
 use super::world::{at, request, resource, vms};
 
-const HOLDER: &str = "00000000000000aa";
+/// What a process with the default [`Memory`] calls itself in this group.
+const HOLDER: &str = "02c090e2c43af6a8";
 
 /// East is lost. The takeover of term 3 has started web01 on west, and left db01, which could start now.
 fn after_takeover() -> Value {
@@ -81,6 +82,9 @@ fn a_member_that_was_left_follows_in_the_same_term_once_it_can_start() {
     assert_eq!(request["metadata"], metadata);
     assert_eq!(request["spec"]["targetCluster"], "west");
     assert_eq!(request["spec"]["force"], Value::Null);
+
+    let successor = &mut Memory::new("successor".into());
+    assert_eq!(requested(&objects, successor, 15), None);
 
     // The new request is not among those that are read: a user has deleted it.
     memory.done(&step);
