@@ -659,6 +659,12 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              unacceptedLoss:
+                description: >-
+                  What the replica may lack, if it was promoted for the other members of a global
+                  group. The application starts on it only when you accept that loss.
+                nullable: true
+                type: string
               volSyncPVCs:
                 description: >-
                   The names of the protected PVCs that VolSync replicates. The application can be

@@ -75,6 +75,10 @@ spec:
                 x-kubernetes-validations:
                 - message: spec.drainTimeoutSeconds must be between 0 and 3600
                   rule: self >= 0 && self <= 3600
+              failBack:
+                description: "With a point: `true` returns the VMs to the cluster that they ran on, with a planned failover after the resync. With `false` they stay on the target. If it is not set they stay too, and `vms` takes the whole group there."
+                nullable: true
+                type: boolean
               failoverType:
                 description: "`planned` needs both clusters and disks in sync, and loses no data. `unplanned` does not wait for a source that is lost."
                 enum:
@@ -269,7 +273,8 @@ spec:
                 has(oldSelf.point) && (!has(self.point) || self.point == oldSelf.point) &&
                 has(self.vms) == has(oldSelf.vms) && (!has(self.vms) || self.vms == oldSelf.vms) &&
                 has(self.skipUndoPoint) == has(oldSelf.skipUndoPoint) && (!has(self.skipUndoPoint) ||
-                self.skipUndoPoint == oldSelf.skipUndoPoint)
+                self.skipUndoPoint == oldSelf.skipUndoPoint) && has(self.failBack) ==
+                has(oldSelf.failBack) && (!has(self.failBack) || self.failBack == oldSelf.failBack)
           status:
             description: Progress of a failover.
             nullable: true
@@ -427,7 +432,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, NeedsForce, PointRestored, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
+                description: "Conditions: Locked, SafetyCheckPassed, SourceStopped, RolesFlipped, TargetRunning, HooksSucceeded, Complete. Present only where they apply: Failed, Blocked, Aborted, SpecChanged, DataAtRisk, GracePeriodTooLong, NeedsForce, PointRestored, FailedBack, and `Hook.pre-N` and `Hook.post-N` for each hook that has started."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -487,6 +492,40 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              failback:
+                description: >-
+                  The failover that follows this restore once it is Completed. The condition
+                  FailedBack has its result.
+                nullable: true
+                properties:
+                  cluster:
+                    description: The cluster that the VMs ran on.
+                    type: string
+                  request:
+                    description: Name of its FailoverRequest.
+                    type: string
+                  vms:
+                    description: Those VMs. Empty for the whole group.
+                    items:
+                      description: A virtual machine by namespace and name.
+                      properties:
+                        name:
+                          description: Name of the VirtualMachine.
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Namespace of the VirtualMachine.
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      - namespace
+                      type: object
+                    type: array
+                required:
+                - cluster
+                - request
+                type: object
               forcedVMs:
                 description: The members that an unplanned failover starts only because of `force`.
                 items:

@@ -458,6 +458,38 @@ spec:
                   failed over.
                 nullable: true
                 type: string
+              awayForecast:
+                description: >-
+                  The same if the cluster of awayVMs were lost (hub only). Only a group on both
+                  clusters has it.
+                nullable: true
+                properties:
+                  message:
+                    description: What is in the way, and the next command.
+                    nullable: true
+                    type: string
+                  outcome:
+                    description: >-
+                      Complete fails over every member, Partial leaves some behind, and Blocked does
+                      not begin.
+                    enum:
+                    - Complete
+                    - Partial
+                    - Blocked
+                    type: string
+                  reason:
+                    description: >-
+                      The reason that the FailoverRequest would report, unless the outcome is
+                      Complete.
+                    nullable: true
+                    type: string
+                  targetCluster:
+                    description: The cluster that it would fail over to.
+                    type: string
+                required:
+                - outcome
+                - targetCluster
+                type: object
               awayVMs:
                 description: >-
                   The members that have failed over without the others, and so are not on

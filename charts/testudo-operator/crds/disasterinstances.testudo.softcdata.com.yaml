@@ -1039,6 +1039,12 @@ spec:
                   - restore
                   type: string
                 type: array
+              clusterToStop:
+                description: >-
+                  The secondary cluster, if a forced operation could not stop the application
+                  there. Testudo stops it when both clusters are reachable and the primary runs it.
+                nullable: true
+                type: string
               conditions:
                 description: "`Protected`, `Recoverable`, `RoleDrift`, `Overlap` and further warnings."
                 items:

@@ -4752,6 +4752,11 @@ export interface components {
              */
             skipUndoPoint: boolean;
             /**
+             * @description Site Recovery: leaves the VMs on the point's site. Otherwise a planned restore fails them back after the resync.
+             * @default false
+             */
+            stay: boolean;
+            /**
              * @description Needs only the point's site.
              * @default false
              */
