@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use farshore_common::words;
 use farshore_plan_api::plan::Mode;
+use farshore_ramen_api::DRPlacementControl;
+use farshore_ramen_api::action::ended_protection;
 use farshore_site_recovery_api::VmRef;
 use farshore_workloads::board::outages::Recovery;
 use farshore_workloads::points::parse_vm;
@@ -145,6 +147,21 @@ fn select<'a>(inventory: &'a Inventory, from: Option<&str>, to: Option<&str>) ->
     inventory.selected().filter(is_meant).collect()
 }
 
+/// The protected VMs on a cluster that are in no group, and so cannot fail over.
+fn ungrouped_vms<'a>(inventory: &'a Inventory, from: Option<&str>) -> Vec<&'a String> {
+    let is_left = |vm: &&Object| {
+        vm.vm.is_some() && from.is_none_or(|from| vm.active_cluster.as_deref() == Some(from))
+    };
+    let vms = inventory.workloads().filter(is_left);
+    vms.map(|vm| &vm.reference).collect()
+}
+
+/// Whether it is a DRPC whose deletion has ended its protection.
+fn is_unprotected(inventory: &Inventory, object: &Object) -> bool {
+    let drpc = inventory.resource::<DRPlacementControl>(object);
+    drpc.is_ok_and(|it| ended_protection(it.conditions()).is_some())
+}
+
 /// Leaves out what another of the objects takes along: a member of a Testudo group, or of a Ramen global group.
 fn without_members<'a>(inventory: &'a Inventory, mut objects: Vec<&'a Object>) -> Vec<&'a Object> {
     objects.sort_by_key(|object| object.kind);
@@ -180,6 +197,23 @@ impl Failover {
         }
         self.start.options.vms = take_vms(&inventory, &mut objects, self.vms)?;
         let (from, to, start) = (self.from.as_deref(), self.to.as_deref(), &self.start);
+        let mut left = Vec::new();
+        if self.names.is_empty() && start.is_planned() {
+            // It keeps running where it is, and the preview of its group names it.
+            objects.retain(|object| !is_unprotected(&inventory, object));
+        } else if self.names.is_empty() && from.is_some() {
+            left = ungrouped_vms(&inventory, from);
+        }
+        let ends_with_all = |outcome: anyhow::Result<()>| {
+            if outcome.is_err() || left.is_empty() {
+                return outcome;
+            }
+            let why = format!(
+                "{} did not fail over: a VM needs a group",
+                words::list(&left)
+            );
+            Err(cx.hub.error(Exit::Refused, &why, "status"))
+        };
         let (selected, mode) = (objects.clone(), plans::mode(start));
         let runs = match from.filter(|_| !self.ignore_recovery_plans) {
             Some(from) => plans::take(&inventory, &mut objects, from, to, mode),
@@ -201,9 +235,9 @@ impl Failover {
             && group.kind == Kind::ProtectionGroup
             && !cx.hub.format.is_text()
         {
-            return request.as_one_group(cx, group, run).await;
+            return ends_with_all(request.as_one_group(cx, group, run).await);
         }
-        match objects[..] {
+        let outcome = match objects[..] {
             [plan] if plan.kind == Kind::RecoveryPlan => {
                 let to = to.or(plan.standby_cluster.as_deref());
                 match start.is_planned() {
@@ -214,7 +248,7 @@ impl Failover {
             [group] if group.kind == Kind::ProtectionGroup && runs.is_empty() => {
                 let (to, zone) = (request.target_of(group, to)?, cx.zone_of(group).await?);
                 if self.dry_run {
-                    return start.options.plan(&zone, &group.name, to).await;
+                    return ends_with_all(start.options.plan(&zone, &group.name, to).await);
                 }
                 request.check_target(group, to)?;
                 start.fail_over(&zone, &group.name, to).await
@@ -222,10 +256,10 @@ impl Failover {
             _ => {
                 let (objects, before) = (without_members(&inventory, objects.clone()), objects);
                 let is_taken = |group: &&&Object| objects.iter().any(|taken| taken.id == group.id);
-                let left = before
+                let shared = before
                     .iter()
                     .find(|o| o.kind == Kind::DisasterGroup && !is_taken(o));
-                if let Some(group) = left.filter(|_| from.is_none()) {
+                if let Some(group) = shared.filter(|_| from.is_none()) {
                     let name = &group.reference;
                     return Err(Exit::Usage.because(format!(
                         "{name} shares a member with another group; fail them over one by one"
@@ -233,20 +267,13 @@ impl Failover {
                 }
                 request.fail_over(&runs, &objects, to).await
             }
-        }
+        };
+        ends_with_all(outcome)
     }
 
     fn selected<'a>(&self, inventory: &'a Inventory) -> Vec<&'a Object> {
         let from = self.from.as_deref();
-        let is_left = |vm: &&Object| {
-            vm.vm.is_some() && from.is_none_or(|from| vm.active_cluster.as_deref() == Some(from))
-        };
-        let vms = Vec::from_iter(
-            inventory
-                .workloads()
-                .filter(is_left)
-                .map(|vm| &vm.reference),
-        );
+        let vms = ungrouped_vms(inventory, from);
         if !vms.is_empty() {
             output::note(&format!(
                 "warning: VMs fail over only with a group, so these are left out: {}.",

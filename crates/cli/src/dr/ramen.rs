@@ -307,6 +307,26 @@ mod tests {
     }
 
     #[test]
+    fn a_deleted_member_fails_over_with_its_group_or_is_refused_alone() {
+        for (reason, together) in [("LastCopyKept", 2), ("Deleting", 1)] {
+            let mut all = [policy(), drpc("pay"), drpc("tax")];
+            for member in &mut all[1..] {
+                member["metadata"]["labels"] = json!({ GLOBAL_VGR: "lun" });
+            }
+            all[2]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+            all[2]["status"]["conditions"][1] = condition("PeerReady", "False", reason, "");
+            let pay = proposed(&all, None, false);
+            assert_eq!((pay.writes.len(), pay.blockers.len()), (together, 0));
+
+            let inventory = inventory(&all);
+            let tax = inventory.find(&"tax".parse().unwrap()).unwrap();
+            assert_eq!(members(&inventory, tax).len(), together);
+            let blockers = failover(&inventory, tax, None, false).unwrap().blockers;
+            assert_eq!(blockers.concat().contains("no standby"), together == 1);
+        }
+    }
+
+    #[test]
     fn a_relocation_names_a_former_member_of_its_group() {
         let mut all = [policy(), drpc("pay"), drpc("tax")];
         for member in &mut all[1..] {

@@ -5,10 +5,22 @@ use farshore_common::meta::{annotation, label};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-use crate::conditions::ROLLED_BACK;
+use crate::conditions::{PEER_READY, ROLLED_BACK};
 use crate::drpc::{DRPlacementControlStatus, Primary, ResourceMeta};
 use crate::meta::{annotations, labels};
 use crate::{Action, DRPlacementControl};
+
+/// Reason of PeerReady while a DRPC is being deleted and keeps no standby that could fail over.
+pub const DELETING: &str = "Deleting";
+/// Its reason while the deletion waits for a lost cluster, and the standby can still fail over.
+pub const LAST_COPY_KEPT: &str = "LastCopyKept";
+
+/// Why no failover can start the application of the DRPC with these conditions, if its deletion is the cause.
+pub fn ended_protection(all: &[Condition]) -> Option<&'static str> {
+    let why = "Its DRPC is being deleted and keeps no standby, so no failover can start it. It stays on its cluster.";
+    let is_ended = conditions::get(all, PEER_READY).is_some_and(|it| it.reason == DELETING);
+    is_ended.then_some(why)
+}
 
 impl Action {
     /// The fields of a DRPC's spec that ask for it.
@@ -77,9 +89,20 @@ impl DRPlacementControl {
         annotation(&self.metadata, annotations::ACCEPT_DATA_LOSS) == cluster
     }
 
+    /// Whether it fails over with its global group. One that is being deleted does while it keeps the last copy.
+    pub fn follows_group(&self) -> bool {
+        self.metadata.deletion_timestamp.is_none()
+            || (self.condition(PEER_READY)).is_some_and(|it| it.reason == LAST_COPY_KEPT)
+    }
+
     /// What refuses an action however healthy the clusters are, each as a name and a message.
     pub fn refusals(&self, action: Action, target: &str) -> Vec<(&'static str, String)> {
         let mut all = Vec::new();
+        if let Some(why) = ended_protection(self.conditions())
+            && self.placed_on() != Some(target)
+        {
+            all.push((DELETING, why.into()));
+        }
         if self.spec.dry_run {
             all.push(("Spec", "No action runs while spec.dryRun is set.".into()));
         }

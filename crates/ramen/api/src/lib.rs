@@ -8,7 +8,7 @@
 #[macro_use]
 extern crate farshore_common;
 
-mod action;
+pub mod action;
 pub mod cluster;
 pub mod conditions;
 pub mod config;

@@ -34,7 +34,8 @@ pub struct Request<'a> {
     pub target: &'a str,
 }
 
-/// A DRPC, and then the others of its global group.
+/// A DRPC, and then the others that fail over with it. Those that are being deleted come first: each gives up its standby
+/// if the group fails over without it.
 pub fn members<'a>(
     objects: &'a HubObjects,
     drpc: &'a DRPlacementControl,
@@ -43,10 +44,13 @@ pub fn members<'a>(
     let others = objects.all().filter(|other: &&DRPlacementControl| {
         group.is_some()
             && other.global_group() == group
-            && other.metadata.deletion_timestamp.is_none()
+            && drpc.follows_group()
+            && other.follows_group()
             && path(&other.metadata) != path(&drpc.metadata)
     });
-    std::iter::once(drpc).chain(others).collect()
+    let mut all = Vec::from_iter(std::iter::once(drpc).chain(others));
+    all[1..].sort_by_key(|it| it.metadata.deletion_timestamp.is_none());
+    all
 }
 
 pub fn policy<'a>(objects: &'a HubObjects, drpc: &DRPlacementControl) -> Option<&'a DRPolicy> {
@@ -275,6 +279,10 @@ pub(crate) fn check_member(
     }
     if is_true(all, DOUBTED) && !get(all, RECOVERABLE).is_some_and(|it| is_doubt(&it.reason)) {
         found.push(Finding::quoting(Warning, &own, all, DOUBTED));
+    }
+    // PeerReady is False for any DRPC that is being deleted. If it keeps no standby, it is refused above.
+    if !planned && drpc.metadata.deletion_timestamp.is_some() {
+        return found;
     }
     // PeerReady is False for the whole relocation, whose target has passed the checks of a failover.
     if !planned && is_relocating_to(drpc, asked.target) {

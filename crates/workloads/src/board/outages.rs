@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_plan_api::plan::{Mode, Step};
 use farshore_plan_api::run::{Action, State};
 use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_ramen_api::action::ended_protection;
 use farshore_testudo_api::DisasterGroup;
 use kube::ResourceExt;
 
@@ -193,9 +194,19 @@ impl<'a> Loss<'a> {
 
     fn of_workload(&mut self, subject: &'a Subject) -> Recovery {
         let (board, target) = (self.board, subject.standby_cluster.as_ref());
+        let mut rows = board.applications.iter();
+        let own = rows.find(|row| row.subject.id == subject.id);
+        if let Some(why) = own.and_then(|row| ended_protection(&row.conditions)) {
+            return Recovery {
+                running: None,
+                blocker: Some(why.into()),
+                ..self.recovery(&[subject], target)
+            };
+        }
         if let Some(group) = board.global_group_of(&subject.id) {
-            let members = board.applications.iter();
-            let members = members.filter(|row| row.group.as_ref() == Some(group));
+            let members = board.applications.iter().filter(|row| {
+                row.group.as_ref() == Some(group) && ended_protection(&row.conditions).is_none()
+            });
             let members = Vec::from_iter(members.map(|row| &row.subject));
             for member in &members {
                 self.left.remove(&*member.id);

@@ -45,7 +45,8 @@ pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> 
     let (mut holders, drpcs) = (BTreeMap::new(), || objects.all::<DRPlacementControl>());
     for (drpc, group) in drpcs().filter_map(|it| Some((it, it.global_group()?))) {
         let out = workload(objects, drpc, None, lost, now);
-        if out.verdict <= Unknown {
+        // One that is being deleted has no vote.
+        if out.verdict <= Unknown && drpc.metadata.deletion_timestamp.is_none() {
             let why = format!(
                 "Global group {group} fails over together, and waits for {}.",
                 out.workload

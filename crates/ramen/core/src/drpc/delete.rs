@@ -8,6 +8,7 @@ use farshore_common::object::{has_finalizer, is_deleted};
 use farshore_common::text::shell;
 use farshore_common::{Problem, Seen};
 use farshore_ramen_api::Action;
+use farshore_ramen_api::action::{DELETING, LAST_COPY_KEPT};
 use farshore_ramen_api::conditions::{DATA_READY, GLOBAL_ACTION, GLOBAL_DELETION, PEER_READY};
 use farshore_ramen_api::drpc::{Phase, Primary, Progression, Stage};
 use farshore_ramen_api::meta::{annotations, finalizers};
@@ -25,7 +26,7 @@ pub(super) fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     pass.report.remove(GLOBAL_ACTION);
     pass.report
-        .set(PEER_READY, false, "Deleting", "The DRPC is being deleted");
+        .set(PEER_READY, false, DELETING, "The DRPC is being deleted");
     if o.policy.is_none() && o.primary().is_some() {
         let problem = o.invalid("Cannot delete the VRGs", "their DRPolicy does not exist");
         return deleting(problem.advise("Recreate the DRPolicy"));
@@ -124,13 +125,19 @@ fn keep_last_copy(pass: &mut Pass, site: &Site) -> Outcome {
     let Err(why) = may_discard(&discard) else {
         return Ok(());
     };
+    let mut members = o.peers.iter().filter(|peer| !peer.deleted);
+    let is_passed =
+        members.any(|peer| peer.action == Some(Action::Failover) && peer.target == *name);
+    if o.drpc.metadata.deletion_timestamp.is_some() && !is_passed && can_fail_over(o) {
+        let message = format!("The DRPC is being deleted, and can still fail over to {name}");
+        pass.report.set(PEER_READY, false, LAST_COPY_KEPT, message);
+    }
     if home.pending {
         let wait = Problem::new("Deleting the DRPC", home.unready());
         return routine(true, deleting(wait));
     }
     // This VRG would keep its group from being promoted. Its deletion leaves all data, as long as it lists its replicas.
-    let mut members = o.peers.iter().filter(|peer| !peer.deleted);
-    if members.any(|peer| peer.action == Some(Action::Failover) && peer.target == *name) {
+    if is_passed {
         pass.steps.extend(delete_vrg(o, site));
     }
     let consent = format!("{}={}", annotations::DISCARD_LAST_COPY, shell(name));

@@ -59,6 +59,21 @@ fn a_drpc_whose_deletion_waits_still_fails_over() {
 }
 
 #[test]
+fn a_deleted_drpc_is_refused_a_failover_only_once_its_standby_is_gone() {
+    let is_refused = |env: &DrpcEnv| !env.o.drpc.refusals(Action::Failover, "west").is_empty();
+    for env in deleted_after_the_loss() {
+        assert!(env.o.drpc.follows_group() && !is_refused(&env));
+    }
+    let mut env = DrpcEnv::deployed();
+    delete(&mut env);
+    env.step();
+    env.lose("east");
+    env.run();
+    assert!(!has_vrg(&mut env, "west"));
+    assert!(!env.o.drpc.follows_group() && is_refused(&env));
+}
+
+#[test]
 fn replicas_stay_until_the_primary_has_answered_the_deletion() {
     let mut env = replicating(Some(6));
     env.run();
