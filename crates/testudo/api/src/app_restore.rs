@@ -163,6 +163,8 @@ pub struct AppRestoreStatus {
     pub status: Option<RestorePhase>,
     /// Why the restore did not succeed.
     pub reason: Option<String>,
+    /// What keeps a running restore from making progress, such as an unreachable object store.
+    pub obstacle: Option<String>,
     /// Current progress, problem or result.
     pub message: Option<String>,
     /// When the current phase or the cleanup started.

@@ -235,6 +235,8 @@ pub struct SyncStatus {
     pub state: Option<SyncState>,
     /// Why the last run failed.
     pub reason: Option<String>,
+    /// What keeps the restore of the current run from making progress.
+    pub obstacle: Option<String>,
     /// Current progress, or why the run failed.
     pub message: Option<String>,
     /// When the last successful run ended.

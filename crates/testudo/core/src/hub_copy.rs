@@ -161,7 +161,7 @@ fn results(status: &Value) -> Value {
     let mut kept = only(status, |key| {
         !matches!(
             key,
-            "run" | "state" | "reason" | "message" | "history" | "progress"
+            "run" | "state" | "reason" | "message" | "obstacle" | "history" | "progress"
         )
     });
     if let Some(last) = items(&status["history"]).last() {

@@ -317,6 +317,7 @@ pub fn decide(observed: &Observed, now: Timestamp) -> Decision {
             ..Decision::default()
         },
     };
+    pass.out.status.obstacle = None;
     if pass.out.status.status.is_none() {
         pass.enter(RestorePhase::Pending);
     }
@@ -437,7 +438,7 @@ impl<'a> Pass<'a> {
 
     fn conclude(&mut self, outcome: RestorePhase, reason: Option<&str>, message: String) {
         let status = &mut self.out.status;
-        (status.progress, status.bytes_ahead) = (None, None);
+        (status.progress, status.bytes_ahead, status.obstacle) = (None, None, None);
         (status.outcome, status.reason, status.message) =
             (Some(outcome), reason.map(Into::into), Some(message));
         status.since = Some(Time(self.now));
@@ -478,6 +479,7 @@ impl<'a> Pass<'a> {
                 format!("Restoring on {}: {}.", self.cluster(), fault.cause)
             }
             _ => {
+                self.out.status.obstacle = Some(fault.cause.to_string());
                 let timeout = format!(
                     "The restore fails after {} s without progress",
                     limit.as_secs()

@@ -22,7 +22,12 @@ impl Step<'_> {
     }
 
     pub(super) fn wait_for<T>(&self, sync: &SyncView, clause: &str) -> Outcome<T> {
-        wait_on(sync.object(self.namespace()), clause)
+        let object = sync.object(self.namespace());
+        let Some(obstacle) = &sync.status.obstacle else {
+            return wait_on(object, clause);
+        };
+        let cause = format!("{sync} cannot restore: {obstacle}");
+        Err(Halt::Blocked(cause.into(), object.describe_command()))
     }
 
     pub(super) fn set_trigger(&mut self, sync: &SyncView, trigger: Value) {

@@ -236,7 +236,9 @@ impl Pass<'_> {
             .or_else(|| self.clone_progress(&run).cloned());
         self.out.status.progress = cloning.or_else(|| self.observed.progress.clone());
         let progress = copies::clause(self.observed.progress.as_ref());
+        let restore = self.observed.restore.as_ref();
         let status = &mut self.out.status;
+        status.obstacle = restore.and_then(|it| it.status.as_ref()?.obstacle.clone());
         status.message = Some(match &run.restore_name {
             Some(name) => format!(
                 "Restoring on {} (AppRestore {name}){progress}.",

@@ -271,7 +271,7 @@ pub fn decide(observed: &Observed) -> Decision {
             ..Decision::default()
         },
     };
-    pass.out.status.progress = None;
+    (pass.out.status.progress, pass.out.status.obstacle) = (None, None);
     match sync.invalid_trigger() {
         Some(message) => {
             let reason = condition::INVALID_TRIGGER;

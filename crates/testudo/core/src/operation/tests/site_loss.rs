@@ -194,6 +194,21 @@ fn a_standby_that_cannot_be_repaired_is_offered_the_point_from_before() {
 }
 
 #[test]
+fn a_failover_that_waits_for_a_sync_names_what_that_waits_for() {
+    let mut env = OperationEnv::protected();
+    env.sync_time.0 = Duration::from_hours(1);
+    env.syncs.data.trigger.manual = Some("earlier".into());
+    env.tick();
+    env.down.insert("east");
+    env.syncs.data.status.obstacle = Some("StorageRepository s3 is unreachable".into());
+    let failover = env.begin("failover", &["force", "skipFinalSync"]);
+    env.until_step(failover, StepName::ScaleDownSource);
+    (0..6).for_each(|_| env.tick());
+    let message = env.status(failover).message.unwrap();
+    assert!(message.contains("s3 is unreachable"), "{message}");
+}
+
+#[test]
 fn an_unfinished_restore_is_offered_its_own_point() {
     let mut env = with_points();
     let status = env.instance.status.as_mut().unwrap();
