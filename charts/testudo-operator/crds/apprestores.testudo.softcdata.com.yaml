@@ -485,6 +485,12 @@ spec:
                 description: Current progress, problem or result.
                 nullable: true
                 type: string
+              obstacle:
+                description: >-
+                  What keeps a running restore from making progress, such as an unreachable
+                  object store.
+                nullable: true
+                type: string
               outcome:
                 description: >-
                   The phase that is set once Velero has stopped and the trafficless pods are

@@ -509,6 +509,10 @@ spec:
                 description: The last processed value of trigger.repair.
                 nullable: true
                 type: string
+              obstacle:
+                description: What keeps the restore of the current run from making progress.
+                nullable: true
+                type: string
               overruns:
                 default: 0
                 description: Number of runs that lasted past the next scheduled time, which was then skipped.
