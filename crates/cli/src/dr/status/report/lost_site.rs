@@ -445,7 +445,10 @@ mod tests {
         all[4]["status"]["conditions"] = json!([added]);
         assert_eq!(commands(&all)[0], create);
         all[4]["status"]["phase"] = json!("Syncing");
-        assert_eq!(commands(&all), ["failover pg/shop --type unplanned --wait"]);
+        assert_eq!(
+            commands(&all),
+            ["failover --from east --type unplanned --wait"]
+        );
     }
 
     #[test]
