@@ -119,7 +119,7 @@ mod tests {
         let seeds = ["seeds/site-recovery", "seeds/others"];
         assert_eq!(selected(Suite::Soak, "seeds"), seeds);
         assert_eq!(selected(Suite::Verify, "bed/slow"), ["bed/slow"]);
-        assert_eq!(selected(Suite::Verify, "bed").len(), 11);
+        assert_eq!(selected(Suite::Verify, "bed").len(), 12);
         assert_eq!(selected(Suite::Verify, "bed-testudo").len(), 3);
     }
 
