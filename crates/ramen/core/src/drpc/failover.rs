@@ -4,12 +4,11 @@ use farshore_common::words::list_by;
 use farshore_common::{Cause, Problem, Seen, conditions};
 use farshore_ramen_api::Action;
 use farshore_ramen_api::conditions::{DATA_PROTECTED, FAILOVER_ACTIVATED};
-use farshore_ramen_api::drpc::{Phase, Progression, Stage};
+use farshore_ramen_api::drpc::{Phase, Progression};
 use farshore_ramen_api::vrg::Role;
 use jiff::SignedDuration;
 
-use super::site::DesiredState;
-use super::{Observed, Outcome, Pass, Site, at, checks, consensus, desired_vrg, recover, refused};
+use super::{Observed, Outcome, Pass, Site, at, consensus, desired_vrg, refused};
 use crate::fence;
 
 /// How long a group waits for a member whose replica is behind. The members' reports of one resync arrive one by one.
@@ -75,34 +74,6 @@ fn follows_without_consent(pass: &Pass, target: &Site, source: &Site) -> bool {
         && target.view.present().is_some()
         // Its promotion would restore its resources, and so start it.
         && !pass.o.protects_kube_objects()
-}
-
-/// Whether it is a member with an invalid placement, and its group's failover needs its VRG.
-pub(super) fn follows_without_placement(o: &Observed) -> bool {
-    o.group().is_some()
-        && o.drpc.spec.action == Some(Action::Failover)
-        && checks::is_only_unplaceable(o)
-        && !o.sites.is_empty()
-        && !recover::is_needed(o)
-        && (o.primary()).is_some_and(|primary| !o.moves_from(primary) || consensus::is_awaited(o))
-}
-
-/// Takes such a member through the promotion. Nothing is placed, and the source is not demoted.
-pub(super) fn promote_without_placement(pass: &mut Pass) -> Outcome {
-    let o = pass.o;
-    if o.primary().is_some_and(|primary| o.moves_from(primary)) {
-        run(pass)?;
-    } else {
-        consensus::arrived(pass);
-    }
-    if let Some(primary) = pass.status.primary.clone()
-        && primary.stage == Stage::Promoting
-        && let Some(home) = o.site(&primary.cluster)
-    {
-        let want = DesiredState::new(&primary, Role::Primary, primary.action);
-        desired_vrg::send(pass, home, &want);
-    }
-    Ok(())
 }
 
 /// What keeps a member of a global group from being placed on volumes that were promoted for the others.

@@ -42,6 +42,7 @@ mod syncing;
 #[cfg(test)]
 mod tests;
 mod underway;
+mod unplaceable;
 mod unreplicated;
 mod volsync;
 mod vrg_namespace;
@@ -577,8 +578,8 @@ fn idle_interval(pass: &Pass) -> Duration {
 fn run(pass: &mut Pass) -> Outcome {
     let o = pass.o;
     if let Err(invalid) = checks::run(pass) {
-        if failover::follows_without_placement(o) {
-            failover::promote_without_placement(pass)?;
+        if unplaceable::follows_group(o) {
+            unplaceable::promote(pass)?;
         } else {
             // The other members of its group would stop their applications for it.
             pass.report.remove(READY_TO_MOVE);
