@@ -527,3 +527,28 @@ fn an_unplanned_restore_leaves_a_member_that_it_cannot_restore_or_start() {
         );
     }
 }
+
+#[test]
+fn a_promoted_disk_is_replaced_only_when_it_has_the_last_writes_of_the_source() {
+    let mut world = restoring(|_| {});
+    while !world.seen.all_flipped() {
+        world.settle();
+        let decision = world.round();
+        world.pass(decision.requeue.unwrap_or_default());
+    }
+    world.settle();
+    let report = |world: &mut World, state: DiskState| {
+        for resource in World::each_resource(&mut world.seen.target) {
+            resource.status.as_mut().unwrap().disk_state = Some(state);
+        }
+    };
+    report(&mut world, DiskState::Inconsistent);
+    for _ in 0..5 {
+        world.settle();
+        world.round();
+    }
+    assert!(marked(&world).is_empty() && !world.ended());
+    report(&mut world, DiskState::UpToDate);
+    assert_eq!(world.run(), Completed);
+    assert_eq!(marked(&world), ["west", "west"]);
+}

@@ -7,6 +7,7 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::{Problem, progress, words};
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::failover as reason;
+use farshore_site_recovery_api::drbd::DiskState;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
 use farshore_site_recovery_api::restore::{
@@ -343,7 +344,25 @@ fn wait_to_order(stage: &Stage, has_begun: bool) -> Option<Next> {
             return Some(stage.wait(reason::IN_PROGRESS, problem, vec![]));
         }
     }
+    if !has_begun && let Some(problem) = catching_up(seen) {
+        return Some(stage.wait(reason::IN_PROGRESS, problem, vec![]));
+    }
     stop_target(stage)
+}
+
+/// DRBD promotes a disk that is still receiving the source's last writes, as after a restart of its node. To replace it then
+/// would leave an inconsistent undo point, and a split brain.
+fn catching_up(seen: &FailoverContext) -> Option<Problem> {
+    if unplanned::is(seen) {
+        return None;
+    }
+    seen.vms.iter().find_map(|member| {
+        let state = seen.target.status(&member.vm)?.disk_state?;
+        (state != DiskState::UpToDate).then(|| {
+            let fact = format!("The disks of VM {} are not in sync", member.vm);
+            Problem::new(fact, format!("they are {state} on {}", seen.target.cluster))
+        })
+    })
 }
 
 /// Gives each VM the order, and stays until its disks are replaced.
