@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use super::lost_node::{has_lost_node, is_off};
 use super::observed::{Observed, Pair};
 use crate::activity::{Activities, Activity, Lock, witness_need};
+use crate::drbd::restore::Restore;
 use crate::drbd::term;
 use crate::replication::is_stale;
 
@@ -172,6 +173,12 @@ fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Deman
     // A deletion that has changed nothing yet waits for that site, and must not cost the group its failover.
     if pair.primary.side() == Side::Unreachable && all.begun(Activity::Unprotect).is_none() {
         all.remove(Activity::Unprotect);
+    }
+    // Cloning a point changes no disk. The restore's lock disarms the witness once its checks have passed.
+    let is_ordered =
+        |it: &DRBDResource| Restore::active(it, now).is_some_and(|it| it.order().is_some());
+    if !pair.resources().any(is_ordered) {
+        all.remove(Activity::Restore);
     }
     let running = all.disarming()?;
     Some(Demand {
