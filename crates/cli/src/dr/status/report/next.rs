@@ -2,6 +2,8 @@
 
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
 use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, is_left_out};
 
@@ -18,6 +20,9 @@ type Advice = (&'static str, String);
 pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
     let plans = || report.plans.iter();
     let has_commands = report.lost_sites.iter().any(|it| !it.commands.is_empty());
+    if let Some(advice) = (report.operations.iter()).find_map(|it| roll_back(inventory, it)) {
+        return Some(advice);
+    }
     if let Some(advice) = plans().find_map(|plan| steer(inventory, plan, has_commands)) {
         return Some(advice);
     }
@@ -27,6 +32,19 @@ pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
     fix(inventory, report)
         .or_else(|| rejoin(inventory, report))
         .or_else(|| plans().find_map(|plan| fail_back(inventory, plan)))
+}
+
+/// For a request that has stopped VMs for a site that is now lost. By itself it rolls back only at its deadline.
+fn roll_back(inventory: &Inventory, operation: &Object) -> Option<Advice> {
+    use FailoverState::{RemovingTaints, StoppingOnSource};
+    let request = inventory.resource::<FailoverRequest>(operation).ok()?;
+    let (spec, state) = (&request.spec, request.status.as_ref()?.state?);
+    let is_stranded = matches!(state, StoppingOnSource | RemovingTaints)
+        && spec.failover_type == FailoverType::Planned
+        && !spec.abort
+        && (inventory.lost_sites()).contains_key(spec.target_cluster.as_str());
+    let words = format!("abort -n {} {}", operation.namespace, operation.name);
+    is_stranded.then_some(("roll back the failover to the lost site", words))
 }
 
 /// The plan's failover or failback that has not ended.
@@ -167,6 +185,22 @@ mod tests {
             assert_eq!(advice(config_without("west"), planned()).unwrap(), abort);
             let unplanned = run("Unplanned", paused);
             assert_eq!(advice(config_without("west"), unplanned), None);
+        }
+    }
+
+    #[test]
+    fn a_request_that_has_stopped_vms_for_a_lost_site_is_aborted() {
+        let abort = "abort -n dr-metro one";
+        for (lost, is_aborted) in [(0, false), (1, true)] {
+            let mut all = group("shop", 1);
+            all[0]["status"]["clusters"][lost]["reachable"] = json!(false);
+            let request = json!({
+                "apiVersion": all[0]["apiVersion"], "kind": "FailoverRequest", "metadata": { "name": "one", "namespace": "dr-metro" },
+                "spec": { "protectionGroupRef": { "name": "shop" }, "targetCluster": "west", "failoverType": "planned" },
+                "status": { "state": "RemovingTaints" },
+            });
+            all.push(request);
+            assert_eq!(next(&all).as_deref() == Some(abort), is_aborted);
         }
     }
 

@@ -190,6 +190,16 @@ fn without_the_source(stage: &Stage, journal: &mut Journal, why: &Cause) -> Next
 /// Checks, with the source stopped, that nothing can be lost and nobody is hurt; takes the taints off.
 pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
     let seen = stage.seen;
+    // Before any wait: until the release is noted, the deadline counts from the end of the hold, which may be never.
+    if stage.hold() == Hold::Released && journal.reason_of(HELD) == Some(HELD) {
+        journal.restart_timeout(seen, stage.now);
+        journal.allow_for_guests(
+            seen,
+            crate::failover::timeout::while_stopped(seen),
+            Some(stage.now),
+        );
+        journal.fact(HELD, Truth::False, "Released", "The hold is released.");
+    }
     if let Err(problem) = unplanned::source_released(seen) {
         return stage.wait(
             reason::IN_PROGRESS,
@@ -223,22 +233,10 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
         }
         return stage.wait(obstacle.reason, obstacle.problem, vec![]);
     }
-    match stage.hold() {
-        Hold::Until(until) => {
-            journal.restart_timeout(seen, until);
-            journal.fact(HELD, Truth::True, HELD, "The start waits for its release.");
-            return stage.wait(HELD, hold::waiting(), vec![]);
-        }
-        _ if journal.reason_of(HELD) == Some(HELD) => {
-            journal.restart_timeout(seen, stage.now);
-            journal.allow_for_guests(
-                seen,
-                crate::failover::timeout::while_stopped(seen),
-                Some(stage.now),
-            );
-            journal.fact(HELD, Truth::False, "Released", "The hold is released.");
-        }
-        _ => {}
+    if let Hold::Until(until) = stage.hold() {
+        journal.restart_timeout(seen, until);
+        journal.fact(HELD, Truth::True, HELD, "The start waits for its release.");
+        return stage.wait(HELD, hold::waiting(), vec![]);
     }
     let verdict = safety::check(seen);
     safety::record(seen, &verdict, journal, stage.now);

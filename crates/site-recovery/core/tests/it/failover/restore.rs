@@ -198,6 +198,22 @@ fn the_vms_that_are_left_out_are_named_and_need_no_force() {
 }
 
 #[test]
+fn the_deadline_counts_from_the_release_also_if_the_target_is_lost() {
+    let mut world = restoring(|_| {});
+    until_the_stop(&mut world);
+    annotate(&mut world, HOLD_UNTIL, "9999-01-01T00:00:00Z");
+    for _ in 0..6 {
+        world.settle();
+        world.round();
+    }
+    let while_held = world.status().deadline.unwrap().0;
+    world.seen.target.resources = Seen::Unknown("unreachable".into());
+    annotate(&mut world, HOLD_UNTIL, "");
+    world.round();
+    assert!(world.status().deadline.unwrap().0 < while_held);
+}
+
+#[test]
 fn without_rollback_the_group_stays_stopped_until_the_next_restore() {
     let desired = |world: &World| world.seen.group.as_ref().unwrap().spec.desired_state;
     for (hold, end) in [
