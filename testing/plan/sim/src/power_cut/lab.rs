@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use farshore_lab::objects::condition;
+use farshore_lab::objects::{condition, text};
 use farshore_lab::wait::eventually;
 use farshore_plan_lab::plans::{Planner, example};
 use farshore_plan_lab::workloads::{GROUP, SHOP, application, protect_shop};
@@ -26,6 +26,9 @@ use crate::run::FIELDS;
 
 /// An activity is at rest when no state has changed for so long.
 const QUIET: Duration = Duration::from_secs(30);
+
+/// A plan's `Automatic` follows its groups' `WitnessArmed` in a later write. For so long, the group's answer counts.
+const PLAN_LAG: Duration = Duration::from_secs(4);
 
 /// A run under way.
 pub struct Run {
@@ -174,14 +177,18 @@ impl Run {
     /// Whether the hub now reports that the group would fail over by itself, through its witness or its plan.
     pub fn is_promised(&self) -> bool {
         let states = self.states();
-        let board = Board::of(
-            &hub_objects(&states.model, "hub"),
-            self.engines.lab.clock.now(),
-        );
+        let now = self.engines.lab.clock.now();
+        let board = Board::of(&hub_objects(&states.model, "hub"), now);
+        let is_just_disarmed = states.model.all("hub", "ProtectionGroup").any(|group| {
+            let armed = condition(group, "WitnessArmed");
+            let since = text(&armed["lastTransitionTime"]).parse();
+            armed["status"] == "False"
+                && since.is_ok_and(|at| now.duration_since(at).unsigned_abs() < PLAN_LAG)
+        });
         let mut witnesses = board.groups.iter().filter_map(|it| it.witness.as_ref());
         let mut plans = states.model.all("hub", "RecoveryPlan");
         witnesses.any(|it| it.automatic && it.armed)
-            || plans.any(|it| condition(it, "Automatic")["status"] == "True")
+            || (!is_just_disarmed && plans.any(|it| condition(it, "Automatic")["status"] == "True"))
     }
 
     /// Runs a command line of `kubectl dr`, confirms its question, and interrupts it after `limit`. Returns what it printed.
