@@ -151,7 +151,8 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     let pairs = seen.pairs();
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
-    let lock = holder.map(Lock::held_by);
+    let lock = holder.filter(|it| !has_lost_source(seen, &pairs, it));
+    let lock = lock.map(Lock::held_by);
     let demand = needs::strongest(seen, &pairs, lock.as_ref(), memory.requested, now);
     let record = seen.status().map(term::record);
     let is_quiet = demand.is_none()
@@ -248,6 +249,17 @@ fn not_worth_it(seen: &Observed, is_site_lost: bool) -> Option<String> {
         let vm = member.vm();
         (!lost_node::is_off(seen, &vm)).then(|| format!("VM {vm} would not start ({reason})"))
     })
+}
+
+/// Whether the term's primary site was lost before this request has changed a role. A planned one passes its checks without
+/// waiting for the witness. It cannot go on now, and must not cost the group the failover that was promised until then.
+fn has_lost_source(seen: &Observed, pairs: &[Pair], holder: &FailoverRequest) -> bool {
+    let state = holder.status.as_ref().and_then(|it| it.state);
+    let is_lost = |pair: &Pair| {
+        seen.primary_of_open_term() == Some(pair.primary.cluster)
+            && pair.primary.side() == Side::Unreachable
+    };
+    state.is_some_and(|it| !it.is_past_flip()) && pairs.iter().all(is_lost)
 }
 
 /// A rollback needs the source to be released, so it does not count.

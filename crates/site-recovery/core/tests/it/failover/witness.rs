@@ -1,4 +1,4 @@
-//! What the witness does about a member that its takeover has left on the lost site.
+//! When the witness creates a FailoverRequest beside an earlier one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,7 +40,8 @@ fn after_takeover() -> Value {
             "conditions": [{"type": "Complete", "status": "False", "reason": "VMsLeft", "message": "", "lastTransitionTime": at(0)}],
         },
     });
-    json!({"standby": standby, "group": group, "failover": failover})
+    let members = [request(&vms()[0], "east"), request(&vms()[1], "west")];
+    json!({"standby": standby, "group": group, "failover": failover, "members": members})
 }
 
 /// The step that creates a request at this second.
@@ -61,7 +62,7 @@ fn requested(objects: &Value, memory: &mut Memory, second: i64) -> Option<Step> 
         zone: "m".into(),
         namespace: "dr-m".into(),
         group: Some(from_value(objects["group"].clone()).unwrap()),
-        members: vec![request(&db, "east").into(), request(&web, "west").into()],
+        members: from_value(objects["members"].clone()).unwrap(),
         lease: None,
         failovers: vec![from_value(objects["failover"].clone()).unwrap()],
         sites: BTreeMap::from([("east".into(), east), ("west".into(), west)]),
@@ -109,5 +110,24 @@ fn no_request_follows_that_could_lose_a_write_or_would_fail_again() {
         *objects.pointer_mut(field).unwrap() = value;
         let step = requested(&objects, &mut Memory::default(), 600);
         assert_eq!(step, None, "{field}");
+    }
+}
+
+#[test]
+fn a_planned_failover_that_loses_its_source_before_the_role_change_costs_no_takeover() {
+    for (state, takes_over) in [
+        ("RunningPreHooks", true),
+        ("StoppingOnSource", true),
+        ("RollingBack", true),
+        ("PromotingTarget", false),
+    ] {
+        let mut objects = after_takeover();
+        objects["members"] = json!([request(&vms()[0], "east")]);
+        objects["group"]["status"]["witness"]["state"] = json!("Armed");
+        objects["failover"]["metadata"] = json!({"name": "planned"});
+        objects["failover"]["spec"]["failoverType"] = json!("planned");
+        objects["failover"]["status"] = json!({"state": state});
+        let step = requested(&objects, &mut Memory::default(), 0);
+        assert_eq!(step.is_some(), takes_over, "{state}");
     }
 }
