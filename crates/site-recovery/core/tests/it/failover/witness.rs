@@ -6,6 +6,7 @@ use std::sync::Arc;
 use farshore_common::{Cause, CauseKind, Seen};
 use farshore_site_recovery_api::drbd::Role;
 use farshore_site_recovery_api::witness::TERM;
+use farshore_site_recovery_core::drbd::restore::{Disk, Restore};
 use farshore_site_recovery_core::witness::{Memory, Observed, Site, Step, decide};
 use serde_json::{Value, from_value, json};
 
@@ -129,5 +130,25 @@ fn a_planned_failover_that_loses_its_source_before_the_role_change_costs_no_take
         objects["failover"]["status"] = json!({"state": state});
         let step = requested(&objects, &mut Memory::default(), 0);
         assert_eq!(step.is_some(), takes_over, "{state}");
+    }
+}
+
+#[test]
+fn a_restore_that_has_only_cloned_its_point_costs_no_takeover() {
+    let standby = resource(&vms()[0], "west", Role::Secondary);
+    let volume = &standby.spec.volumes[0];
+    let disks = vec![Disk::new(&standby, volume, volume)];
+    let restore = Restore::new("restore", "shop", "noon", disks, at(600));
+    for state in ["Validating", "StoppingOnSource"] {
+        let mut objects = after_takeover();
+        objects["members"] = json!([request(&vms()[0], "east")]);
+        objects["standby"]["spec"]["restore"] = json!(restore);
+        objects["group"]["status"]["witness"]["state"] = json!("Armed");
+        objects["failover"]["metadata"] = json!({"name": "restore"});
+        objects["failover"]["spec"]["failoverType"] = json!("planned");
+        objects["failover"]["spec"]["point"] = json!("noon");
+        objects["failover"]["status"] = json!({"state": state});
+        let step = requested(&objects, &mut Memory::default(), 0);
+        assert!(step.is_some(), "{state}");
     }
 }
