@@ -45,9 +45,10 @@ impl Run {
         Ok(())
     }
 
-    async fn annotate(&self, vm: &Vm, key: &str, value: &str) -> Result<()> {
+    /// Annotates a ProtectionRequest.
+    pub async fn annotate(&self, name: &str, key: &str, value: &str) -> Result<()> {
         let patch = json!({ "metadata": { "annotations": { key: value } } });
-        self.patch("ProtectionRequest", &vm.name, patch).await
+        self.patch("ProtectionRequest", name, patch).await
     }
 
     async fn edit_volumes(&self, vm: &Vm, edit: impl FnOnce(&mut Vec<Value>)) -> Result<()> {
@@ -80,7 +81,7 @@ impl Run {
                 let role = if site == "east" { "primary" } else { "standby" };
                 let request = self.request(&vm).await?;
                 let value = format!("{role}/{}", text(&request["status"]["nodes"][site]));
-                self.annotate(&vm, REPLACE_NODE, &value).await?;
+                self.annotate(&vm.name, REPLACE_NODE, &value).await?;
             }
             Action::AddDisk => {
                 let larger = Vm::new(GROUP, &vm.name, 3, DISK_MIB);
@@ -106,7 +107,7 @@ impl Run {
                 let patch = json!({ "spec": { "paused": paused } });
                 self.patch("ProtectionRequest", &vm.name, patch).await?;
             }
-            Action::Verify => self.annotate(&vm, VERIFY, "true").await?,
+            Action::Verify => self.annotate(&vm.name, VERIFY, "true").await?,
             Action::Drain(site) => {
                 let request = self.request(&vm).await?;
                 let node = text(&request["status"]["nodes"][site]);

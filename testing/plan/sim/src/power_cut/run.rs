@@ -152,6 +152,9 @@ impl Run {
 
     async fn recover(&self, flow: &Flow, site: &str, is_promised: bool) -> Result<(), Broken> {
         let due = self.due(flow, site, is_promised).map_err(refused)?;
+        // The loss of the standby makes no failover due, and it is the user's own drain that keeps the VMs down.
+        let is_promised =
+            is_promised && !(site == "east" && flow.during.contains(&Action::Drain("east")));
         let promised = Vec::from_iter(due.iter().filter(|it| is_promised && it.is_member()));
         let down = self.until_running(&promised, site).await.map_err(refused)?;
         invariant!(

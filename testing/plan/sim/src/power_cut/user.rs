@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use farshore_lab::objects::{items, text};
+use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -24,6 +25,12 @@ fn commands(status: &Value) -> Vec<String> {
     let mut all = Vec::new();
     for site in items(&status["lostSites"]) {
         all.extend(items(&site["commands"]).map(text));
+    }
+    // The user knows that the lost site is off, which is the condition of this command.
+    for problem in items(&status["problems"]) {
+        let command = text(&problem["message"]).rsplit_once("Run: ");
+        let command = command.map(|(_, command)| command);
+        all.extend(command.filter(|it| it.contains(ALLOW_SINGLE_SITE)));
     }
     // These two only read.
     let acts = |it: &&str| !it.contains(" wait ") && !it.contains(" explain ");
@@ -79,6 +86,16 @@ impl Run {
                     .await
             };
             return (uncordon.await, Vec::new());
+        }
+        let request = words
+            .iter()
+            .skip_while(|it| **it != "protectionrequest")
+            .nth(1);
+        if let Some(name) = request.filter(|_| line.contains(ALLOW_SINGLE_SITE)) {
+            return (
+                self.annotate(name, ALLOW_SINGLE_SITE, "true").await,
+                Vec::new(),
+            );
         }
         self.dr(line, PATIENCE).await
     }
