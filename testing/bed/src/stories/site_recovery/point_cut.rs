@@ -67,7 +67,9 @@ pub async fn follow_status() -> anyhow::Result<()> {
     }
     // The ledger requires every block from before the hold.
     checks::disks(&DISKS, West, &[West], &[West]).await?;
-    let found = counts(|disk| disk.found)?;
+    let mut found = counts(|disk| disk.found)?;
+    // Without QEMU, the guest writes to its devices in the order of their names: data before root.
+    found.reverse();
     ensure!(
         ledger::is_one_moment(&found),
         "the disks are from different moments: {found:?}"
