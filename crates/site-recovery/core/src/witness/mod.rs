@@ -2,9 +2,10 @@
 //! turns its answer into writes and conditions.
 //!
 //! `needs` and `lost_node` compute facts, `requests` creates the failover, and `forecast` asks the same decision about a loss
-//! that has not happened. `report` and `due` only put those answers into words.
+//! that has not happened. `report` and `due` only put those answers into words. `ending` orders the end of a term.
 
 mod due;
+mod ending;
 mod forecast;
 mod lost_node;
 mod needs;
@@ -21,7 +22,8 @@ use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_site_recovery_api::meta::annotations::ALLOW_SINGLE_SITE;
 use farshore_site_recovery_api::protection_group::DesiredState;
 use farshore_site_recovery_api::witness::{Witness, WitnessStatus};
-use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Side, Which};
+pub use farshore_site_recovery_witness::hub::Which;
+use farshore_site_recovery_witness::hub::{self, Facts, Failover, Need, Side};
 use farshore_site_recovery_witness::{Holder, Order, Record, State, Term};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -56,6 +58,9 @@ pub struct Memory {
     requests: usize,
     /// Why a term's FailoverRequest could not be created.
     refusal: Option<(Term, Cause)>,
+    /// The last term that was about to end with `WitnessArmed` not True. If a lost site keeps it open, the condition is not
+    /// withdrawn again in every round.
+    withdrawn: Term,
     lost_nodes: LostNodes,
 }
 
@@ -151,8 +156,7 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     let pairs = seen.pairs();
     memory.lost_nodes.look(seen, &pairs, now);
     let holder = lock_holder(seen.lease.as_ref(), &seen.failovers, now);
-    let lock = holder.filter(|it| !has_lost_source(seen, &pairs, it));
-    let lock = lock.map(Lock::held_by);
+    let lock = holder.map(Lock::held_by);
     let demand = needs::strongest(seen, &pairs, lock.as_ref(), memory.requested, now);
     let record = seen.status().map(term::record);
     let is_quiet = demand.is_none()
@@ -183,13 +187,22 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
         is_single_site_allowed: pairs.iter().any(allows_single_site),
         is_calm: memory.calm_since.is_some_and(|since| now >= since + CALM),
         may_fail_over: not_worth_it(seen, is_site_lost).is_none(),
-        failover: holder.and_then(running_failover),
+        failover: holder
+            .filter(|it| !ending::has_lost_target(seen, it))
+            .and_then(running_failover),
         vms: &vms,
     };
     let mut status = seen.status().cloned();
     let mut steps = Vec::new();
+    let mut only_withdraws = false;
     match hub::decide(&facts) {
         hub::Decision::Record(new) => {
+            if ending::is_for_activity(&facts, new, demand.as_ref()) {
+                only_withdraws = ending::is_promised(seen) && memory.withdrawn != new.term;
+                if !only_withdraws {
+                    memory.withdrawn = new.term;
+                }
+            }
             let status = status.insert(term::with_record(seen.status(), new));
             if let Some(first) = pairs.first().filter(|_| new.state == State::Arming) {
                 status.active_cluster = first.primary.cluster.into();
@@ -222,6 +235,10 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     };
     let mut decision = view.report(status, steps);
     decision.requeue = requeue(seen, &facts, memory, &decision, now);
+    if only_withdraws {
+        decision.status = seen.status().cloned();
+        decision.requeue = Some(Duration::ZERO);
+    }
     decision
 }
 
@@ -249,17 +266,6 @@ fn not_worth_it(seen: &Observed, is_site_lost: bool) -> Option<String> {
         let vm = member.vm();
         (!lost_node::is_off(seen, &vm)).then(|| format!("VM {vm} would not start ({reason})"))
     })
-}
-
-/// Whether the term's primary site was lost before this request has changed a role. A planned one passes its checks without
-/// waiting for the witness. It cannot go on now, and must not cost the group the failover that was promised until then.
-fn has_lost_source(seen: &Observed, pairs: &[Pair], holder: &FailoverRequest) -> bool {
-    let state = holder.status.as_ref().and_then(|it| it.state);
-    let is_lost = |pair: &Pair| {
-        seen.primary_of_open_term() == Some(pair.primary.cluster)
-            && pair.primary.side() == Side::Unreachable
-    };
-    state.is_some_and(|it| !it.is_past_flip()) && pairs.iter().all(is_lost)
 }
 
 /// A rollback needs the source to be released, so it does not count.

@@ -28,6 +28,21 @@ pub(super) struct Demand {
     pub message: String,
 }
 
+impl Demand {
+    /// Whether its cause is something that is being done to the group, and no fault.
+    pub fn is_activity(&self) -> bool {
+        [reasons::ACTIVITY, reasons::HELD].contains(&self.reason)
+    }
+}
+
+/// Whether the VM is still assigned to the term's primary site, and that is unreachable. No activity can go on there, and a
+/// release would not reach it. So no activity ends the term then: the standby's report and the failover's own checks decide
+/// what can start.
+fn has_lost_site(seen: &Observed, pair: &Pair) -> bool {
+    (seen.status()).is_some_and(|it| it.active_cluster == pair.primary.cluster)
+        && pair.primary.side() == Side::Unreachable
+}
+
 fn unsupported(message: String) -> Option<Demand> {
     Some(Demand {
         need: Need::End,
@@ -56,7 +71,7 @@ pub(super) fn strongest(
     let of_pairs = pairs.iter().flat_map(|pair| {
         [
             of_data(pair),
-            of_activities(pair, &lock, now),
+            of_activities(seen, pair, &lock, now),
             of_requests(seen, pair, requested),
             of_agent(pair),
         ]
@@ -84,7 +99,8 @@ fn of_group(seen: &Observed, pairs: &[Pair], is_unlocked: bool) -> Option<Demand
         let message = "No member is protected. See the condition MembersProtected.";
         return changing(Need::End, message.into());
     }
-    if let Some(left) = pairs.iter().find(|it| it.request.is_none()) {
+    let has_left = |it: &&Pair| it.request.is_none() && !has_lost_site(seen, it);
+    if let Some(left) = pairs.iter().find(has_left) {
         return changing(Need::End, format!("VM {} has left the group.", left.vm));
     }
     let first = pairs.first()?.primary.cluster;
@@ -167,13 +183,12 @@ fn of_data(pair: &Pair) -> Option<Demand> {
     unsupported(format!("VM {vm} {cause}."))
 }
 
-fn of_activities(pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Demand> {
+fn of_activities(seen: &Observed, pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Demand> {
+    if has_lost_site(seen, pair) {
+        return None;
+    }
     let (primary, standby) = (pair.primary.seen(), pair.standby.seen());
     let mut all = Activities::on_hub(lock, pair.request?, primary, standby, now);
-    // A deletion that has changed nothing yet waits for that site, and must not cost the group its failover.
-    if pair.primary.side() == Side::Unreachable && all.begun(Activity::Unprotect).is_none() {
-        all.remove(Activity::Unprotect);
-    }
     // Cloning a point changes no disk. The restore's lock disarms the witness once its checks have passed.
     let is_ordered =
         |it: &DRBDResource| Restore::active(it, now).is_some_and(|it| it.order().is_some());

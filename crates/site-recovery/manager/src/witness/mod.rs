@@ -15,7 +15,7 @@ use farshore_site_recovery_api::{
     DRBDResource, FailoverRequest, ProtectionGroup, ProtectionRequest, ProtectionZone,
 };
 use farshore_site_recovery_core::group::is_mirror;
-use farshore_site_recovery_core::witness::{Memory, Step, decide};
+use farshore_site_recovery_core::witness::{Memory, Step, Which, decide};
 use farshore_site_recovery_core::zone::READ_TIMEOUT;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
@@ -112,13 +112,16 @@ async fn round(
     };
     let mut seen = observe::observe(watching, &zone, name).await?;
     let mut decision = decide(&seen, memory, hub.now());
-    // A site that has just been lost still looks healthy in the caches, and a release would forfeit its failover.
-    let state = decision.status.as_ref().map(|it| it.state);
-    if seen
-        .status()
-        .is_some_and(|it| it.state == WitnessState::Armed)
-        && state == Some(WitnessState::Released)
-        && observe::has_lost_primary(watching, &zone, &mut seen).await
+    // A site that has just been lost still looks healthy in the caches. A release would forfeit the failover from it, and a
+    // takeover by it would keep the guests paused.
+    let states = [seen.status(), decision.status.as_ref()].map(|it| it.map(|it| it.state));
+    let relies_on = match states {
+        [Some(WitnessState::Armed), Some(WitnessState::Released)] => Some(Which::Primary),
+        [Some(WitnessState::Armed), Some(WitnessState::TakenOver)] => Some(Which::Standby),
+        _ => None,
+    };
+    if let Some(which) = relies_on
+        && observe::has_lost(watching, &zone, &mut seen, which).await
     {
         decision = decide(&seen, memory, hub.now());
     }

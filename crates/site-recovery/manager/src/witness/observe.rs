@@ -12,7 +12,7 @@ use farshore_site_recovery_api::meta::labels;
 use farshore_site_recovery_api::zone::ZoneCluster;
 use farshore_site_recovery_api::{DRBDResource, ProtectionGroup, ProtectionZone, names};
 use farshore_site_recovery_core::failover::resolve_members;
-use farshore_site_recovery_core::witness::{Observed, Site};
+use farshore_site_recovery_core::witness::{Observed, Site, Which};
 use futures::future::{join_all, maybe_done};
 use k8s_openapi::api::core::v1::Node;
 use tokio::time::timeout;
@@ -106,15 +106,18 @@ async fn both(
     [primary, standby]
 }
 
-/// Asks the primary's site live, and makes it unknown if that fails. One with suspended guests has just been asked.
-pub async fn has_lost_primary(hub: &Hub, zone: &ProtectionZone, seen: &mut Observed) -> bool {
-    let Some(cluster) = seen.primary_of_open_term().and_then(|it| zone.cluster(it)) else {
+/// Asks a site of the open term live, and makes it unknown if that fails. One with suspended guests has just been asked.
+pub async fn has_lost(hub: &Hub, zone: &ProtectionZone, seen: &mut Observed, which: Which) -> bool {
+    let is_primary = which == Which::Primary;
+    let mut clusters = zone.spec.clusters.iter();
+    let primary = seen.primary_of_open_term();
+    let Some(cluster) = clusters.find(|it| (primary == Some(it.name.as_str())) == is_primary) else {
         return false;
     };
     let Some(site) = seen.sites.get_mut(&cluster.name) else {
         return false;
     };
-    if site.resources.unknown().is_some() || site.has_suspended() {
+    if site.resources.unknown().is_some() || is_primary && site.has_suspended() {
         return false;
     }
     let Err(cause) = hub.cluster(zone, cluster).await.at("/version").await else {
