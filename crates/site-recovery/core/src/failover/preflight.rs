@@ -263,7 +263,7 @@ fn asked<'a>(seen: &'a FailoverContext) -> Vec<&'a Side> {
 /// What the disks lack: they must be equal, and for an unplanned failover whole on the target.
 pub fn disks(seen: &FailoverContext) -> Option<Obstacle> {
     if unplanned::is(seen) {
-        return replicas(seen);
+        return reachable(seen).or_else(|| replicas(seen));
     }
     in_sync(seen)
 }
@@ -305,7 +305,7 @@ pub(super) fn ends_with_resync(seen: &FailoverContext, obstacle: &Obstacle) -> b
 }
 
 /// The clusters are reachable.
-fn reachable(seen: &FailoverContext) -> Option<Obstacle> {
+pub(super) fn reachable(seen: &FailoverContext) -> Option<Obstacle> {
     let fault = |side: &Side| {
         let why = side.mirror.unknown().or(side.resources.unknown())?;
         // The zone's probe may be older than the loss, and a rebuilt hub lacks the Secret of a lost site.

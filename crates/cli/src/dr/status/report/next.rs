@@ -3,7 +3,7 @@
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::Mode;
 use farshore_site_recovery_api::FailoverRequest;
-use farshore_site_recovery_api::failover_request::{FailoverState, FailoverType};
+use farshore_site_recovery_api::failover_request::FailoverState;
 use farshore_workloads::board::runs::waiting_steps;
 use farshore_workloads::board::{Health, is_left_out};
 
@@ -40,7 +40,6 @@ fn roll_back(inventory: &Inventory, operation: &Object) -> Option<Advice> {
     let request = inventory.resource::<FailoverRequest>(operation).ok()?;
     let (spec, state) = (&request.spec, request.status.as_ref()?.state?);
     let is_stranded = matches!(state, StoppingOnSource | RemovingTaints)
-        && spec.failover_type == FailoverType::Planned
         && !spec.abort
         && (inventory.lost_sites()).contains_key(spec.target_cluster.as_str());
     let words = format!("abort -n {} {}", operation.namespace, operation.name);
@@ -191,12 +190,16 @@ mod tests {
     #[test]
     fn a_request_that_has_stopped_vms_for_a_lost_site_is_aborted() {
         let abort = "abort -n dr-metro one";
-        for (lost, is_aborted) in [(0, false), (1, true)] {
+        for (lost, type_, is_aborted) in [
+            (0, "planned", false),
+            (1, "planned", true),
+            (1, "unplanned", true),
+        ] {
             let mut all = group("shop", 1);
             all[0]["status"]["clusters"][lost]["reachable"] = json!(false);
             let request = json!({
                 "apiVersion": all[0]["apiVersion"], "kind": "FailoverRequest", "metadata": { "name": "one", "namespace": "dr-metro" },
-                "spec": { "protectionGroupRef": { "name": "shop" }, "targetCluster": "west", "failoverType": "planned" },
+                "spec": { "protectionGroupRef": { "name": "shop" }, "targetCluster": "west", "failoverType": type_ },
                 "status": { "state": "RemovingTaints" },
             });
             all.push(request);

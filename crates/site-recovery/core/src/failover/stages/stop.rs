@@ -81,6 +81,14 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
     if let Some(why) = unplanned::unreachable(seen) {
         return without_the_source(stage, journal, &why);
     }
+    let mut steps = set_desired_state(&seen.source, DesiredState::Stopped);
+    // The wait for the witness may have been long.
+    if unplanned::is(seen)
+        && !steps.is_empty()
+        && let Some(obstacle) = preflight::reachable(seen)
+    {
+        return stage.wait(obstacle.reason, obstacle.problem, vec![]);
+    }
     journal.fact(
         reason::SOURCE_STOPPED,
         Truth::Unknown,
@@ -105,7 +113,6 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
             limit.min(stage.seconds_left(stage.since))
         ),
     });
-    let mut steps = set_desired_state(&seen.source, DesiredState::Stopped);
     if let Some((each, mirror)) = power_off.zip(seen.source.mirror.present()) {
         let stopping = mirror
             .status
@@ -224,7 +231,6 @@ pub(super) fn removing_taints(stage: &Stage, journal: &mut Journal) -> Next {
         // Without a source nothing ends a skew, and a request with `force` needs the lock.
         let is_final = obstacle.reason == reason::TARGET_INCONSISTENT
             && !seen.request.spec.force
-            && seen.target.resources.unknown().is_none()
             && (skewed(seen).iter()).any(|(_, skew)| *skew != Skew::Disconnecting)
             && !preflight::resync_runs(seen)
             && stage.now >= stage.since + PREFLIGHT_LIMIT;

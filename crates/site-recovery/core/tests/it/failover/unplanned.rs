@@ -76,6 +76,23 @@ fn the_time_that_a_source_was_unreachable_before_the_request_counts() {
 }
 
 #[test]
+fn a_lost_target_is_named_and_no_vm_is_stopped_for_it() {
+    for state in [StoppingOnSource, RemovingTaints] {
+        let mut world = World::in_state(state);
+        world.seen.request.spec.failover_type = FailoverType::Unplanned;
+        if state == RemovingTaints {
+            world.source_has_stopped();
+        }
+        world.seen.target = Side::unknown("west", "connection refused");
+        world.round();
+        let (reason, message) = world.condition("Complete");
+        assert_eq!(reason, "ClusterUnreachable", "{message}");
+        assert_eq!(world.state(), state);
+        assert!(!world.touched_production());
+    }
+}
+
+#[test]
 fn a_lost_source_is_not_waited_for() {
     let mut world = lost();
     let begin = world.now;
