@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use farshore_common::problem::split_command;
 use farshore_common::{Cause, CauseKind, conditions, meta, words};
-use farshore_site_recovery_api::conditions::failover::{COMPLETE, TARGET_INCONSISTENT};
+use farshore_site_recovery_api::conditions::failover::{
+    COMPLETE, IN_PROGRESS, TARGET_INCONSISTENT,
+};
 use farshore_site_recovery_api::failover_request::{FailoverRequestStatus, FailoverState};
 use farshore_site_recovery_api::forecast::{FailoverForecast, ForecastOutcome};
 use farshore_site_recovery_api::{
@@ -19,7 +21,8 @@ use super::journal::Journal;
 use super::lock::{self, LockState};
 use super::members::LEAVE_AFTER;
 use super::plan::dry_run;
-use super::{Observed, Side, decide};
+use super::{Observed, Side, decide, turn};
+use crate::activity::{Activity, Lock};
 use crate::message::without_command;
 
 /// No stored request can have this name, so none is taken for an earlier run of it.
@@ -64,6 +67,19 @@ fn request(
         },
     });
     serde_json::from_value(request).ok()
+}
+
+/// Whether the group has a forecast although this request holds its lock. It waits in its checks for a resync, a clone or
+/// an obstacle, which can take hours, and an unplanned failover would end it. One that only waits for room has passed stricter checks.
+pub fn ignores(holder: &FailoverRequest) -> bool {
+    let lock = Lock::held_by(holder);
+    let status = holder.status.as_ref();
+    let result = status.and_then(|it| conditions::get(&it.conditions, COMPLETE));
+    let is_slow = holder.point().is_some() || result.is_some_and(|it| it.reason != IN_PROGRESS);
+    lock.is_checking
+        && lock.yields_to(Activity::UnplannedFailover)
+        && is_slow
+        && !turn::waits(holder)
 }
 
 /// The forecast for the request in `world`. None while another failover holds the lock.

@@ -63,7 +63,7 @@ pub fn displaced<'a>(
 /// its time, so it gives way to every other request.
 pub(super) fn waits(request: &FailoverRequest) -> bool {
     let state = request.status.as_ref().and_then(|it| it.state);
-    request.follows_restore() && state == Some(State::Validating)
+    request.follows_restore() && matches!(state, Some(State::Pending | State::Validating))
 }
 
 /// Records which VMs return, for as long as no role has changed.

@@ -171,7 +171,7 @@ pub(super) async fn observe(
         };
         // A request that waits for another's lock has no business on the clusters yet.
         let lock = lock::observed_state(&seen, hub.now());
-        if purpose == Purpose::Preview || !matches!(lock, lock::LockState::Held { .. }) {
+        if purpose != Purpose::Round || !matches!(lock, lock::LockState::Held { .. }) {
             let of_source = async {
                 if !reads_source {
                     return seen.source.clone();

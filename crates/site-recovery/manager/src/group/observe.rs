@@ -50,9 +50,15 @@ pub async fn observe(
     // Only an older group can take a member, and the cache has every group that is older than this one.
     let near = groups_near(&hub.with(Frame::cached), requests.iter().map(|r| &**r));
     let others = near.filter_map("", |other| (other.name_any() != name).then_some(other));
-    let [forecast, away_forecast] =
-        crate::failover::forecast::of_group(hub, &group, zone.as_ref(), lease.as_ref(), &requests)
-            .await?;
+    let [forecast, away_forecast] = crate::failover::forecast::of_group(
+        hub,
+        &group,
+        zone.as_ref(),
+        lease.as_ref(),
+        &failovers,
+        &requests,
+    )
+    .await?;
     let seen = Observed {
         forecast,
         away_forecast,

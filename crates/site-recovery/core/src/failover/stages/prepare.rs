@@ -15,7 +15,7 @@ use crate::failover::journal::Journal;
 use crate::failover::preflight::{self, Obstacle};
 use crate::failover::safety::{self, Verdict};
 use crate::failover::{
-    PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, overlap, readiness, timeout, turn, witness,
+    PREFLIGHT_LIMIT, QUEUE_AGAIN, grace, overlap, readiness, timeout, turn, way_back, witness,
 };
 
 /// How often Leases are read while a sign of life is awaited. They wake nobody.
@@ -37,7 +37,8 @@ pub(super) fn validating(stage: &Stage, journal: &mut Journal) -> Next {
     // A resync can take hours, and a second unplanned request may have force.
     let yields = Lock::held_by(&seen.request).yields_to(Activity::UnplannedFailover)
         || checked.resync().is_some()
-        || turn::lacks_force(&seen.request);
+        || turn::lacks_force(&seen.request)
+        || way_back::waits(&seen.request);
     let next = match &seen.urgent {
         Some(urgent) if yields => give_way(&anew, urgent),
         _ => checks(&anew, &mut checked),

@@ -109,3 +109,14 @@ fn there_is_no_forecast_during_another_failover() {
     world.hold_lock("uid-of-shop-0", world.now);
     assert_eq!(forecast_for(&world), None);
 }
+
+#[test]
+fn a_planned_failover_that_waits_in_its_checks_hides_no_forecast() {
+    let mut waiting = World::in_state(FailoverState::Validating);
+    waiting.cut_link();
+    waiting.round();
+    assert!(forecast::ignores(&waiting.seen.request));
+    for state in [FailoverState::Validating, FailoverState::StoppingOnSource] {
+        assert!(!forecast::ignores(&World::in_state(state).seen.request));
+    }
+}

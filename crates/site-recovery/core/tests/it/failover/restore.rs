@@ -7,7 +7,9 @@ use farshore_common::hold::{HOLD_UNTIL, NO_ROLLBACK};
 use farshore_common::points::{Point, PointReason};
 use farshore_site_recovery_api::FailoverRequest;
 use farshore_site_recovery_api::drbd::DiskState;
-use farshore_site_recovery_api::failover_request::FailoverState::{Completed, Failed, Validating};
+use farshore_site_recovery_api::failover_request::FailoverState::{
+    Completed, Failed, Pending, Validating,
+};
 use farshore_site_recovery_api::failover_request::FailoverType;
 use farshore_site_recovery_api::failover_request::plan::Line;
 use farshore_site_recovery_api::meta::annotations::INTERRUPTED;
@@ -496,22 +498,24 @@ fn one_vm_is_restored_on_the_other_site_alone_and_without_the_hooks_of_its_group
 
 #[test]
 fn a_failback_that_waits_gives_way_and_the_next_restore_takes_its_vms_back() {
-    let mut first = failing_back();
-    first.run();
-    let mut waiting = failbacks(&first).remove(0);
-    waiting.status.get_or_insert_default().state = Some(Validating);
+    for state in [Pending, Validating] {
+        let mut first = failing_back();
+        first.run();
+        let mut waiting = failbacks(&first).remove(0);
+        waiting.status.get_or_insert_default().state = Some(state);
 
-    let mut second = failing_back();
-    second.roles_have_flipped();
-    second.source_has_stopped();
-    let of_group = [waiting];
-    let displaced = way_back::displaced(&second.seen.request, &of_group);
-    second.seen.way_back = displaced.cloned().map(Box::new);
-    second.round();
-    let pending = [second.seen.request.clone()];
-    assert!(turn::urgent(&of_group[0], &pending).is_some());
-    assert_eq!(second.run(), Completed);
-    assert_eq!(second.status().failback.unwrap().cluster, "east");
+        let mut second = failing_back();
+        second.roles_have_flipped();
+        second.source_has_stopped();
+        let of_group = [waiting];
+        let displaced = way_back::displaced(&second.seen.request, &of_group);
+        second.seen.way_back = displaced.cloned().map(Box::new);
+        second.round();
+        let pending = [second.seen.request.clone()];
+        assert!(turn::urgent(&of_group[0], &pending).is_some());
+        assert_eq!(second.run(), Completed);
+        assert_eq!(second.status().failback.unwrap().cluster, "east");
+    }
 }
 
 #[test]
