@@ -41,7 +41,7 @@ const GROUP_HELP = {
   skip: "The replaced disks are deleted, so the restore cannot be undone.",
 };
 
-const STAY_HELP = "Do not fail the VMs back to the site that they ran on.";
+const STAY_HELP = "Do not fail back to the site that it ran on.";
 
 const INSTANCE_HELP = {
   force: "Accept a partial point, a standby that may not start, and later objects that cannot be deleted.",
@@ -96,7 +96,7 @@ function Restore({ id, subject, point, formerVms }: Props) {
           <Tick label="Unplanned" help={`Needs only ${point.site}.`} value={unplanned} onChange={setUnplanned} />
           <Tick label="Force" help={help.force} value={force} onChange={setForce} />
           <Tick label="Skip the undo point" help={help.skip} value={skipUndoPoint} onChange={setSkipUndoPoint} />
-          {isGroup(id) && <Tick label={`Stay on ${point.site}`} help={STAY_HELP} value={stay} onChange={setStay} />}
+          <Tick label={`Stay on ${point.site}`} help={STAY_HELP} value={stay} onChange={setStay} />
         </>
       ) : (
         <Field label="Name of the copy" help="A name, or namespace/name." value={copy} onChange={setCopy} />

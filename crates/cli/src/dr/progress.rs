@@ -108,9 +108,13 @@ fn of_restore(request: RestoreRequest) -> Standing {
 
 fn of_operation(operation: DisasterOperation) -> Standing {
     let state = operation.state();
+    if operation.awaits_failback() {
+        let message = operation.status.and_then(|it| it.message);
+        return Standing::new("FailingBack", message, None);
+    }
     let end = operation
         .has_ended()
-        .then_some(state == OperationState::Completed);
+        .then_some(state == OperationState::Completed && !operation.has_missed_failback());
     let status = operation.status.unwrap_or_default();
     let step = status.current_step.filter(|_| end.is_none());
     Standing::new(
@@ -349,6 +353,22 @@ mod tests {
         now["status"]["preferredDecision"] = json!({"clusterName": "west"});
         assert_eq!(look("pay", &before, Some(&now)).unwrap().1, Some(true));
         assert_eq!(look("pay", &now, Some(&now)).unwrap().1, None);
+    }
+
+    #[test]
+    fn a_restore_of_an_instance_ends_with_its_failback() {
+        for (status, end) in [
+            ("Unknown", None),
+            ("True", Some(true)),
+            ("False", Some(false)),
+        ] {
+            let restore = json!({
+                "apiVersion": farshore_testudo_api::API_VERSION, "kind": "DisasterOperation", "metadata": { "name": "back" },
+                "spec": { "operationType": "restore" },
+                "status": { "state": "Completed", "conditions": [condition("FailedBack", status, "Any", "")] },
+            });
+            assert_eq!(standing(&restore).unwrap().end, end);
+        }
     }
 
     #[test]

@@ -162,7 +162,7 @@ fn the_commands_of_the_recovery_points_pages_work_as_they_stand() {
     testudo.confirm("--wait", &["Data at risk", "Completed"]);
     testudo.finish();
     t.does("kubectl dr wait database --for cluster=east --timeout 2m");
-    t.does("kubectl dr wait di/shop --for cluster=west --timeout 2m");
+    t.does("kubectl dr wait di/shop --for cluster=east --timeout 2m");
     page.follow("--for protected", &[]);
     for workload in ["database", "di/shop"] {
         until(

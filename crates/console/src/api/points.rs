@@ -36,7 +36,7 @@ pub struct NewRestore {
     /// Keeps no point that undoes the restore.
     #[serde(default)]
     skip_undo_point: bool,
-    /// Site Recovery: leaves the VMs on the point's site. Otherwise a planned restore fails them back after the resync.
+    /// Leaves the workload on the point's site. Otherwise a planned restore fails it back once the other site is synced.
     #[serde(default)]
     stay: bool,
     /// Site Recovery: only these VMs, as `namespace/name`. They may have been deleted.

@@ -71,6 +71,8 @@ pub mod annotations {
     pub const RESTART_TIMESTAMP: &str = "testudo.softcdata.com/restart-timestamp";
     /// "true" on a DisasterOperation: as `spec.skipScaleDownSource`.
     pub const SKIP_SCALE_DOWN_SOURCE: &str = "testudo.softcdata.com/skip-scale-down-source";
+    /// "true" on the failover that follows a restore: it supersedes no other operation, and a reprotect follows it.
+    pub const FAILBACK: &str = "testudo.softcdata.com/failback";
     /// On a DisasterInstance: further CSI drivers that can mount a volume read-only beside a pod that writes to it.
     pub const SHARED_MOUNT_DRIVERS: &str = "testudo.softcdata.com/shared-mount-drivers";
     /// "true" on an object that is being deleted: its finalizer waits for nothing.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::progress::Progress;
+use farshore_common::{conditions, meta};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::instance::{StandbyLock, VeleroHooks};
 use super::kept_point::{KeepPoint, UndoPoint};
+use super::meta::annotations::FAILBACK;
 pub use super::operation_type::OperationType;
 use super::restore_policy::RestorePolicy;
 
@@ -63,6 +65,10 @@ use super::restore_policy::RestorePolicy;
     "!has(self.point) || !has(self.lossless) || !self.lossless",
     "spec.lossless cannot be combined with spec.point"
 ))]
+#[x_kube(validation = (
+    "!has(self.failBack) || !self.failBack || self.operationType == 'restore'",
+    "spec.failBack needs operationType restore"
+))]
 pub struct DisasterOperationSpec {
     /// The operation to run.
     pub operation_type: OperationType,
@@ -110,6 +116,9 @@ pub struct DisasterOperationSpec {
     /// `restore` makes it production, on the point's site.
     #[schemars(length(min = 1, max = 63))]
     pub point: Option<String>,
+    /// For a restore: a lossless failover then returns the application to the cluster that it ran on. That needs a complete
+    /// undo point, and no `force`. The condition `FailedBack` has the result.
+    pub fail_back: Option<bool>,
     /// For `synconce`: its recovery point is not thinned out. The instance needs `spec.recoveryPoints`.
     pub keep_point: Option<KeepPoint>,
 }
@@ -134,6 +143,7 @@ impl DisasterOperationSpec {
             directive: None,
             drill_config: None,
             point: None,
+            fail_back: None,
             keep_point: None,
         }
     }
@@ -367,7 +377,7 @@ pub struct DisasterOperationStatus {
     pub start_time: Option<Time>,
     /// When the operation ended.
     pub completion_time: Option<Time>,
-    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted` and `StandbyDiffers`.
+    /// `Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted`, `StandbyDiffers` and `FailedBack`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// Progress of the latest backup or restore that it has waited for.
@@ -431,7 +441,28 @@ impl DisasterOperation {
         state.unwrap_or(OperationState::Pending)
     }
 
-    /// Whether nothing more will happen.
+    /// Whether it is the failover that follows a restore with `spec.failBack`.
+    pub fn is_failback(&self) -> bool {
+        self.spec.operation_type == OperationType::Failover
+            && meta::annotation(&self.metadata, FAILBACK) == "true"
+    }
+
+    /// The condition `FailedBack` of a completed restore.
+    pub fn failed_back(&self) -> Option<&Condition> {
+        conditions::get(&self.status.as_ref()?.conditions, condition::FAILED_BACK)
+    }
+
+    /// Whether it is a completed restore whose failback has not ended.
+    pub fn awaits_failback(&self) -> bool {
+        self.failed_back().is_some_and(|it| it.status == "Unknown")
+    }
+
+    /// Whether it is a completed restore that was to fail back, and has not.
+    pub fn has_missed_failback(&self) -> bool {
+        self.failed_back().is_some_and(|it| it.status == "False")
+    }
+
+    /// Whether its steps have ended.
     pub fn has_ended(&self) -> bool {
         matches!(
             self.state(),
@@ -464,6 +495,8 @@ pub mod condition {
     pub const STANDBY_DIFFERS: &str = "StandbyDiffers";
     /// Of a lossless failover: whether the target got every write. Unknown until the last sync has ended.
     pub const LOSSLESS: &str = "Lossless";
+    /// Of a completed restore with `spec.failBack`: whether the application has returned. Unknown until that has ended.
+    pub const FAILED_BACK: &str = "FailedBack";
 }
 
 /// Reasons of its status and conditions.
@@ -480,6 +513,15 @@ pub mod reason {
     pub const STANDBY_INCOMPLETE: &str = "StandbyIncomplete";
     /// A reprotect could not save what it would overwrite.
     pub const UNDO_POINT_FAILED: &str = "UndoPointFailed";
+
+    /// The failback of a restore waits for the reprotect.
+    pub const REPROTECTING: &str = "Reprotecting";
+    /// It is being created.
+    pub const REQUESTING: &str = "Requesting";
+    /// It was seen to exist.
+    pub const IN_PROGRESS: &str = "InProgress";
+    /// It was withdrawn, or this restore cannot have one.
+    pub const NOT_REQUESTED: &str = "NotRequested";
 
     pub const STOPPED: &str = "Stopped";
     pub const STILL_RUNNING: &str = "StillRunning";

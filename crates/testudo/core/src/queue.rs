@@ -88,13 +88,16 @@ pub(super) fn is_unconfirmed(spec: &DisasterOperationSpec) -> bool {
             .is_some_and(|directive| !directive.confirmed)
 }
 
-/// The oldest operation that waits. A clean-up touches nothing of the instance and needs no turn.
+/// Whether it has the turn or waits for it. A clean-up touches nothing of the instance and needs none.
+pub(super) fn wants_turn(op: &DisasterOperation) -> bool {
+    !op.has_ended() && op.spec.operation_type != DrillCleanup && !is_unconfirmed(&op.spec)
+}
+
+/// The oldest operation that waits.
 pub fn next(operations: &[DisasterOperation]) -> Option<CurrentOperation> {
     let oldest = operations
         .iter()
-        .filter(|op| {
-            !op.has_ended() && op.spec.operation_type != DrillCleanup && !is_unconfirmed(&op.spec)
-        })
+        .filter(|op| wants_turn(op))
         // Of two made in one second, a cancel is meant for the other.
         .min_by_key(|op| {
             (
@@ -129,7 +132,9 @@ pub fn overlap(new: &DisasterOperation, running: &DisasterOperation) -> Overlap 
     use Overlap::*;
     let status = running.status.as_ref();
     let is_newer = new.metadata.creation_timestamp >= running.metadata.creation_timestamp;
-    let preempt_if = |wins: bool, otherwise| if wins && is_newer { Preempt } else { otherwise };
+    // No user has chosen the time of a restore's failback.
+    let may_preempt = is_newer && (new.spec.force || !new.is_failback());
+    let preempt_if = |wins: bool, otherwise| if wins && may_preempt { Preempt } else { otherwise };
     let force = new.spec.force;
     // Nothing keeps a forced operation waiting but another forced one that still goes forward.
     let forces_more = force && (!running.spec.force || status.is_some_and(|s| s.auto_cancel_triggered));

@@ -104,6 +104,11 @@ fn of_instance(instance: &DisasterInstance, asked: Restore) -> Assessment {
     } else {
         out.steps.push(format!("Take the undo point on {primary}{unless}. If that succeeds, make it the standby, which overwrites its volumes."));
     }
+    if asked.returns(instance) {
+        out.steps.push(format!(
+            "After that sync, fail the application back to {primary}. That stops it a second time, for a last sync."
+        ));
+    }
     for gap in gaps(instance, &asked.point.name) {
         out.add(Warning, gap);
     }

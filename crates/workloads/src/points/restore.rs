@@ -36,6 +36,13 @@ pub struct Restore<'a> {
     pub copy: Option<&'a CopyTarget>,
 }
 
+impl Restore<'_> {
+    /// Whether an instance returns to the site that it ran on. The way back overwrites that site, so it needs the undo point.
+    pub(crate) fn returns(self, instance: &DisasterInstance) -> bool {
+        self.planned && !self.stay && !self.skip_undo_point && !instance.standby_locked()
+    }
+}
+
 /// How a point is restored.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Way {
@@ -234,6 +241,9 @@ fn operation(
     }
     if asked.skip_undo_point {
         spec["skipFinalSync"] = true.into();
+    }
+    if asked.returns(instance) {
+        spec["failBack"] = true.into();
     }
     Ok(manifest::<DisasterOperation>(namespace, metadata, spec))
 }

@@ -170,6 +170,29 @@ fn a_planned_restore_of_a_group_fails_back_unless_it_is_to_stay() {
     }
 }
 
+#[test]
+fn a_planned_restore_of_an_instance_fails_back_only_with_an_undo_point() {
+    let instance = workload("DisasterInstance", json!({}));
+    let point = &instance.select(Selection::Named("early"), &[]).unwrap();
+    for (planned, stay, skip_undo_point, expected) in [
+        (true, false, false, true),
+        (true, true, false, false),
+        (true, false, true, false),
+        (false, false, false, false),
+    ] {
+        let asked = Restore {
+            planned,
+            stay,
+            skip_undo_point,
+            ..plain(point)
+        };
+        let request = instance.restore(asked, Way::Replace, json!({})).unwrap();
+        assert_eq!(request["spec"]["failBack"] == true, expected);
+        let steps = assess(&instance, asked, Way::Replace, &[], &[]).steps;
+        assert_eq!(steps.concat().contains("back to"), expected);
+    }
+}
+
 fn with_retired_vm() -> Workload {
     let details = json!([{"points": ["early"], "formerMembers": [VmRef::new("shop", "old")], "problem": "a node is gone"}]);
     workload("ProtectionGroup", json!({"pointDetails": details}))

@@ -15,7 +15,7 @@
 //!
 //! With `force`, FinalSync and the stop of the source are tried for a short time and then skipped; the instance makes up
 //! the stop later. A failover that fails is rolled back by the steps of a cancel, where that is safe (`progress`). A `restore`
-//! is a failover to a recovery point.
+//! is a failover to a recovery point, and [`way_back`] returns the application afterwards.
 //!
 //! What makes it safe to kill the operator at any write:
 //!
@@ -47,6 +47,7 @@ mod tests;
 mod trafficless_pods;
 pub mod undo_point;
 mod warnings;
+pub mod way_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -147,8 +148,8 @@ pub fn expiry(operation: &DisasterOperation, settings: &Settings) -> Option<Time
     let ended = operation.status.as_ref()?.completion_time.as_ref()?;
     let owned = metadata.owner_references.iter().flatten().next().is_some();
     let harmless = plan(operation.spec.operation_type) == [StepName::Sync];
-    (!owned && (harmless || metadata.generate_name.is_some()))
-        .then(|| ended.0 + settings.operation_retention)
+    let is_generated = metadata.generate_name.is_some() || operation.is_failback();
+    (!owned && (harmless || is_generated)).then(|| ended.0 + settings.operation_retention)
 }
 
 /// What an operation on one instance goes by.
@@ -227,7 +228,7 @@ pub enum Action {
     CreateRestore(Box<AppRestore>),
     /// Deletes a drill's AppRestore.
     DeleteRestore(String),
-    /// Creates an operation that this one owns: that of a group's member, or the reprotect after a restore.
+    /// Creates the operation of a group's member, or one that follows this one. This one owns it, unless it is a failback.
     CreateOperation(Box<DisasterOperation>),
     /// Merges this into the spec of a member's operation.
     PatchOperation(String, Value),

@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use super::step::{Halt, Side, Step, UNREACHABLE_AFTER};
 use super::{
     Decision, Observed, deadline, drill_steps, looks_at, lossless_plan, plan, restore, warnings,
+    way_back,
 };
 use crate::settings::Settings;
 
@@ -109,6 +110,9 @@ fn superseded_by(seen: &Observed) -> Option<&DisasterOperation> {
 fn begin(seen: &Observed, out: &mut Decision, now: Timestamp) {
     let spec = &seen.operation.spec;
     let kind = spec.operation_type;
+    if way_back::withdraw(&seen.operation, &seen.operations, out, now) {
+        return;
+    }
     if seen.lossless.wanted && kind != OperationType::Failover {
         let message = format!(
             "spec.lossless applies only to a failover. Create the {kind} operation without it."
@@ -365,6 +369,9 @@ fn advance(seen: &Observed, out: &mut Decision, now: Timestamp) {
     out.end_step(state, message, now);
     if !out.start_next_step(now) {
         finish(spec.operation_type, out, now);
+        if out.status.state == Some(OperationState::Completed) {
+            way_back::announce(&seen.operation, out, now);
+        }
     }
 }
 

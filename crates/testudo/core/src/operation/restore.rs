@@ -15,7 +15,8 @@ use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::names;
 use farshore_testudo_api::operation::{
-    DisasterOperation, DisasterOperationSpec, OperationType, StepName, StepState, reason,
+    DisasterOperation, DisasterOperationSpec, DisasterOperationStatus, OperationType, StepName,
+    StepState, reason,
 };
 use farshore_testudo_api::points::{KeptPoint, Purpose};
 use farshore_testudo_api::sync::condition::{LATER_OBJECTS, STALE_FILES};
@@ -62,6 +63,36 @@ pub fn has_begun_to_restore(operation: &DisasterOperation) -> bool {
     let mut steps = operation.status.iter().flat_map(|status| &status.steps);
     operation.spec.operation_type == OperationType::Restore
         && steps.any(|step| step.name == StepName::RestoreResource && step.start_time.is_some())
+}
+
+/// The sentence that names a restore's undo point, if that has everything that the source holds.
+pub(super) fn kept_undo_point(status: &DisasterOperationStatus) -> Option<String> {
+    (status.steps.iter())
+        .find(|step| step.name == StepName::Sync && step.state == StepState::Completed)
+        .and_then(|step| step.message.clone())
+}
+
+/// The name of the operation that follows this one in this role.
+pub(super) fn follower_name(operation: &DisasterOperation, role: &str) -> String {
+    let own = &operation.metadata;
+    names::child_operation(meta::name(own), &format!("{role}-{:.5}", meta::uid(own)))
+}
+
+/// That operation, with this one's instance and timeout.
+pub(super) fn follower(
+    operation: &DisasterOperation,
+    role: &str,
+    mut spec: DisasterOperationSpec,
+) -> Box<DisasterOperation> {
+    let instance = operation.spec.instance_name.as_deref().unwrap_or_default();
+    spec.instance_name = Some(instance.into());
+    spec.timeout_minutes = operation.spec.timeout_minutes;
+    let mut next = Box::new(DisasterOperation::new(
+        &follower_name(operation, role),
+        spec,
+    ));
+    next.metadata.labels = Some([(labels::INSTANCE.into(), names::label(instance))].into());
+    next
 }
 
 /// What an operation wants its point for.
@@ -249,11 +280,7 @@ impl<'a> Step<'a> {
 
     fn switch_and_reprotect(&mut self) -> Outcome {
         let switched = self.switch_roles()?;
-        let status = &self.out.status;
-        let kept = (status.steps.iter())
-            .find(|step| step.name == StepName::Sync && step.state == StepState::Completed)
-            .and_then(|step| step.message.clone());
-        let Some(kept) = kept else {
+        let Some(kept) = kept_undo_point(&self.out.status) else {
             return Ok(format!(
                 "{switched} It has no standby: cluster {} may have data that is in no point. To save and overwrite that, create a reprotect operation. To return to it, create an undo operation.",
                 self.source.cluster
@@ -267,21 +294,12 @@ impl<'a> Step<'a> {
 
     /// Queues a reprotect behind this operation, and returns its name.
     pub(super) fn create_reprotect(&mut self) -> Outcome {
-        let own = &self.seen.operation.metadata;
-        let name =
-            names::child_operation(meta::name(own), &format!("reprotect-{:.5}", meta::uid(own)));
+        let name = follower_name(&self.seen.operation, "reprotect");
         if meta::named(&self.seen.operations, &name).is_some() {
             return Ok(name);
         }
-        let instance = meta::name(&self.instance()?.metadata);
-        let spec = DisasterOperationSpec {
-            instance_name: Some(instance.into()),
-            timeout_minutes: self.spec.timeout_minutes,
-            ..DisasterOperationSpec::of(OperationType::Reprotect)
-        };
-        let mut operation = Box::new(DisasterOperation::new(&name, spec));
-        operation.metadata.labels =
-            Some([(labels::INSTANCE.into(), names::label(instance))].into());
+        let spec = DisasterOperationSpec::of(OperationType::Reprotect);
+        let operation = follower(&self.seen.operation, "reprotect", spec);
         self.out.actions.push(Action::CreateOperation(operation));
         wait_on(
             ObjectRef::new("DisasterOperation", self.namespace(), &name),

@@ -130,6 +130,7 @@ impl<'a> Step<'a> {
             }
             StepName::ScaleUpTarget => self.scale_up_target(),
             StepName::CheckReplicas => self.check_started(),
+            StepName::SwitchRoles if self.seen.operation.is_failback() => self.switch_back(),
             StepName::SwitchRoles => self.switch_roles(),
             StepName::ScaleDownTarget => self.scale_down_target(),
             StepName::UndoPoint => self.take_undo_point(),

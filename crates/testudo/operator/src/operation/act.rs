@@ -118,7 +118,10 @@ async fn one(cx: &Context, operation: &DisasterOperation, action: Action) -> Res
         }
         Action::DeleteRestore(name) => cx.hub::<AppRestore>().delete(&name).await,
         Action::CreateOperation(mut child) => {
-            child.owner_references_mut().extend(owner());
+            // Deleting a completed restore must not end a failover that has stopped the application.
+            if !child.is_failback() {
+                child.owner_references_mut().extend(owner());
+            }
             cx.hub::<DisasterOperation>().create(&child).await.map(drop)
         }
         Action::PatchOperation(name, spec) => {

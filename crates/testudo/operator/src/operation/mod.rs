@@ -12,13 +12,13 @@ use farshore_testudo_api::meta::labels;
 use farshore_testudo_api::operation::{DisasterOperation, OperationType};
 use farshore_testudo_api::{DisasterInstance, names};
 use farshore_testudo_core::operation::{
-    Action, decide, drill_steps, expiry, levels, poll_interval,
+    Action, Decision, decide, drill_steps, expiry, levels, poll_interval, way_back,
 };
 use farshore_testudo_core::schedule;
 use kube::ResourceExt;
 use serde_json::json;
 
-use crate::{Context, Requeue, Result};
+use crate::{Context, Requeue, Result, instance};
 
 pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) -> Result<Requeue> {
     if Box::pin(lossless::clean_up(cx, &mut operation)).await? {
@@ -26,6 +26,9 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
     }
     if operation.has_ended() {
         restore_hooks::forget(cx, &operation);
+        if operation.awaits_failback() {
+            return Box::pin(follow_way_back(cx, operation)).await;
+        }
         return expire(cx, &operation).await;
     }
     // The instance finds its operations by this label. A mistyped name may be no valid label.
@@ -47,7 +50,7 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
     // All that a DisasterDrill has made has one label, whichever member it is of.
     let by_label = operation.spec.operation_type == OperationType::DrillCleanup
         && drill_steps::drill_of(&operation).is_some();
-    let mut decision = match &operation.spec.group_name {
+    let decision = match &operation.spec.group_name {
         Some(group) if !by_label => levels::decide(
             &Box::pin(observe::group(cx, &operation, group)).await?,
             cx.now(),
@@ -57,6 +60,25 @@ pub(crate) async fn reconcile(cx: &Context, mut operation: DisasterOperation) ->
             cx.now(),
         ),
     };
+    Box::pin(carry_out(cx, operation, decision)).await
+}
+
+async fn follow_way_back(cx: &Context, restore: DisasterOperation) -> Result<Requeue> {
+    let name = restore.spec.instance_name.as_deref();
+    let own = cx.named::<DisasterInstance>(name).await?;
+    let operations = match &own {
+        Some(own) => instance::operations(cx, own).await?,
+        None => Vec::new(),
+    };
+    let decision = way_back::follow(&restore, own.as_ref(), &operations, cx.now());
+    carry_out(cx, restore, decision).await
+}
+
+async fn carry_out(
+    cx: &Context,
+    mut operation: DisasterOperation,
+    mut decision: Decision,
+) -> Result<Requeue> {
     let is_hook = |action: &Action| matches!(action, Action::RunHook(_));
     let (hooks, actions) = decision.actions.into_iter().partition(is_hook);
     // A write that is refused is told and tried again; it must not keep the step from its deadline.

@@ -26,6 +26,7 @@ impl OperationRecord for DisasterOperation {
             DrillCleanup => (Sort::Other, "Drill cleanup"),
             Restore => (Sort::Failover, "Restore"),
             Failover if spec.force => (Sort::Failover, "Forced failover"),
+            Failover if self.is_failback() => (Sort::Failover, "Failback"),
             Failover if lossless => (Sort::Failover, "Lossless failover"),
             Failover => (Sort::Failover, "Failover"),
             Undo => (Sort::Other, "Undo"),
@@ -37,6 +38,7 @@ impl OperationRecord for DisasterOperation {
             SyncOnce | SyncData | SyncResource => (Sort::Other, "Sync"),
         };
         let health = match self.state() {
+            OperationState::Completed if self.has_missed_failback() => Health::Warning,
             OperationState::Completed => Health::Ok,
             OperationState::Failed if status.manual_intervention_required => Health::Critical,
             OperationState::Failed => Health::Warning,

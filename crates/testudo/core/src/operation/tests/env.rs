@@ -22,7 +22,9 @@ use serde_json::{Value, json};
 
 use crate::application::{Application, WorkloadKind};
 use crate::instance::{self, Syncs};
-use crate::operation::{Action, Observed, decide, drill_steps, looks_at, lossless, step_at_work};
+use crate::operation::{
+    Action, Observed, decide, drill_steps, looks_at, lossless, step_at_work, way_back,
+};
 use crate::recoverable::Report;
 
 const MOMENT: Duration = Duration::from_secs(5);
@@ -184,6 +186,23 @@ impl OperationEnv {
     pub fn settle(&mut self) {
         self.until(|env| env.operations.iter().all(DisasterOperation::has_ended));
         (0..12).for_each(|_| self.tick());
+    }
+
+    /// Loses a site, and requests only what the instance offers.
+    pub fn recover(&mut self, lost: &'static str) {
+        self.down.insert(lost);
+        // An operation that has only its bookkeeping left ends first, and may change what is offered.
+        for _ in 0..2 {
+            self.now += Duration::from_secs(1);
+            let fallback = self.instance.fallback(lost);
+            if fallback.is_some() || self.instance.roles().unwrap().0 == lost {
+                let operation = self.begin("failover", &["force"]);
+                if let Some(fallback) = fallback {
+                    self.operations[operation].spec = fallback.spec;
+                }
+            }
+            self.settle();
+        }
     }
 
     /// The world at each moment of an operation.
@@ -380,6 +399,14 @@ impl OperationEnv {
 
     fn reconcile(&mut self, operation: usize) {
         if self.operations[operation].has_ended() {
+            let (all, instance) = (&self.operations, Some(&self.instance));
+            if all[operation].awaits_failback() {
+                let decision = way_back::follow(&all[operation], instance, all, self.now);
+                self.operations[operation].status = Some(decision.status);
+                for action in decision.actions {
+                    self.act(action);
+                }
+            }
             return;
         }
         let status = self.status(operation);
@@ -435,7 +462,7 @@ impl OperationEnv {
         self.operations[operation].status = Some(decision.status);
     }
 
-    fn act(&mut self, action: Action) {
+    pub fn act(&mut self, action: Action) {
         match action {
             Action::PatchSync(part, spec) => {
                 let sync = if part == Part::Data {
@@ -516,6 +543,7 @@ impl OperationEnv {
                 let spec = json!(operation.spec);
                 let mut created: DisasterOperation = object(name(&operation.metadata), spec);
                 created.metadata.creation_timestamp = Some(time(self.now));
+                created.metadata.annotations = operation.metadata.annotations;
                 self.operations.push(created);
             }
             Action::GiveUpFields { .. } => {}

@@ -9,6 +9,7 @@ mod pairs;
 mod parts;
 mod site_loss;
 mod warnings;
+mod way_back;
 
 use env::{OperationEnv, source_fenced};
 use farshore_testudo_api::operation::{AutoCancelMode, RetryPolicy, StepName};

@@ -15,22 +15,6 @@ use super::env::{OperationEnv, object};
 use crate::application::Automation;
 use crate::operation::{Action, levels};
 
-fn recover(env: &mut OperationEnv, lost: &'static str) {
-    env.down.insert(lost);
-    // An operation that has only its bookkeeping left ends first, and may change what is offered.
-    for _ in 0..2 {
-        env.now += Duration::from_secs(1);
-        let fallback = env.instance.fallback(lost);
-        if fallback.is_some() || env.instance.roles().unwrap().0 == lost {
-            let operation = env.begin("failover", &["force"]);
-            if let Some(fallback) = fallback {
-                env.operations[operation].spec = fallback.spec;
-            }
-        }
-        env.settle();
-    }
-}
-
 fn undone_halfway() -> OperationEnv {
     let mut env = active();
     let undo = env.begin("undo", &[]);
@@ -54,7 +38,7 @@ fn the_application_runs_after_the_loss_of_either_site_at_any_moment_of_any_opera
         for (moment, before) in setting.moments_of(kind).into_iter().enumerate() {
             for (lost, other) in [("east", "west"), ("west", "east")] {
                 let mut env = before.clone();
-                recover(&mut env, lost);
+                env.recover(lost);
                 assert!(
                     env.instance.roles().unwrap().0 == other && env.clusters[other].runs(),
                     "{lost} at moment {moment} of {kind}: {}",
@@ -128,7 +112,7 @@ fn a_former_primary_keeps_running_while_it_is_all_that_is_left_or_was_to_be_spar
 #[test]
 fn a_return_without_the_primary_leaves_its_writes_to_a_reprotect() {
     let mut env = active();
-    recover(&mut env, "west");
+    env.recover("west");
     assert_eq!(env.summary(), "Active east 3:3");
     assert_eq!(
         env.instance.standby_lock(),
@@ -142,7 +126,7 @@ fn a_forced_undo_does_not_wait_for_a_cancel_that_needs_the_lost_site() {
     let mut env = undone_halfway();
     let cancel = env.begin("cancel", &[]);
     env.until_step(cancel, StepName::ScaleUpSource);
-    recover(&mut env, "west");
+    env.recover("west");
     assert_eq!(
         env.status(cancel).reason.unwrap(),
         "SupersededByNewOperation"
@@ -226,7 +210,7 @@ fn an_unfinished_restore_is_offered_its_own_point() {
     env.syncs.data.status.last_success = Some(restored(env.syncs.data.part));
     env.tick();
     assert_eq!(env.instance.fallback("east").unwrap().spec.point, None);
-    recover(&mut env, "east");
+    env.recover("east");
     assert_eq!(env.summary(), "Active west 3:3");
 }
 

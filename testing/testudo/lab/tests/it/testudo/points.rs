@@ -118,13 +118,25 @@ async fn a_restore_survives_crashes_removes_what_is_later_and_can_be_undone_in_v
         }
     }
 
-    // This point returns to the cluster on which it was taken.
+    // This point starts on the cluster on which it was taken, and the failback returns it.
     let undo = items(&status["recoveryPoints"]).find(|it| it["reason"] == "BeforeRestore");
-    user.operate("shop", "restore", json!({"point": undo.unwrap()["name"]}))
+    let spec = json!({"point": undo.unwrap()["name"], "failBack": true});
+    let restore = user.begin("shop", "restore", spec).await?;
+    assert_eq!(user.ended(&restore).await?["targetCluster"], "east");
+    let has_result = |it: &Value| {
+        items(&it["conditions"]).all(|it| it["type"] != "FailedBack" || it["status"] != "Unknown")
+    };
+    let done = user
+        .until("DisasterOperation", &restore, has_result)
         .await?;
-    protected_on(&user, "east").await?;
-    has_later_objects(&user, "east", true).await?;
-    assert_eq!(user.files("east", "shop"), present);
+    let has_returned = |it: &Value| it["type"] == "FailedBack" && it["status"] == "True";
+    assert!(items(&done["conditions"]).any(has_returned), "{done}");
+    protected_on(&user, "west").await?;
+    assert_eq!(user.places("shop"), ["west"]);
+    for cluster in ["east", "west"] {
+        has_later_objects(&user, cluster, true).await?;
+        assert_eq!(user.files(cluster, "shop"), present);
+    }
     Ok(())
 }
 
@@ -364,9 +376,9 @@ async fn no_reprotect_deletes_files_that_the_undo_point_lacks() -> Result<()> {
     let tag = "Signature: 8a477f597d28d172789f06886806bc55";
     user.volume("east", "shop", "web")?
         .write("models/CACHEDIR.TAG", tag, user.clock.now());
-    let done = user
-        .operate("shop", "restore", json!({"point": point["name"]}))
-        .await?;
+    let spec = json!({"point": point["name"], "failBack": true});
+    let done = user.operate("shop", "restore", spec).await?;
+    assert!(text(&done["message"]).contains("stays on west"), "{done}");
     let step = items(&done["steps"]).find(|it| it["name"] == "Sync");
     let why = text(&step.unwrap()["message"]);
     assert!(why.contains("models/CACHEDIR.TAG"), "{done}");
