@@ -29,6 +29,10 @@ rules:
   - apiGroups: ["ramendr.openshift.io"]
     resources: ["drclusters", "drpolicies"]
     verbs: ["get", "list", "watch"]
+  # The progress of the resync that a restore's failback waits for.
+  - apiGroups: ["siterecovery.trilio.io"]
+    resources: ["protectionrequests"]
+    verbs: ["list", "watch"]
   # Whether a Job's pod could start.
   - apiGroups: [""]
     resources: ["serviceaccounts", "configmaps", "persistentvolumeclaims", "services"]

@@ -69,11 +69,14 @@ export function PointRunButton({ plan }: { plan: Plan }) {
   );
 }
 
+const STAY_HELP = "Do not fail the workloads back to the site that they ran on.";
+
 /** A test or restore for a time. */
 function PointRun({ plan }: { plan: Plan }) {
   const [mode, setMode] = useState<"Test" | "Restore">("Test");
   const [typed, setTyped] = useState("");
   const [skip, setSkip] = useState(false);
+  const [stay, setStay] = useState(false);
   const read = () => answer(api.POST("/typed/time", { body: { text: typed } }));
   // It is read once, so that "2h ago" stays the time that the dry run has shown.
   const { data, error } = useQuery({
@@ -82,7 +85,8 @@ function PointRun({ plan }: { plan: Plan }) {
     gcTime: 0,
     staleTime: "static",
   });
-  const asked = data && { mode, targetCluster: null, before: data.time, skipUndoPoint: skip && mode === "Restore" };
+  const options = { skipUndoPoint: skip && mode === "Restore", stay: stay && mode === "Restore" };
+  const asked = data && { mode, targetCluster: null, before: data.time, ...options };
   const time = data ? moment(data.time) : "this time";
   return (
     <RunDialog plan={plan} mode={mode} asked={asked}>
@@ -100,6 +104,7 @@ function PointRun({ plan }: { plan: Plan }) {
         options={{ Test: ["Test", MODES.Test[1]], Restore: ["Restore", MODES.Restore[1]] }}
       />
       {mode === "Restore" && <Tick label="Skip the undo points" value={skip} onChange={setSkip} />}
+      {mode === "Restore" && <Tick label="Stay on the points' site" help={STAY_HELP} value={stay} onChange={setStay} />}
     </RunDialog>
   );
 }
@@ -125,6 +130,7 @@ function RunDialog({ plan, mode, asked: chosen, children }: RunDialogProps) {
       mode,
       before: asked?.before,
       skipUndoPoint: asked?.skipUndoPoint,
+      stay: asked?.stay,
       force: asked?.force,
       targetCluster: dryRun?.targetCluster ?? "",
     };

@@ -387,6 +387,7 @@ impl Request<'_> {
             to: to.map(Into::into),
             before: None,
             skip_undo_point: false,
+            stay: false,
             force: self.start.options.force,
             reason: self.start.options.reason.clone(),
             dry_run: self.dry_run,

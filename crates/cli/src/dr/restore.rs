@@ -43,7 +43,7 @@ pub struct Restore {
     /// Keep no point that undoes this: VMs lose their present disks, and Testudo's old site is not backed up
     #[arg(long)]
     skip_undo_point: bool,
-    /// Leave VMs on the point's site, and do not fail them back after the resync; instances and plans always stay there
+    /// Leave production on the point's site, and do not fail it back
     #[arg(long, conflicts_with = "copy")]
     stay: bool,
     /// Site Recovery and plans: the reason, recorded for audits
@@ -163,6 +163,7 @@ impl Restore {
             to: None,
             before: self.selection.for_plan()?,
             skip_undo_point: self.skip_undo_point,
+            stay: self.stay,
             force: self.force,
             reason: self.reason,
             dry_run: self.dry_run,

@@ -148,6 +148,7 @@ impl Test {
                     to: object.standby_cluster.clone().filter(|_| before.is_none()),
                     before,
                     skip_undo_point: false,
+                    stay: false,
                     force: false,
                     reason: None,
                     dry_run: self.dry_run,

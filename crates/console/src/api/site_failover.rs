@@ -184,7 +184,8 @@ async fn plan_of(call: &Call, recovery: &Recovery) -> Result<Plan> {
     let (source, target) = (call.name("cluster"), target.as_deref().unwrap_or_default());
     if recovery.engine == Engine::Plans {
         let dry_run =
-            dry_run::without_engines(&own, Mode::Unplanned, Some(target), None, false).await?;
+            dry_run::without_engines(&own, Mode::Unplanned, Some(target), None, false, false)
+                .await?;
         return Ok(dry_run.into());
     }
     let mut plan = unplanned::plan(own.clone(), recovery.engine, source, target).await?;
@@ -238,6 +239,7 @@ async fn request(call: &Call, recovery: &Recovery, reason: Option<String>) -> Re
                 target_cluster: target,
                 before: None,
                 skip_undo_point: None,
+                stay: None,
                 force: None,
                 plan_generation: recovery.plan_generation.unwrap_or_default(),
                 reason,

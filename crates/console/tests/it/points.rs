@@ -201,4 +201,5 @@ async fn the_run_of_a_plan_for_a_time_shows_its_points_and_keeps_that_time() {
     .await;
     assert_eq!(run["spec"]["before"], TIME);
     assert_eq!(run["spec"]["skipUndoPoint"], true);
+    assert_eq!(run["spec"]["failBack"], true);
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use farshore_common::progress::Progress;
-use farshore_common::{LocalRef, meta, string_enum};
+use farshore_common::{LocalRef, conditions, meta, string_enum};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -73,6 +73,10 @@ pub struct RecoveryRunSpec {
     /// In a restore: no workload keeps its present data as an undo point.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_undo_point: bool,
+    /// In a restore: once it is Completed, a second run returns the workloads that it has moved. Without this they stay on
+    /// the points' site.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fail_back: bool,
     /// Gives the consent that an engine needs, without an approval. Site Recovery gets `force`. In an unplanned run or a
     /// restore, Testudo may start on an incomplete standby. In an unplanned run, Ramen may accept data loss. A test takes none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -138,6 +142,8 @@ pub struct RecoveryRunStatus {
     pub fingerprints: Option<BTreeMap<String, Fingerprint>>,
     /// With `spec.before`: the recovery point of each step that has one, chosen when the run began.
     pub points: Option<BTreeMap<String, StepPoint>>,
+    /// The run that follows this restore once it is Completed. The condition FailedBack has its result.
+    pub failback: Option<Failback>,
     /// What the run does, in an order in which it can be done.
     pub steps: Option<Vec<Task>>,
     /// The copies of data that the running actions wait for, in sum.
@@ -159,10 +165,21 @@ pub struct RecoveryRunStatus {
     pub rto_seconds: Option<i64>,
     /// The largest `dataLoss.seconds` of the steps. Absent if one is unknown.
     pub rpo_seconds: Option<i64>,
-    /// Conditions: Complete, and Failed once the run has ended otherwise.
+    /// Conditions: Complete, Failed once the run has ended otherwise, and FailedBack.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The run that returns the workloads which a restore has moved.
+#[derive(JsonSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Failback {
+    /// The RecoveryRun.
+    pub run: String,
+    /// The site that the workloads ran on.
+    pub cluster: String,
+    /// The steps of those workloads.
+    pub steps: Vec<String>,
 }
 
 /// The recovery point that a step's workload starts from.
@@ -298,7 +315,7 @@ pub struct DataLoss {
 }
 
 impl RecoveryRun {
-    /// Whether nothing more will happen.
+    /// Whether it does nothing more. A restore may still report its failback.
     pub fn has_ended(&self) -> bool {
         self.status
             .as_ref()
@@ -309,6 +326,33 @@ impl RecoveryRun {
     pub fn verifies_plan(&self) -> bool {
         let is_scheduled = !meta::label(&self.metadata, crate::SCHEDULED).is_empty();
         self.spec.mode == Mode::Test && (self.spec.before.is_none() || is_scheduled)
+    }
+
+    /// The name of the restore that has created it as its failback.
+    pub fn followed_restore(&self) -> Option<&str> {
+        let mut owners = self.metadata.owner_references.iter().flatten();
+        let owner = owners.find(|owner| owner.kind == "RecoveryRun")?;
+        Some(&owner.name)
+    }
+
+    /// The failback of a restore.
+    pub fn failback(&self) -> Option<&Failback> {
+        self.status.as_ref()?.failback.as_ref()
+    }
+
+    /// The condition FailedBack, which only a completed restore has.
+    pub fn failed_back(&self) -> Option<&Condition> {
+        conditions::get(&self.status.as_ref()?.conditions, condition::FAILED_BACK)
+    }
+
+    /// Whether it is a completed restore whose failback has not ended.
+    pub fn awaits_failback(&self) -> bool {
+        self.failed_back().is_some_and(|it| it.status == "Unknown")
+    }
+
+    /// Whether it is a completed restore whose failback has not completed, and never will.
+    pub fn has_missed_failback(&self) -> bool {
+        self.failed_back().is_some_and(|it| it.status == "False")
     }
 
     /// Its phase; None before the operator has seen it.
@@ -335,4 +379,6 @@ pub mod condition {
     pub const COMPLETE: &str = "Complete";
     /// The run has ended otherwise.
     pub const FAILED: &str = "Failed";
+    /// The workloads of a restore have returned. It is Unknown until their run has ended.
+    pub const FAILED_BACK: &str = "FailedBack";
 }

@@ -182,6 +182,9 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
     if spec.skip_undo_point && spec.mode != Mode::Restore {
         return Err(invalid("spec.skipUndoPoint", "needs the mode Restore"));
     }
+    if spec.fail_back && spec.mode != Mode::Restore {
+        return Err(invalid("spec.failBack", "needs the mode Restore"));
+    }
     if spec.force && spec.mode == Mode::Test {
         return Err(invalid("spec.force", "does not apply to a test"));
     }
@@ -258,6 +261,13 @@ fn update(old: &RecoveryRun, new: &RecoveryRun, user: &User) -> Admission {
         return Err(invalid("spec.abort", "cannot be taken back"));
     }
     if old.has_ended() && old.spec != new.spec {
+        if let Some(failback) = old.failback().filter(|_| old.awaits_failback()) {
+            let why = format!(
+                "the restore has ended. Change its failback, run {}",
+                failback.run
+            );
+            return Err(invalid("spec", why));
+        }
         let what = if old.spec.mode == Mode::Test {
             "test"
         } else {

@@ -20,6 +20,7 @@ kinds! {
     RUN = "farshore.io/v1alpha1" "RecoveryRun" "recoveryruns";
     ZONE = "siterecovery.trilio.io/v1alpha1" "ProtectionZone" "protectionzones";
     GROUP = "siterecovery.trilio.io/v1alpha1" "ProtectionGroup" "protectiongroups";
+    PROTECTION = "siterecovery.trilio.io/v1alpha1" "ProtectionRequest" "protectionrequests";
     FAILOVER = "siterecovery.trilio.io/v1alpha1" "FailoverRequest" "failoverrequests";
     TEST = "siterecovery.trilio.io/v1alpha1" "TestFailover" "testfailovers";
     CLUSTER = "testudo.softcdata.com/v1" "Cluster" "clusters";

@@ -82,6 +82,35 @@ pub fn is_in(step: &Step, mode: Mode) -> bool {
     }
 }
 
+/// The Jobs, probes and DNS names of a resolved plan that follow only workloads which take no part in a run.
+pub(crate) fn needless(
+    plan: &RecoveryPlanSpec,
+    mode: Mode,
+    takes_part: impl Fn(&Step) -> bool,
+) -> Vec<&str> {
+    let (mut taken, mut left) = (BTreeSet::new(), BTreeSet::new());
+    let mut found = Vec::new();
+    for step in &plan.steps {
+        let follows =
+            |set: &BTreeSet<&str>| step.depends_on.iter().any(|it| set.contains(it.as_str()));
+        let is_own = is_in(step, mode);
+        let (is_taken, is_left) = if is_own && is_workload(step) {
+            (takes_part(step), true)
+        } else {
+            (follows(&taken), follows(&left))
+        };
+        if is_taken {
+            taken.insert(step.name.as_str());
+        } else if is_left {
+            left.insert(step.name.as_str());
+            if is_own && !is_workload(step) && step.approval.is_none() {
+                found.push(step.name.as_str());
+            }
+        }
+    }
+    found
+}
+
 /// Whether an action starts a workload, or its test copy, on the target.
 pub(crate) fn is_move(task: &Task) -> bool {
     matches!(task.action, Action::Start | Action::Failover | Action::Test)

@@ -28,7 +28,9 @@ mod syncs;
 mod timeout;
 mod trigger;
 pub mod validate;
+mod way_back;
 
 pub use facts::{Command, Facts, Key, Query, Question, Settings};
 pub use predict::{SAMPLES, median};
 pub use steps::job::PROBE;
+pub use way_back::WayBack;

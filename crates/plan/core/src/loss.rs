@@ -5,7 +5,7 @@
 
 use farshore_plan_api::RecoveryRun;
 use farshore_plan_api::plan::{Mode, Step};
-use farshore_plan_api::run::{Action, State, Task};
+use farshore_plan_api::run::{Action, Stage, State, Task};
 use farshore_site_recovery_api::ProtectionGroup;
 
 use crate::graph::{self, is_in, is_workload};
@@ -95,8 +95,18 @@ pub(crate) fn supersedes(new: Mode, old: Mode) -> bool {
     (old == Mode::Test && new != Mode::Test) || (old.stops_first() && new == Mode::Unplanned)
 }
 
+/// Whether a run is the failback of a restore, and has stopped nothing. It may wait for hours, and no user has chosen its
+/// time, so every other run ends it, and it ends none.
+pub(crate) fn gives_way(run: &RecoveryRun) -> bool {
+    let has_begun = |task: &Task| task.stage == Stage::Recover && task.start_time.is_some();
+    run.followed_restore().is_some() && !run.tasks().iter().any(has_begun)
+}
+
 /// Whether a new run ends one that has not ended. Of two unplanned runs, the old one stays if it does all that the new one would.
 pub(crate) fn overtakes(new: &Scope, old: &RecoveryRun) -> bool {
+    if gives_way(old) {
+        return true;
+    }
     if new.mode != Mode::Unplanned || old.spec.mode != Mode::Unplanned {
         return supersedes(new.mode, old.spec.mode);
     }

@@ -15,6 +15,7 @@ use crate::graph::{is_in, is_workload};
 use crate::steps::request::listed;
 use crate::steps::{self, Scope};
 use crate::validate::{site_namespace, workloads};
+use crate::way_back::{self, WayBack};
 use crate::{checks, copies, graph, loss, points, predict, run, syncs, timeout};
 
 /// What a run would do.
@@ -42,6 +43,9 @@ pub struct Preview {
     /// Only a run for a time has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub points: Option<Points>,
+    /// Of a restore: what returns with `spec.failBack`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failback: Option<WayBack>,
 }
 
 /// The recovery points that a run would start from.
@@ -156,7 +160,14 @@ pub fn preview(
     ));
     cautions.extend(points.as_ref().and_then(Points::caution));
     cautions.extend(checks::notes(&checks));
-    for other in predict::history(plan, facts) {
+    let history = predict::history(plan, facts);
+    let failback = match &chosen {
+        Some(chosen) if mode == Mode::Restore => {
+            way_back::choose(&resolved, &target.name, chosen, &history, facts)
+        }
+        _ => None,
+    };
+    for other in history {
         let name = meta::name(&other.metadata);
         match (other.has_ended(), loss::overtakes(&scope, &other)) {
             (true, _) => {}
@@ -181,6 +192,7 @@ pub fn preview(
         cautions,
         data_at_risk: at_risk.chain(discarded).collect(),
         points,
+        failback,
     })
 }
 

@@ -148,12 +148,10 @@ async fn reconcile_run(cx: &Context, mut run: RecoveryRun) -> Result<Requeue> {
     let last_error = frame.failed_steps();
     let decide = |facts: &_| run::decide(&run, facts, settings, last_error.as_ref(), frame.now());
     let decision = facts::decide(frame, &run.metadata, decide).await;
-    // A run that has ended decides nothing, so its last commands must not be lost with the process.
-    let ends = decision.again.is_none();
+    // A run that has ended does not repeat its last commands, so they must not be lost with the process.
+    let ends = decision.status.completion_time.is_some();
     if ends {
-        facts::execute(frame, &run.metadata, &decision.commands)
-            .await
-            .ok();
+        frame.record_steps(&facts::execute(frame, &run.metadata, &decision.commands).await);
     }
     // It is a conflict if the run was paused or aborted meanwhile, and then nothing is sent.
     frame.write_status(&mut run, &decision.status).await?;

@@ -112,6 +112,21 @@ pub fn waiting_steps(run: &RecoveryRun) -> Vec<&str> {
     tasks.map(|task| task.step.as_str()).collect()
 }
 
+/// Why the workloads of a restore have not returned to `site`, if `last` is that restore or its failback. An abort was a
+/// user's choice.
+pub fn failed_failback<'a>(objects: &'a HubObjects, last: &Run, site: &str) -> Option<&'a str> {
+    let restore = objects.all::<RecoveryRun>().find(|run| {
+        namespace_of(*run) == last.namespace
+            && run.has_missed_failback()
+            && run.failback().is_some_and(|failback| {
+                failback.cluster == site
+                    && (failback.run == last.name || run.name_any() == last.name)
+            })
+    })?;
+    let result = restore.failed_back()?;
+    (result.reason != Phase::Aborted.as_str()).then_some(result.message.as_str())
+}
+
 impl Run {
     fn of(run: &RecoveryRun) -> Self {
         let (spec, status) = (&run.spec, run.status.as_ref());
@@ -121,6 +136,10 @@ impl Run {
             Some(Phase::Aborting) => Health::Busy.is("Aborting"),
             Some(Phase::Paused) => Health::Warning.is("Paused"),
             Some(Phase::WaitingForApproval) => Health::Warning.is("Waiting for approval"),
+            Some(Phase::Completed) if run.awaits_failback() => Health::Busy.is("Failing back"),
+            Some(Phase::Completed) if run.has_missed_failback() => {
+                Health::Warning.is("Not failed back")
+            }
             Some(Phase::Completed) => Health::Ok.is("Completed"),
             Some(Phase::Aborted) => Health::Warning.is("Aborted"),
             Some(Phase::Failed) => Health::Critical.is("Failed"),

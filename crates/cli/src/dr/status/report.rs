@@ -11,7 +11,7 @@ use farshore_plan_api::plan::Mode;
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::instance::FsmState;
 use farshore_workloads::board::plans::{stalled, uncopied};
-use farshore_workloads::board::runs::waiting_steps;
+use farshore_workloads::board::runs::{failed_failback, waiting_steps};
 use farshore_workloads::board::{Health, Verdict};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
@@ -311,6 +311,13 @@ fn left_behind(all: &mut Vec<Problem>, inventory: &Inventory, plan: &Object) {
     }
     let mut runs = inventory.board.runs.iter();
     let last = runs.find(|run| run.plan == plan.id && run.mode != Mode::Test);
+    let standby = plan.standby_cluster.as_deref();
+    if let Some(why) = last.and_then(|run| failed_failback(&inventory.resources, run, standby?)) {
+        let warning = Health::Warning
+            .is("Not failed back")
+            .because(why.to_owned());
+        add(all, &plan.reference, &warning);
+    }
     if let Some(run) = last.filter(|run| {
         !run.ended
             || (run.verdict.health == Health::Critical && plan.verdict.health == Health::Critical)

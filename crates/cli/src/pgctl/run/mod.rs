@@ -86,6 +86,9 @@ pub struct Start {
     /// For a restore: keep no point that undoes it
     #[arg(long)]
     pub skip_undo_point: bool,
+    /// For a restore: leave the workloads on the points' site, and do not fail them back
+    #[arg(long)]
+    pub stay: bool,
     /// Give the consent that an engine needs, such as to start on outdated, inconsistent or incomplete data
     #[arg(long)]
     pub force: bool,
@@ -172,6 +175,9 @@ impl Start {
         if self.skip_undo_point && mode != Mode::Restore {
             return Err(Exit::Usage.because("only a restore takes --skip-undo-point"));
         }
+        if self.stay && mode != Mode::Restore {
+            return Err(Exit::Usage.because("only a restore takes --stay"));
+        }
         if self.force && mode == Mode::Test {
             return Err(Exit::Usage.because("a test takes no --force"));
         }
@@ -183,6 +189,9 @@ impl Start {
         let mut preview = preview.map_err(|why| Exit::Refused.because(why))?;
         if self.skip_undo_point {
             preview.cautions.push(NO_UNDO_POINTS.into());
+        }
+        if self.stay {
+            preview.failback = None;
         }
         let text = report::preview(&plan, &preview, hub.is_brief() && !self.dry_run);
         match self.dry_run {
@@ -239,7 +248,7 @@ pub async fn admitted(
     let spec = json!({
         "planRef": { "name": name }, "planGeneration": plan.metadata.generation, "planUid": plan.metadata.uid,
         "mode": preview.mode, "targetCluster": preview.target_cluster, "before": before, "reason": reason,
-        "skipUndoPoint": skip_undo_point, "force": preview.force,
+        "skipUndoPoint": skip_undo_point, "force": preview.force, "failBack": preview.failback.is_some(),
     });
     let run = draft(namespace, json!({ "generateName": prefix }), spec)?;
     check_admission(&hub.cluster.client, &json!(run)).await?;
@@ -353,13 +362,20 @@ pub async fn follow(hub: &Hub, run: RecoveryRun, waiting: WaitOptions) -> anyhow
             let why = it.message.clone().filter(|_| it.state == State::Running);
             wait::line(&it.name, it.state.as_str(), why)
         });
-        (Vec::from_iter(lines), run.has_ended())
+        let failback = run.failed_back().filter(|_| run.awaits_failback());
+        let failback =
+            failback.map(|it| wait::line("failback", "Running", Some(it.message.clone())));
+        let is_over = run.has_ended() && failback.is_none();
+        (Vec::from_iter(failback.into_iter().chain(lines)), is_over)
     };
     let run = hub.follow(run, waiting, &again, poll).await?;
     let is_brief = hub.is_brief() && waiting.wait && run.phase() == Some(Phase::Completed);
     hub.print(&run, &report::run(&run, is_brief))?;
     match run.phase() {
         Some(Phase::Aborted) if run.spec.abort => Ok(()),
+        _ if waiting.wait && run.has_missed_failback() && !run.spec.abort => {
+            Err(Exit::Error.because("the restore has completed, but its failback has not"))
+        }
         Some(phase @ (Phase::Failed | Phase::Aborted)) if waiting.wait => {
             Err(Exit::Error.because(format!("the run ended as {phase}")))
         }

@@ -87,6 +87,7 @@ pub fn preview(plan: &RecoveryPlan, preview: &Preview, is_brief: bool) -> String
             preview.prediction.critical_path.join(" -> ")
         ),
     });
+    lines.extend(preview.failback.iter().map(|it| line(&it.sentence())));
     lines.push(predicted(&preview.prediction));
     if !is_brief {
         lines.extend(preview.deadlines.iter().map(|it| line(it)));

@@ -41,6 +41,8 @@ pub struct DryRunRequest {
     before: Option<Time>,
     /// For a restore: keeps no points that undo it.
     skip_undo_point: Option<bool>,
+    /// For a restore: leaves the workloads on the points' site.
+    stay: Option<bool>,
     /// Gives the consent that an engine needs, such as to start on incomplete data.
     force: Option<bool>,
 }
@@ -85,6 +87,7 @@ pub async fn of(call: Call, asked: DryRunRequest) -> Result<DryRun> {
         asked.target_cluster.as_deref(),
         asked.before,
         asked.force == Some(true),
+        asked.stay == Some(true),
     )
     .await?;
     if asked.skip_undo_point == Some(true) {
@@ -104,6 +107,7 @@ pub async fn without_engines(
     target: Option<&str>,
     before: Option<Time>,
     force: bool,
+    stay: bool,
 ) -> Result<DryRun> {
     let plan: RecoveryPlan = call.get().await?;
     let (hub, now) = (&call.hub().client, call.console.clock.now());
@@ -112,7 +116,11 @@ pub async fn without_engines(
         preview(&plan, mode, target, time, force, facts, now)
     })
     .await;
-    let mut dry_run = DryRun::of(&plan, found.map_err(|why| ApiError::invalid(why + "."))?);
+    let mut found = found.map_err(|why| ApiError::invalid(why + "."))?;
+    if let Some(failback) = found.failback.as_ref().filter(|_| !stay) {
+        found.cautions.push(failback.sentence());
+    }
+    let mut dry_run = DryRun::of(&plan, found);
     if let Some(snapshot) = snapshot_if_ready(call).await {
         for risk in &mut dry_run.data_at_risk {
             answers::data_at_risk(&snapshot.board, &plan, &risk.step, &mut risk.message);
@@ -127,6 +135,7 @@ pub async fn without_engines(
         plan_generation: dry_run.plan_generation,
         before,
         skip_undo_point: None,
+        stay: Some(stay),
         force: Some(force),
         reason: None,
     };

@@ -24,6 +24,8 @@ pub struct NewRun {
     pub(in crate::api) before: Option<Time>,
     /// For a restore: keeps no points that undo it.
     pub(in crate::api) skip_undo_point: Option<bool>,
+    /// For a restore: leaves the workloads on the points' site. Without it, a second run fails them back.
+    pub(in crate::api) stay: Option<bool>,
     /// Gives the consent that an engine needs, such as to start on incomplete data. Without it, that step waits for an approval.
     pub(in crate::api) force: Option<bool>,
     /// From the dry run. The request is refused if the plan has changed since.
@@ -44,6 +46,9 @@ impl NewRun {
         }
         if self.skip_undo_point == Some(true) {
             spec["skipUndoPoint"] = json!(true);
+        }
+        if self.mode == Mode::Restore && self.stay != Some(true) {
+            spec["failBack"] = json!(true);
         }
         if self.force == Some(true) {
             spec["force"] = json!(true);

@@ -7,11 +7,11 @@ use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-use super::{Decision, end};
-use crate::facts::{Facts, Key, LEVELS, PLAN};
+use super::{Decision, end, failback};
+use crate::facts::{Facts, Key, LEVELS, PLAN, RUN};
 use crate::steps::automatic;
 use crate::steps::request::unreadable;
-use crate::{changes, checks, graph, points, predict, syncs};
+use crate::{changes, checks, graph, points, predict, syncs, way_back};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
@@ -73,6 +73,7 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
         );
     }
     let measured = predict::measured(&plan, spec.mode, facts);
+    let history = predict::history(&plan, facts);
     let mut plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
     if run.spec.automatic {
         automatic::add_approvals(&mut plan);
@@ -83,6 +84,20 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     if let Some((key, cause)) = checks::unreadable(&plan, facts).find(|(key, _)| is_needed(key)) {
         out.status.message = Some(unreadable(&key, cause));
         return Ok(());
+    }
+    if let Some(name) = run.followed_restore() {
+        let key = Key::new(RUN, namespace, name);
+        let restore = match facts.get::<RecoveryRun>(&key).known() {
+            Ok(restore) => restore,
+            Err(cause) => {
+                out.status.message = Some(unreadable(&key, cause));
+                return Ok(());
+            }
+        };
+        let failback = (restore.as_ref().and_then(RecoveryRun::failback))
+            .filter(|it| it.run == meta::name(&run.metadata))
+            .ok_or_else(|| format!("the run is not the failback of its owner {name}"))?;
+        way_back::narrow(&mut plan, spec.mode, &failback.steps);
     }
     let before = spec.before.as_ref().map(|time| time.0);
     let (points, site) =
@@ -114,6 +129,12 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     let syncs = syncs::estimate(&plan, spec.mode, &target.name, &tasks, facts);
     status.prediction = Some(predict::predict(&mut tasks, &measured, &syncs));
     status.fingerprints = (spec.mode == Mode::Test).then(|| changes::of_plan(&plan, facts));
+    if spec.fail_back
+        && let Some(points) = &points
+    {
+        let way = way_back::choose(&plan, &target.name, points, &history, facts);
+        status.failback = way.map(|way| failback::named(run, way));
+    }
     status.points = points;
     status.steps = Some(tasks);
     let dns = |step: &Step| Some((step.name.clone(), step.dns.clone()?));

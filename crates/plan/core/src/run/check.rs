@@ -28,6 +28,7 @@ impl Round<'_> {
         });
         self.allowed(&Vec::from_iter(needed))?;
         self.wait_for_turn()?;
+        self.wait_for_reprotection(task)?;
         // In a disaster most checks fail because the source is lost, and one step must not keep the others down.
         if mode == Mode::Unplanned {
             return Ok("The user may run every step.".into());
@@ -102,6 +103,9 @@ impl Round<'_> {
             (!has_begun, created, run.metadata.name.clone())
         };
         let is_ahead = |other: &&RecoveryRun| {
+            if loss::gives_way(self.run) {
+                return !loss::gives_way(other) || age(other) < age(self.run);
+            }
             // An automatic run exists because no other meets its loss.
             !self.run.spec.automatic
                 && !loss::overtakes(&self.scope, other)

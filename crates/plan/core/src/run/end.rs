@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use serde_json::Value;
 
-use super::{Decision, Round, SLOW_POLL, step_of};
+use super::{Decision, Round, SLOW_POLL, failback, step_of};
 use crate::facts::{DRPC, GROUP, INSTANCE, Key};
 use crate::graph::is_move;
 use crate::predict::seconds;
@@ -20,7 +20,7 @@ use crate::steps::request::{listed, was_on_target};
 use crate::validate::workloads;
 
 /// For how long after its request has completed a workload may still report its old site.
-const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(60);
+pub(super) const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(60);
 
 /// A workload as `kubectl dr` takes it.
 fn reference(key: &Key) -> String {
@@ -250,6 +250,9 @@ impl Round<'_> {
         });
         self.out.status.rto_seconds = self.rto().filter(|_| has_recovered);
         end(&mut self.out, self.run, phase, message, self.scope.now);
+        if phase == Phase::Completed {
+            failback::announce(self.run, &mut self.out, self.scope.now);
+        }
     }
 
     fn rto(&self) -> Option<i64> {

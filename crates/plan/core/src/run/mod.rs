@@ -9,13 +9,15 @@ mod begin;
 mod check;
 mod consent;
 mod end;
+mod failback;
 mod order;
+mod reprotection;
 
 use std::time::Duration;
 
 use farshore_common::progress::Progress;
 use farshore_common::{Cause, Note, meta, words};
-use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
+use farshore_plan_api::plan::{DEFAULT_TIMEOUT_SECONDS, Mode, RecoveryPlanSpec, Step};
 use farshore_plan_api::run::{Action, RecoveryRunStatus, Stage, State, Task};
 use farshore_plan_api::{ABORTED_BY, RecoveryPlan, RecoveryRun};
 use jiff::{SignedDuration, Timestamp};
@@ -47,7 +49,7 @@ pub struct Decision {
     pub status: RecoveryRunStatus,
     pub commands: Vec<Command>,
     pub notes: Vec<Note>,
-    /// When to decide again. None once the run has ended.
+    /// When to decide again. None once the run has ended, and has no failback to report.
     pub again: Option<Duration>,
 }
 
@@ -78,6 +80,7 @@ pub fn decide(
         again: None,
     };
     if run.has_ended() {
+        failback::follow(run, facts, last_error, &mut out, now);
         return out;
     }
     out.again = Some(POLL);
@@ -184,7 +187,11 @@ impl<'a> Round<'a> {
         };
         // A later unplanned run passes its check only by overtaking this one.
         let goes_first = |other: &RecoveryRun| {
-            loss::supersedes(other.spec.mode, self.scope.mode)
+            if loss::gives_way(other) {
+                return false;
+            }
+            loss::gives_way(self.run)
+                || loss::supersedes(other.spec.mode, self.scope.mode)
                 || (other.spec.mode == Mode::Unplanned && is_older(self.run, other))
         };
         let mut others = others.present()?.iter();
@@ -282,6 +289,10 @@ impl<'a> Round<'a> {
             Some(step) => (
                 timeout::for_task(step, task),
                 work::observe(&self.context(step), task.action),
+            ),
+            None if self.run.followed_restore().is_some() => (
+                timeout::from_seconds(DEFAULT_TIMEOUT_SECONDS),
+                work::of_reprotection(&self.scope),
             ),
             None => (timeout::from_seconds(check::TIMEOUT), Work::default()),
         };

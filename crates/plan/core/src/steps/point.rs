@@ -1,7 +1,5 @@
 //! A workload's recovery point in a run: whether it can be used, and the verdict of its test.
 
-use std::collections::BTreeSet;
-
 use farshore_common::verdict::{VERDICT, Verdict};
 use farshore_plan_api::plan::{CheckResult, Mode, Step};
 use farshore_plan_api::run::{Action, Stage, State, StepPoint, Task, has_seen_guests};
@@ -11,7 +9,7 @@ use serde_json::json;
 
 use super::request::{Context, Finding, Halt, Outcome, Scope};
 use crate::facts::{Command, Key};
-use crate::graph::{is_in, is_workload};
+use crate::graph;
 use crate::points::{Listed, workload};
 
 /// The check of a workload without a point. A test leaves it out, and a restore does not touch it.
@@ -37,29 +35,10 @@ pub(super) fn missing(scope: &Scope, step: &Step) -> Finding {
 /// The Jobs, probes and DNS names that a restore leaves out. They follow only workloads without a point, and would
 /// look for those on the target, or send clients there.
 pub(crate) fn without_workload<'a>(scope: &Scope<'a>) -> Vec<&'a str> {
-    let (mut restored, mut left) = (BTreeSet::new(), BTreeSet::new());
-    let mut found = Vec::new();
     if scope.mode != Mode::Restore {
-        return found;
+        return Vec::new();
     }
-    for step in &scope.plan.steps {
-        let follows =
-            |set: &BTreeSet<&str>| step.depends_on.iter().any(|it| set.contains(it.as_str()));
-        let is_own = is_in(step, Mode::Restore);
-        let (is_restored, is_left) = match is_own && is_workload(step) {
-            true => (scope.point(step).is_some(), true),
-            false => (follows(&restored), follows(&left)),
-        };
-        if is_restored {
-            restored.insert(step.name.as_str());
-        } else if is_left {
-            left.insert(step.name.as_str());
-            if is_own && !is_workload(step) && step.approval.is_none() {
-                found.push(step.name.as_str());
-            }
-        }
-    }
-    found
+    graph::needless(scope.plan, scope.mode, |step| scope.point(step).is_some())
 }
 
 /// The step's point if the target holds it, or the check that it fails.

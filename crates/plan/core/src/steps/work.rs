@@ -1,16 +1,23 @@
 //! What the engines report of the long work that an action waits for.
 
+use std::collections::BTreeSet;
+
 use farshore_common::conditions;
 use farshore_common::hold::HELD;
 use farshore_common::progress::Progress;
+use farshore_plan_api::plan::ObjectRef;
 use farshore_plan_api::run::Action;
 use farshore_ramen_api::conditions::SYNCING;
+use farshore_site_recovery_api::{ProtectionRequest, VmRef};
+use farshore_testudo_api::{DisasterInstance, DisasterOperation};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde::Deserialize;
 
-use super::request::Context;
-use crate::facts::{DRILL, DRPC, FAILOVER, Key, OPERATION, TEST};
+use super::automatic::group_of;
+use super::request::{Context, Scope};
+use crate::facts::{DRILL, DRPC, FAILOVER, Facts, INSTANCE, Key, OPERATION, PROTECTION, TEST};
+use crate::graph::is_in;
 
 /// The work behind one action.
 #[derive(Default)]
@@ -89,4 +96,43 @@ pub(crate) fn observe(cx: &Context, action: Action) -> Work {
             .extend(status.progress.filter(|copy| !copy.is_complete()));
     }
     work
+}
+
+/// The operations of an instance that have not ended.
+pub(crate) fn open_operations(at: &ObjectRef, facts: &Facts) -> Vec<DisasterOperation> {
+    let all = facts.list_shared::<DisasterOperation>(OPERATION, &at.namespace);
+    let all = all.present().into_iter().flat_map(|it| it.iter());
+    all.filter(|it| it.spec.instance_name.as_ref() == Some(&at.name) && !it.has_ended())
+        .cloned()
+        .collect()
+}
+
+/// The copies that give the restored workloads of a run a standby again. What cannot be read shows no progress.
+pub(crate) fn of_reprotection(scope: &Scope) -> Work {
+    let (facts, mut copies) = (scope.facts, Vec::<Progress>::new());
+    for step in scope.plan.steps.iter().filter(|it| is_in(it, scope.mode)) {
+        if let Some(at) = &step.protection_group {
+            let status = group_of(step, facts).and_then(|it| it.status);
+            let vms = status.unwrap_or_default().vms;
+            let members =
+                BTreeSet::from_iter(vms.iter().map(|it| VmRef::new(&it.namespace, &it.name)));
+            let all = facts.list_shared::<ProtectionRequest>(PROTECTION, &at.namespace);
+            let all = all.present().into_iter().flat_map(|it| it.iter());
+            let own = all.filter(|it| members.contains(&it.vm()));
+            copies.extend(own.filter_map(|it| it.status.as_ref()?.progress.clone()));
+        } else if let Some(at) = &step.disaster_instance {
+            let instance = facts.get_shared::<DisasterInstance>(&Key::of(INSTANCE, at));
+            let status = instance.present().and_then(|it| it.status.as_ref());
+            copies.extend(status.and_then(|it| it.progress.clone()));
+            let operations = open_operations(at, facts).into_iter();
+            copies.extend(operations.filter_map(|it| it.status?.progress));
+        }
+    }
+    let last_progress = copies.iter().map(Progress::last_progress).max();
+    copies.retain(|copy| !copy.is_complete());
+    Work {
+        copies,
+        last_progress,
+        rollback_time: None,
+    }
 }

@@ -6,6 +6,7 @@ mod admission;
 mod automatic;
 mod consent;
 mod dns;
+mod failback;
 mod points;
 mod readiness;
 mod runs;
