@@ -73,6 +73,8 @@ fn steer(inventory: &Inventory, plan: &Object, has_commands: bool) -> Option<Adv
         return (run.spec.mode.stops_first() && !run.spec.abort).then_some(abort);
     }
     Some(match waiting.first() {
+        // It needs the lost source. The unplanned run ends it.
+        _ if run.spec.paused && has_commands && run.spec.mode.stops_first() => return None,
         _ if run.spec.paused => ("continue the run", format!("run resume {name}")),
         Some(step) if has_commands && step.starts_with("force.") => return None,
         Some(step) => ("approve", format!("run approve {name} {step}")),
@@ -185,6 +187,7 @@ mod tests {
             let unplanned = run("Unplanned", paused);
             assert_eq!(advice(config_without("west"), unplanned), None);
         }
+        assert_eq!(advice(config_without("east"), run("Planned", true)), None);
     }
 
     #[test]
