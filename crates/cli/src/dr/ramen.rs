@@ -327,6 +327,25 @@ mod tests {
     }
 
     #[test]
+    fn after_a_loss_a_deleted_member_is_recovered_with_its_group_or_named_apart() {
+        for (reason, expected) in [
+            ("LastCopyKept", &[(2, false)][..]),
+            ("Deleting", &[(1, false), (1, true)][..]),
+        ] {
+            let mut all = [policy(), drpc("pay"), drpc("tax"), config_without("east")];
+            for member in &mut all[1..3] {
+                member["metadata"]["labels"] = json!({ GLOBAL_VGR: "lun" });
+            }
+            all[2]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+            all[2]["status"]["conditions"][1] = condition("PeerReady", "False", reason, "");
+            let inventory = inventory(&all);
+            let recoveries = inventory.board.outages[0].recoveries.iter();
+            let found = recoveries.map(|it| (it.workloads.len(), it.blocker.is_some()));
+            assert_eq!(Vec::from_iter(found), expected, "{reason}");
+        }
+    }
+
+    #[test]
     fn a_relocation_names_a_former_member_of_its_group() {
         let mut all = [policy(), drpc("pay"), drpc("tax")];
         for member in &mut all[1..] {

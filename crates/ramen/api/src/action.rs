@@ -89,6 +89,11 @@ impl DRPlacementControl {
         annotation(&self.metadata, annotations::ACCEPT_DATA_LOSS) == cluster
     }
 
+    /// Whether Ramen captures its resources. Its promotion then restores them, and so starts it.
+    pub fn captures_resources(&self) -> bool {
+        self.spec.kube_object_protection.is_some()
+    }
+
     /// Whether it fails over with its global group. One that is being deleted does while it keeps the last copy.
     pub fn follows_group(&self) -> bool {
         self.metadata.deletion_timestamp.is_none()
@@ -107,8 +112,7 @@ impl DRPlacementControl {
             all.push(("Spec", "No action runs while spec.dryRun is set.".into()));
         }
         let has_data = self.status.iter().any(|it| it.has_data_for(target));
-        let is_captured = self.spec.kube_object_protection.is_some();
-        if !has_data && !is_captured && !self.accepts_loss_on(target) {
+        if !has_data && !self.captures_resources() && !self.accepts_loss_on(target) {
             let why =
                 "It would start with empty volumes: none of its PVCs is known to be protected.";
             all.push(("Replica", why.into()));

@@ -157,6 +157,14 @@ string_enum! {
     pub enum StandbyLock { Failover = "Failover", FormerPrimary = "FormerPrimary", Undo = "Undo" }
 }
 
+string_enum! {
+    /// What a forced failover does without its source. `StartsAfterRestore`: it first completes or repeats a restore, which
+    /// needs the object store. `NotSynced` and `ObjectsDeleted`: it is refused, unless it has `allowIncompleteStandby`.
+    pub enum ForcedFailover {
+        Starts = "Starts", StartsAfterRestore = "StartsAfterRestore", NotSynced = "NotSynced", ObjectsDeleted = "ObjectsDeleted",
+    }
+}
+
 /// Status of a DisasterInstance.
 #[serde_with::skip_serializing_none]
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -227,6 +235,8 @@ pub struct DisasterInstanceStatus {
     pub on_demand_points: BTreeMap<String, Time>,
     /// The recovery point of a restore that is running or has stopped halfway.
     pub restoring_point: Option<String>,
+    /// What a forced failover would do if the primary were lost now. Absent while the instance allows no failover.
+    pub forced_failover: Option<ForcedFailover>,
     /// Present while a forced failover would be refused, although the application could start from older data.
     pub older_copy: Option<OlderCopy>,
     /// How long the backup of a lossless failover's last sync is expected to take. Recovery plans predict from it.
@@ -335,6 +345,11 @@ impl DisasterInstance {
     pub fn is_standby_updating(&self) -> bool {
         let found = conditions::get(self.conditions(), condition::RECOVERABLE);
         found.is_some_and(|it| it.reason == reason::STANDBY_UPDATING)
+    }
+
+    /// What a forced failover would do if the primary were lost now.
+    pub fn forced_failover(&self) -> Option<ForcedFailover> {
+        self.status.as_ref()?.forced_failover
     }
 
     /// A failover without its source loses the writes after this time.

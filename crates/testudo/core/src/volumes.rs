@@ -43,6 +43,14 @@ pub(crate) fn failure(volume: &Volume) -> String {
     format!("{}: {why}", claim_name(volume))
 }
 
+/// The PVCs in use that a data restore has verified. The application must not start without them.
+pub(crate) fn on_standby(all: &[Volume]) -> impl Iterator<Item = &Volume> {
+    all.iter().filter(|volume| {
+        volume.state == VolumeState::Verified
+            || (volume.state == VolumeState::PodNotRunning && volume.backup_time.is_some())
+    })
+}
+
 /// The PVCs that the last sync should have copied, and did not.
 pub(crate) fn left_behind(all: &[Volume]) -> Vec<&Volume> {
     let wanted = |v: &&Volume| !matches!(v.state, VolumeState::Excluded | VolumeState::Gone);

@@ -10,12 +10,11 @@ use farshore_common::words;
 use farshore_ramen_api::conditions::{
     CONSENT_NEEDED, PEER_READY, PROTECTED, RECOVERABLE, SYNCED_ONCE,
 };
-use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::RELOCATION_TIMEOUT;
 use farshore_ramen_api::policy::DrType;
 use farshore_ramen_api::{Action, DRPlacementControl, DRPolicy};
-use farshore_ramen_core::drpc::{downtime, is_removed_by_user, removal_notice};
+use farshore_ramen_core::drpc::{downtime, is_relocating, is_removed_by_user, removal_notice};
 use farshore_ramen_core::fence;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -285,7 +284,7 @@ pub(crate) fn check_member(
         return found;
     }
     // PeerReady is False for the whole relocation, whose target has passed the checks of a failover.
-    if !planned && is_relocating_to(drpc, asked.target) {
+    if !planned && is_relocating(drpc) {
         let why = "This replaces its relocation, which has not ended.";
         found.push(Finding::new(Warning, &own, why));
         return found;
@@ -304,15 +303,6 @@ pub(crate) fn check_member(
     };
     found.push(Finding::quoting(severity, &own, all, type_));
     found
-}
-
-fn is_relocating_to(drpc: &DRPlacementControl, target: &str) -> bool {
-    let primary = drpc.status.as_ref().and_then(|it| it.primary.as_ref());
-    primary.is_some_and(|it| match it.stage {
-        Stage::Vacating => it.cluster != target,
-        Stage::Promoting => it.cluster == target && it.action == Some(Action::Relocate),
-        Stage::Placed => false,
-    })
 }
 
 /// Only the source knows whether their pods still use the group's storage.

@@ -5,7 +5,7 @@ use farshore_common::words::moment;
 use farshore_testudo_api::DisasterInstance;
 use farshore_testudo_api::app_backup::PODS_MAY_BE_FROZEN;
 use farshore_testudo_api::instance::condition::RECOVERABLE;
-use farshore_testudo_api::instance::{DisasterInstanceStatus, FsmState, reason};
+use farshore_testudo_api::instance::{DisasterInstanceStatus, ForcedFailover, FsmState, reason};
 use farshore_testudo_api::operation::OperationType::{
     self, Cancel, Failover, Reprotect, Reset, Undo,
 };
@@ -117,6 +117,7 @@ fn check_standby(out: &mut Assessment, instance: &DisasterInstance, asked: Reque
         }
     }
     let recoverable = conditions::get(all, RECOVERABLE);
+    let forecast = instance.forced_failover().filter(|_| asked.force);
     let severity = match recoverable.map(|it| (&*it.status, &*it.reason)) {
         Some(("True", _)) => None,
         // A planned failover syncs again anyway.
@@ -125,12 +126,25 @@ fn check_standby(out: &mut Assessment, instance: &DisasterInstance, asked: Reque
             out.add(Refused, "A planned failover is refused while the standby is incomplete. A forced one continues with a warning.");
             Some(Refused)
         }
-        Some((_, reason::NO_STANDBY | reason::NOT_SYNCED)) => Some(Stalls),
+        Some((_, reason::NOT_SYNCED)) => match forecast {
+            Some(ForcedFailover::StartsAfterRestore) => Some(Warning),
+            // It goes without a namespace that was just added.
+            Some(ForcedFailover::Starts) => Some(Incomplete),
+            _ => Some(Stalls),
+        },
+        Some((_, reason::NO_STANDBY)) => Some(Stalls),
         Some(("False", _)) => Some(Incomplete),
         _ => Some(Unknown),
     };
     out.findings
         .extend(severity.map(|it| Finding::quoting(it, "", all, RECOVERABLE)));
+    let is_refused = matches!(
+        forecast,
+        Some(ForcedFailover::NotSynced | ForcedFailover::ObjectsDeleted)
+    );
+    if is_refused && severity != Some(Stalls) {
+        out.add(Stalls, "The standby does not hold all of the last sync, so a forced failover needs spec.allowIncompleteStandby.");
+    }
     if let Some(frozen) = conditions::get(all, PODS_MAY_BE_FROZEN) {
         out.add(Warning, &frozen.message);
     }

@@ -11,6 +11,7 @@ use farshore_ramen_api::conditions::{AVAILABLE, PROTECTED, ROLLED_BACK};
 use farshore_ramen_api::drpc::{DRPlacementControlStatus, Stage};
 use farshore_ramen_api::meta::NO_S3;
 use farshore_ramen_api::{Action, DRCluster, DRPlacementControl};
+use farshore_ramen_core::drpc::is_relocating;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
@@ -41,12 +42,11 @@ pub fn add_places(objects: &HubObjects, hub_uid: Option<&str>, places: &mut Plac
 }
 
 pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> {
-    // A global group fails over together or not at all, so a member that is in the way holds the others.
+    // A global group's storage is promoted for all members at once.
     let (mut holders, drpcs) = (BTreeMap::new(), || objects.all::<DRPlacementControl>());
     for (drpc, group) in drpcs().filter_map(|it| Some((it, it.global_group()?))) {
         let out = workload(objects, drpc, None, lost, now);
-        // One that is being deleted has no vote.
-        if out.verdict <= Unknown && drpc.metadata.deletion_timestamp.is_none() {
+        if out.verdict <= Unknown && can_hold_group(objects, drpc, lost) {
             let why = format!(
                 "Global group {group} fails over together, and waits for {}.",
                 out.workload
@@ -67,6 +67,33 @@ pub fn judge(objects: &HubObjects, lost: &Lost, now: Timestamp) -> Vec<Outcome> 
     outcomes.collect()
 }
 
+/// Whether its group waits for a member that cannot start. Any other has its volumes promoted with the rest, and waits alone.
+/// One that is being deleted has no vote.
+fn can_hold_group(objects: &HubObjects, drpc: &DRPlacementControl, lost: &Lost) -> bool {
+    drpc.metadata.deletion_timestamp.is_none()
+        && (drpc.captures_resources()
+            || drpc.spec.dry_run
+            || policy(objects, drpc).is_none()
+            || needed_site(objects, drpc, lost).is_none())
+}
+
+/// The site without which it stops. A relocation needs both, and a failover to the one that is left replaces it.
+fn needed_site<'a>(
+    objects: &'a HubObjects,
+    drpc: &'a DRPlacementControl,
+    lost: &Lost,
+) -> Option<&'a str> {
+    if is_relocating(drpc) {
+        let sites = &policy(objects, drpc)?.spec.dr_clusters;
+        return sites
+            .iter()
+            .map(String::as_str)
+            .find(|it| lost.has_site(it));
+    }
+    let primary = drpc.primary().filter(|it| it.stage == Stage::Placed)?;
+    Some(&primary.cluster)
+}
+
 /// `holder` is the worst verdict in its global group with the cause, if that is in the way of a failover.
 fn workload(
     objects: &HubObjects,
@@ -77,13 +104,7 @@ fn workload(
 ) -> Outcome {
     let own = format!("drpc/{}", path(&drpc.metadata));
     let mut out = Outcome::new(Engine::Ramen, id_of(drpc), own.clone());
-    let placed = drpc.status.as_ref().and_then(|status| {
-        let primary = status
-            .primary
-            .as_ref()
-            .filter(|p| p.stage == Stage::Placed)?;
-        Some((status, &*primary.cluster))
-    });
+    let placed = drpc.status.as_ref().zip(needed_site(objects, drpc, lost));
     let Some((status, primary)) = placed else {
         return out.unknown(
             "The application is not placed: its deployment, failover or relocation has not ended.",
@@ -151,7 +172,13 @@ fn workload(
             target: standby,
         };
         out.report(check_member(objects, drpc, request, false));
-        if is_metro {
+        if request.keeps(drpc) {
+            out.cause(
+                None,
+                &own,
+                format!("It returns to {standby}, where it last ran."),
+            );
+        } else if is_metro {
             out.cause(None, &own, format!("The failover waits until {primary} is fenced. That cuts all of its applications off from the shared storage."));
             let it = format!("drcluster {}", shell(primary));
             let fence = patch(&it, json!({ "clusterFence": "Fenced" }));
@@ -328,18 +355,64 @@ mod tests {
         assert_eq!(after("link", &objects).verdict, Unknown);
     }
 
+    fn join(objects: &mut Objects) {
+        for drpc in &mut objects.drpcs {
+            drpc.metadata.labels = Some([(labels::GLOBAL_VGR.into(), "lun".into())].into());
+        }
+    }
+
     #[test]
-    fn a_member_that_is_not_ready_holds_its_global_group() {
+    fn a_failover_replaces_a_relocation_that_loses_either_site() {
+        let mut objects = shop(
+            "Regional",
+            "Available=False PeerReady=False Protected=False",
+        );
+        let status = objects.drpcs[0].status.as_mut().unwrap();
+        status.primary.as_mut().unwrap().stage = Stage::Vacating;
+        status.preferred_decision = serde_json::from_value(json!({"clusterName": "east"})).unwrap();
+        for (words, target, loses_data) in
+            [("site east", "west", true), ("site west", "east", false)]
+        {
+            let out = after(words, &objects);
+            assert_eq!(out.data_loss != DataLoss::None, loses_data, "{words}");
+            assert_eq!(out.verdict, Recoverable, "{words}");
+            assert_eq!(out.failover.unwrap().0, target);
+        }
+        assert_eq!(after("link", &objects).verdict, Unknown);
+    }
+
+    #[test]
+    fn a_member_that_is_being_deleted_holds_no_other_and_starts_only_with_its_last_copy() {
+        for (reason, verdict) in [("Deleting", Blocked), ("LastCopyKept", Recoverable)] {
+            let mut objects = shop("Regional", HEALTHY);
+            let mut mail = drpc("mail", &format!("PeerReady=False/{reason}"));
+            mail.metadata.deletion_timestamp = Some(farshore_common::meta::time(now()));
+            mail.spec.kube_object_protection = serde_json::from_value(json!({})).unwrap();
+            objects.drpcs.push(mail);
+            join(&mut objects);
+            let out = judge(&objects.hub(), &lost("site east"), now());
+            let of = |name: &str| {
+                out.iter()
+                    .find(|it| it.workload.ends_with(name))
+                    .unwrap()
+                    .verdict
+            };
+            assert_eq!([of("shop"), of("mail")], [Recoverable, verdict], "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_member_that_is_not_ready_holds_its_global_group_only_if_its_promotion_would_start_it() {
         for (all, verdict) in [
             ("PeerReady=False Protected=False", Blocked),
             ("Protected=False PeerReady=True", Unknown),
         ] {
             let mut objects = shop("Regional", HEALTHY);
             objects.drpcs.push(drpc("mail", all));
+            join(&mut objects);
             assert_eq!(after("site east", &objects).verdict, Recoverable);
-            for drpc in &mut objects.drpcs {
-                drpc.metadata.labels = Some([(labels::GLOBAL_VGR.into(), "lun".into())].into());
-            }
+            objects.drpcs[1].spec.kube_object_protection =
+                serde_json::from_value(json!({})).unwrap();
             let out = judge(&objects.hub(), &lost("site east"), now());
             assert_eq!([out[0].verdict, out[1].verdict], [verdict; 2]);
             assert!(out[0].causes[0].message.ends_with("drpc/apps/mail."));

@@ -3,7 +3,7 @@
 use farshore_common::conditions::is_true;
 use farshore_common::hub::rebuild::Command;
 use farshore_common::meta::{name, namespace, path};
-use farshore_testudo_api::instance::{FsmState, StandbyLock, condition};
+use farshore_testudo_api::instance::{ForcedFailover, StandbyLock, condition};
 use farshore_testudo_api::operation::{OperationState, OperationType};
 use farshore_testudo_api::{
     API_VERSION, Cluster, DisasterConfig, DisasterInstance, DisasterOperation,
@@ -50,24 +50,25 @@ fn workload(
     let Some(config) = objects.find::<DisasterConfig>("", wanted) else {
         return out.unknown(format!("DisasterConfig {wanted} does not exist."));
     };
-    if matches!(
-        instance.state(),
-        FsmState::FailingOver | FsmState::FailingBack
-    ) || matches!(
-        instance.standby_lock(),
-        Some(StandbyLock::Failover | StandbyLock::Undo)
-    ) {
-        return out.unknown("A failover or failback is running, or has ended halfway.");
-    }
     let initial = (&*config.spec.source_cluster, &*config.spec.target_cluster);
     let (primary, standby) = instance.roles().unwrap_or(initial);
+    let is_halfway = matches!(
+        instance.standby_lock(),
+        Some(StandbyLock::Failover | StandbyLock::Undo)
+    );
+    if is_halfway && !lost.has_site(primary) && !lost.has_site(standby) {
+        return out.unknown("A failover or failback is running, or has ended halfway.");
+    }
     let (store, all) = (config.spec.repository(), instance.conditions());
     let without_store = lost.stores.contains(store);
     if is_true(all, condition::ROLE_DRIFT) {
         out.quote(Some(Unknown), &own, all, condition::ROLE_DRIFT);
     }
 
-    if !lost.has_site(primary) {
+    if is_halfway && !lost.has_site(primary) {
+        out.effect(Recoverable, format!("It may already run on {standby}."));
+        offer_fallback(instance, standby, &mut out);
+    } else if !lost.has_site(primary) {
         check_ready(config, primary, &mut out);
         if !is_true(all, condition::PROTECTED) {
             out.quote(None, &own, all, condition::PROTECTED);
@@ -98,16 +99,10 @@ fn workload(
         out.data_loss = DataLoss::since(instance.recovery_point(), now);
         check_ready(config, standby, &mut out);
         out.report(assess(instance, Request::failover(false), &[]).findings);
-        if let Some(fallback) = instance.fallback(primary) {
-            out.data_loss = DataLoss::Unknown;
-            let message = format!(
-                "It starts only on older data. {} To accept that after the loss, run: kubectl dr failover {own} --type unplanned --force",
-                fallback.loss
-            );
-            out.cause(Some(Blocked), &own, message);
-        }
+        offer_fallback(instance, primary, &mut out);
         // A forced failover needs the store only to finish or repair a restore.
-        if instance.recovery_point().is_none() && out.verdict > Blocked {
+        let is_ready = instance.forced_failover() == Some(ForcedFailover::Starts);
+        if instance.recovery_point().is_none() && !is_ready && out.verdict > Blocked {
             let message = "The standby has no recovery point at this moment. A failover needs the store to complete a restore first.";
             out.cause(without_store.then_some(Blocked), &own, message);
         }
@@ -129,6 +124,20 @@ fn workload(
     let meanwhile = "Syncs stop and nothing fails over until the hub is rebuilt.";
     out.rebuild_hub(lost, [primary, standby], meanwhile);
     out
+}
+
+/// What starts it after the loss of this site, if that needs a consent.
+fn offer_fallback(instance: &DisasterInstance, lost: &str, out: &mut Outcome) {
+    let Some(fallback) = instance.fallback(lost) else {
+        return;
+    };
+    let own = out.workload.clone();
+    out.data_loss = DataLoss::Unknown;
+    let message = format!(
+        "It starts only on older data. {} To accept that after the loss, run: kubectl dr failover {own} --type unplanned --force",
+        fallback.loss
+    );
+    out.cause(Some(Blocked), &own, message);
 }
 
 /// A cluster is also not ready when only its Velero is down, so this proves nothing about the application.
@@ -283,6 +292,40 @@ mod tests {
         ] {
             let out = after("site east", &shop(condition));
             assert_eq!((out.verdict, &*out.causes[0].message), (verdict, condition));
+        }
+    }
+
+    #[test]
+    fn the_operators_forecast_decides_whether_a_failover_would_start() {
+        use ForcedFailover::{NotSynced, ObjectsDeleted, Starts, StartsAfterRestore};
+        for (condition, forecast, verdict) in [
+            ("False/NotSynced", StartsAfterRestore, Recoverable),
+            ("False/NotSynced", Starts, Verdict::Incomplete),
+            ("False/NotSynced", NotSynced, Blocked),
+            ("False/StandbyIncomplete", Starts, Verdict::Incomplete),
+            ("False/StandbyIncomplete", ObjectsDeleted, Blocked),
+            ("True", NotSynced, Blocked),
+        ] {
+            let mut objects = shop(&format!("Recoverable={condition}"));
+            let status = objects.instances[0].status.as_mut().unwrap();
+            status.forced_failover = Some(forecast);
+            let found = after("site east", &objects).verdict;
+            assert_eq!(found, verdict, "{condition} {forecast:?}");
+        }
+    }
+
+    #[test]
+    fn a_failover_that_is_halfway_is_resumed_or_needs_a_consent_to_return() {
+        let mut objects = shop("Recoverable=True");
+        let status = objects.instances[0].status.as_mut().unwrap();
+        (status.standby_lock, status.rpo) = (Some(StandbyLock::Failover), None);
+        status.forced_failover = Some(ForcedFailover::Starts);
+        for (words, verdict) in [
+            ("site east store s3", Recoverable),
+            ("site west", Blocked),
+            ("link", Unknown),
+        ] {
+            assert_eq!(after(words, &objects).verdict, verdict, "{words}");
         }
     }
 

@@ -109,7 +109,7 @@ fn of_testudo() -> Vec<Case> {
         ),
         // A run stops other workloads first, so it does not count on the final sync to work.
         ("sync-failed", &[failed], [OK, OK, NO], Recoverable),
-        ("halfway", &[failed, locked], [NO, OK, NO], Verdict::Unknown),
+        ("halfway", &[failed, locked], [NO, OK, NO], Recoverable),
         ("no-standby", &[moved], [NO; 3], Blocked),
     ];
     rows.map(|row| case(row, false)).into()

@@ -20,7 +20,7 @@ const ANNOTATIONS: [&str; 4] = [
 impl Observed {
     /// Whether the application's resources are captured and restored.
     pub(super) fn protects_kube_objects(&self) -> bool {
-        self.drpc.spec.kube_object_protection.is_some() && !self.defers_first_capture()
+        self.drpc.captures_resources() && !self.defers_first_capture()
     }
 
     /// Whether the field was set after the application left its cluster. The target would wait for a capture that

@@ -73,6 +73,7 @@ pub use placement::Placement;
 pub use relocate::{is_removed_by_user, removal_notice};
 use serde_json::Value;
 pub use site::{Delivery, Namespace, Site};
+pub use underway::is_under_way as is_relocating;
 
 use super::report::{Report, holds, with_last_error};
 use super::stored::Stores;

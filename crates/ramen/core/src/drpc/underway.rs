@@ -10,7 +10,7 @@ pub(super) fn home(drpc: &DRPlacementControl) -> Option<&str> {
 }
 
 /// Whether a relocation has begun to stop the application, and has not placed it.
-pub(super) fn is_under_way(drpc: &DRPlacementControl) -> bool {
+pub fn is_under_way(drpc: &DRPlacementControl) -> bool {
     drpc.primary()
         .is_some_and(|primary| primary.stage == Stage::Vacating || is_relocating_to(drpc, primary))
 }

@@ -10,6 +10,7 @@
 
 mod doubts;
 mod drift;
+mod forecast;
 pub mod lost_points;
 pub(crate) mod older_copy;
 pub mod orphans;
@@ -149,6 +150,7 @@ pub fn decide(seen: &Observed, now: Timestamp) -> Decision {
     status.last_data_sync_time = seen.syncs.data.status.last_sync_time.clone();
     status.last_resource_sync_time = seen.syncs.resources.status.last_sync_time.clone();
     status.rpo = rpo::of(&seen.syncs, &status);
+    status.forced_failover = forecast::of(seen, &status);
     status.older_copy = older_copy::find(&seen.instance, &seen.syncs, seen.config.as_ref());
 
     let state::Verdict {

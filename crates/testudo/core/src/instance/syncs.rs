@@ -8,6 +8,7 @@ use farshore_testudo_api::points::KeptPoint;
 use farshore_testudo_api::sync::{
     DataSync, ResourceSync, Run, SyncStatus, TrafficlessConfig, Trigger,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::kinds;
 use crate::sync::downtime;
@@ -132,6 +133,28 @@ impl Syncs {
     pub fn holds_point_on(&self, cluster: &str) -> bool {
         let mut last = self.both().filter_map(|it| it.status.last_success.as_ref());
         last.any(|run| run.is_of_point() && run.target_cluster == cluster)
+    }
+
+    /// Why their runs have left no application to start on this cluster. Runs from before `since` do not count, and a recovery
+    /// point counts only if it `is_point_wanted`. A failover and its forecast both go by this.
+    pub(crate) fn lack_on(
+        &self,
+        cluster: &str,
+        since: Option<&Time>,
+        is_point_wanted: bool,
+    ) -> Option<String> {
+        if !is_point_wanted && self.holds_point_on(cluster) {
+            return Some(format!(
+                "An unfinished restore has left an earlier recovery point on cluster {cluster}"
+            ));
+        }
+        let has_arrived = |run: &Run| run.is_for(cluster, since);
+        let sync = self
+            .both()
+            .find(|sync| !sync.status.last_success.as_ref().is_some_and(has_arrived))?;
+        Some(format!(
+            "{sync} has not synced the complete application to cluster {cluster}"
+        ))
     }
 
     /// Whether both are paused.

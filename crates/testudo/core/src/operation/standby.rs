@@ -14,17 +14,16 @@ use std::collections::BTreeSet;
 
 use farshore_common::meta;
 use farshore_common::{ObjectRef, conditions, words};
-use farshore_testudo_api::app_restore::VolumeState;
 use farshore_testudo_api::instance::StandbyLock;
 use farshore_testudo_api::operation::{OperationType, RoleStatus, condition, reason};
-use farshore_testudo_api::sync::{Run, SyncState};
+use farshore_testudo_api::sync::SyncState;
 use serde_json::json;
 
 use super::step::{Outcome, Step, fail, refuse, wait_on};
 use crate::application::Application;
 use crate::instance::older_copy;
 use crate::recoverable::lost_workloads;
-use crate::volumes::claim_name;
+use crate::volumes::{claim_name, on_standby};
 
 impl Step<'_> {
     pub(super) fn lock(&self) -> Option<StandbyLock> {
@@ -153,11 +152,6 @@ impl Step<'_> {
                 syncs.data
             ));
         }
-        if self.spec.point.is_none() && syncs.holds_point_on(target) {
-            return Some(format!(
-                "An unfinished restore has left an earlier recovery point on cluster {target}"
-            ));
-        }
         // In a disaster, a namespace that was just added does not hold back the others.
         let instance = self
             .seen
@@ -170,14 +164,8 @@ impl Step<'_> {
         // But a cluster that was rebuilt has none of them.
         let config = self.seen.config.as_ref();
         let changed = changed.max(config.and_then(|config| config.replaced(target)));
-        let arrived = |run: &Run| run.is_for(target, changed);
-        if let Some(sync) = syncs
-            .both()
-            .find(|sync| !sync.status.last_success.as_ref().is_some_and(arrived))
-        {
-            return Some(format!(
-                "{sync} has not synced the complete application to cluster {target}"
-            ));
+        if let Some(lack) = syncs.lack_on(target, changed, self.spec.point.is_some()) {
+            return Some(lack);
         }
         let Some(record) = &self.seen.record else {
             return Some(format!(
@@ -192,18 +180,9 @@ impl Step<'_> {
             .map(|w| w.key(&w.namespace))
             .collect();
         let mut gone = lost_workloads(record, &there);
-        let claims = self.verified_claims().into_iter();
+        let claims = on_standby(&syncs.data.status.volumes).map(claim_name);
         gone.extend(claims.filter(|claim| !standby.claims.contains(claim)));
         (!gone.is_empty()).then(|| format!("Cluster {target} no longer has {}", words::list(&gone)))
-    }
-
-    /// The PVCs in use that a data restore has verified.
-    fn verified_claims(&self) -> Vec<String> {
-        let volumes = self.seen.syncs.data.status.volumes.iter().filter(|volume| {
-            volume.state == VolumeState::Verified
-                || (volume.state == VolumeState::PodNotRunning && volume.backup_time.is_some())
-        });
-        volumes.map(claim_name).collect()
     }
 
     /// A reset: the cluster that alone runs the application is the primary. Its automation is released; no workload is

@@ -33,7 +33,7 @@ use farshore_common::projection::{Node, Pod};
 use farshore_common::storage::Quota;
 use farshore_common::{Cause, ObjectRef, Problem, conditions, meta, words};
 use farshore_testudo_api::app_restore::{
-    AUTOMATION_NOT_HELD, FILES_IGNORED, OBJECTS_LEFT_OUT, OWNERS_UNREAD, Part, Volume, VolumeState,
+    AUTOMATION_NOT_HELD, FILES_IGNORED, OBJECTS_LEFT_OUT, OWNERS_UNREAD, Part,
 };
 use farshore_testudo_api::instance::{DisasterInstance, NODES_ON_DEMAND};
 use farshore_testudo_api::sync::SyncStatus;
@@ -48,7 +48,7 @@ pub use crate::kinds;
 use crate::readiness::unavailable;
 use crate::served::grant_resource;
 use crate::velero_install::grant;
-use crate::volumes::{claim_name, left_behind};
+use crate::volumes::{claim_name, left_behind, on_standby};
 
 /// What was read from the standby's cluster.
 #[derive(Clone, Debug, Default)]
@@ -212,16 +212,20 @@ pub(crate) fn lost_workloads(
 /// What a sync has put there and is gone. A StatefulSet would start on a new, empty volume.
 fn lost(seen: &Observed, standby: &Standby, report: &mut Report) {
     let workloads = (seen.record.into_iter()).flat_map(|it| lost_workloads(it, &standby.workloads));
-    let is_gone = |v: &&Volume| {
-        let claim = Reference::new(kinds::PERSISTENT_VOLUME_CLAIM, &v.namespace, &v.pvc);
-        // One that a pod names is reported with that pod's workload.
-        v.state == VolumeState::Verified
-            && !standby.absent.contains(&claim)
-            && find(&standby.objects.claims, &v.namespace, &v.pvc).is_none_or(is_deleted)
-    };
-    let claims = seen.data.volumes.iter().filter(is_gone);
-    let gone: Vec<_> = workloads.chain(claims.map(claim_name)).collect();
+    let mut gone = Vec::from_iter(workloads);
+    for volume in on_standby(&seen.data.volumes) {
+        let (namespace, name) = (&volume.namespace, &volume.pvc);
+        if find(&standby.objects.claims, namespace, name).is_none_or(is_deleted) {
+            report.has_lost_objects = true;
+            // One that a pod names is reported with that pod's workload.
+            let claim = Reference::new(kinds::PERSISTENT_VOLUME_CLAIM, namespace, name);
+            if !standby.absent.contains(&claim) {
+                gone.push(claim_name(volume));
+            }
+        }
+    }
     if !gone.is_empty() {
+        report.has_lost_objects = true;
         let fact = format!(
             "Cluster {} no longer has {}",
             seen.target,

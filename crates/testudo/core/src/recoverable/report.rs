@@ -71,6 +71,8 @@ pub struct Report {
     pub unsettled: bool,
     /// Whether the last run of a sync failed. The next one then cannot be relied on to restore anything.
     pub sync_fails: bool,
+    /// Whether a workload or a PVC that a sync has brought is gone. That refuses a forced failover too.
+    pub has_lost_objects: bool,
 }
 
 impl Report {

@@ -21,10 +21,42 @@ fn a_failover_recovers_from_the_loss_of_either_site_at_any_moment_of_a_relocatio
             if env.o.placement.active().is_empty() {
                 assert!(said.contains("patch drpc app"), "{lost} {moment}: {said}");
             }
+            let refusals = env.o.drpc.refusals(Action::Failover, other);
+            assert!(refusals.is_empty(), "{lost} {moment}: {refusals:?}");
             env.ask(FAILOVER, other);
             env.run();
             assert_eq!(env.o.placement.active(), [other], "{lost} {moment}");
         }
+    }
+}
+
+#[test]
+fn a_failover_without_its_source_starts_exactly_if_the_tools_find_no_refusal() {
+    for (has_pvc, is_accepted, dry_run, starts) in [
+        (true, false, false, true),
+        (true, false, true, false),
+        (false, false, false, false),
+        (false, true, false, true),
+    ] {
+        let mut env = DrpcEnv::declared();
+        if !has_pvc {
+            env.claims = &[];
+        }
+        env.run();
+        env.lose("east");
+        env.o.drpc.spec.dry_run = dry_run;
+        env.ask(FAILOVER, "west");
+        if is_accepted {
+            env.annotate(annotations::ACCEPT_DATA_LOSS, "west");
+        }
+        let refusals = env.o.drpc.refusals(Action::Failover, "west");
+        env.run();
+        let has_started = env.o.placement.active() == ["west"];
+        assert_eq!(
+            [refusals.is_empty(), has_started],
+            [starts; 2],
+            "{refusals:?}"
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use farshore_common::inventory::Resource;
 use farshore_common::meta::time;
-use farshore_testudo_api::instance::StandbyLock;
+use farshore_testudo_api::instance::{ForcedFailover, StandbyLock};
 use farshore_testudo_api::operation::{DisasterOperation, OperationState, OperationType, StepName};
 use farshore_testudo_api::sync::{Cause, Run, RunResult};
 use jiff::Timestamp;
@@ -52,6 +52,65 @@ fn the_application_runs_after_the_loss_of_either_site_at_any_moment_of_any_opera
                     env.summary()
                 );
             }
+        }
+    }
+}
+
+/// Loses the primary, and checks that a forced failover starts the application exactly if the instance says so.
+fn checked_forecast(mut env: OperationEnv, lost: &'static str) -> Option<ForcedFailover> {
+    env.down.insert(lost);
+    env.tick();
+    let (primary, standby) = env.instance.roles().unwrap();
+    if primary != lost {
+        return None;
+    }
+    let (standby, forecast) = (standby.to_owned(), env.instance.forced_failover());
+    let message = env.run("failover", &["force"]).message;
+    let is_promised = matches!(
+        forecast,
+        Some(ForcedFailover::Starts | ForcedFailover::StartsAfterRestore)
+    );
+    let runs = env.clusters[standby.as_str()].runs();
+    assert_eq!(runs, is_promised, "{forecast:?}: {message:?}");
+    forecast
+}
+
+#[test]
+fn the_forecast_is_what_a_forced_failover_does() {
+    use ForcedFailover::{NotSynced, Starts, StartsAfterRestore};
+    let after = |change: fn(&mut OperationEnv)| {
+        let mut env = OperationEnv::protected();
+        change(&mut env);
+        checked_forecast(env, "east").unwrap()
+    };
+    assert_eq!(after(|_| {}), Starts);
+    let never_synced = after(|env| env.syncs.data.status.last_success = None);
+    assert_eq!(never_synced, NotSynced);
+    let new_scope = after(|env| env.instance.spec.namespaces.push("new".into()));
+    assert_eq!(new_scope, Starts);
+    let torn = after(|env| {
+        env.syncs.data.status.torn = Some(Run::new(Cause::Schedule, "east", "west", time(env.now)));
+    });
+    assert_eq!(torn, StartsAfterRestore);
+    let rebuilt = after(|env| {
+        let status = env.config.status.as_mut().unwrap();
+        status
+            .replaced_clusters
+            .insert("west".into(), time(env.now));
+    });
+    assert_eq!(rebuilt, NotSynced);
+    let holds_point = after(|env| {
+        let run = env.syncs.data.status.last_success.as_mut().unwrap();
+        (run.trigger, run.manual) = (Cause::Repair, Some("restore".into()));
+    });
+    assert_eq!(holds_point, NotSynced);
+
+    for (setting, kind, lost) in [
+        (OperationEnv::protected(), "failover", "east"),
+        (active(), "reprotect", "west"),
+    ] {
+        for moment in setting.moments_of(kind) {
+            checked_forecast(moment, lost);
         }
     }
 }
