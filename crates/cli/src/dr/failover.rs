@@ -156,6 +156,17 @@ fn ungrouped_vms<'a>(inventory: &'a Inventory, from: Option<&str>) -> Vec<&'a St
     vms.map(|vm| &vm.reference).collect()
 }
 
+/// Fails if the failover of a lost site has left these VMs down. `next` is the command that shows what to do.
+fn none_left(vms: &[&String], next: &str) -> anyhow::Result<()> {
+    if vms.is_empty() {
+        return Ok(());
+    }
+    let vms = words::list(vms);
+    Err(Exit::Refused.because(format!(
+        "{vms} did not fail over: a VM needs a group. Run: {next}"
+    )))
+}
+
 /// Whether it is a DRPC whose deletion has ended its protection.
 fn is_unprotected(inventory: &Inventory, object: &Object) -> bool {
     let drpc = inventory.resource::<DRPlacementControl>(object);
@@ -204,16 +215,8 @@ impl Failover {
         } else if self.names.is_empty() && from.is_some() {
             left = ungrouped_vms(&inventory, from);
         }
-        let ends_with_all = |outcome: anyhow::Result<()>| {
-            if outcome.is_err() || left.is_empty() {
-                return outcome;
-            }
-            let why = format!(
-                "{} did not fail over: a VM needs a group",
-                words::list(&left)
-            );
-            Err(cx.hub.error(Exit::Refused, &why, "status"))
-        };
+        let status = cx.hub.command("status");
+        let ends_with_all = |outcome: anyhow::Result<()>| outcome.and(none_left(&left, &status));
         let (selected, mode) = (objects.clone(), plans::mode(start));
         let runs = match from.filter(|_| !self.ignore_recovery_plans) {
             Some(from) => plans::take(&inventory, &mut objects, from, to, mode),
@@ -575,6 +578,24 @@ mod tests {
             assert_eq!(target(unclear, None), None, "{unclear}");
         }
         assert_eq!(select(&inventory, Some("west"), None).len(), 1);
+    }
+
+    #[test]
+    fn the_failover_of_a_site_is_refused_for_a_vm_there_that_has_no_group() {
+        let mut all = group("shop", 2);
+        let error = |all: &[serde_json::Value], from: &str| {
+            none_left(&ungrouped_vms(&inventory(all), Some(from)), "status").err()
+        };
+        assert!(error(&all, "east").is_none());
+        all[1]["spec"]["members"] = json!([{ "protectionRequestRef": "vm-0" }]);
+        assert!(error(&all, "west").is_none());
+        let refusal = error(&all, "east").unwrap();
+        let message = refusal.to_string();
+        assert_eq!(Exit::of(&refusal), Exit::Refused);
+        assert!(
+            message.contains("vm-1") && !message.contains("vm-0"),
+            "{message}"
+        );
     }
 
     #[test]
