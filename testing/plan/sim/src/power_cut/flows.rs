@@ -81,6 +81,8 @@ const FAIL_OVER_GROUP: Action = Dr("failover pg/database --to west --wait");
 const FAIL_OVER_VM: Action = Dr("failover vm/database/db01 --to west --wait");
 const RUN_PLAN: Action = Dr("failover plan/shop");
 const APPROVE: Action = Dr("run approve -n dr-plans shop go-live --wait");
+/// With `--wait` it would wait for the failback, which asks for the same approval.
+const APPROVE_RESTORE: Action = Dr("run approve -n dr-plans shop go-live");
 const FAIL_OVER_INSTANCE: Action = Dr("failover di/shop --wait");
 const RELOCATE: Action = Dr("failover --from east --wait");
 const UNPROTECT_APPLICATION: Action = Dr("unprotect drpc/billing --wait");
@@ -129,7 +131,7 @@ const PLAN: &[Script] = &[
     ("planned", &[], &[RUN_PLAN, AwaitApproval, Rest, APPROVE]),
     ("paused", &[], &[RUN_PLAN, Dr("run pause -n dr-plans shop")]),
     ("test", &[], &[Dr("test plan/shop --wait")]),
-    ("restore", &[], &[Dr("restore plan/shop --before 1s"), AwaitApproval]),
+    ("restore", &[], &[Dr("restore plan/shop --before 1s"), AwaitApproval, APPROVE_RESTORE, Rest, AwaitApproval, APPROVE]),
     ("failback", &[RUN_PLAN, AwaitApproval, APPROVE], &[Dr("failback plan/shop"), AwaitApproval]),
 ];
 

@@ -27,8 +27,8 @@ use crate::run::FIELDS;
 /// An activity is at rest when no state has changed for so long.
 const QUIET: Duration = Duration::from_secs(30);
 
-/// A plan's `Automatic` follows its groups' `WitnessArmed` in a later write. For so long, the group's answer counts.
-const PLAN_LAG: Duration = Duration::from_secs(4);
+/// A group's condition follows its members' in a later write, and a plan's its groups'. For so long, the earlier one counts.
+const LAG: Duration = Duration::from_secs(4);
 
 /// A run under way.
 pub struct Run {
@@ -179,12 +179,19 @@ impl Run {
         let states = self.states();
         let now = self.engines.lab.clock.now();
         let board = Board::of(&hub_objects(&states.model, "hub"), now);
-        let is_just_disarmed = states.model.all("hub", "ProtectionGroup").any(|group| {
-            let armed = condition(group, "WitnessArmed");
-            let since = text(&armed["lastTransitionTime"]).parse();
-            armed["status"] == "False"
-                && since.is_ok_and(|at| now.duration_since(at).unsigned_abs() < PLAN_LAG)
-        });
+        let has_just_turned = |kind: &str, name: &str, status: &str| {
+            states.model.all("hub", kind).any(|object| {
+                let found = condition(object, name);
+                let since = text(&found["lastTransitionTime"]).parse();
+                found["status"] == status
+                    && since.is_ok_and(|at| now.duration_since(at).unsigned_abs() < LAG)
+            })
+        };
+        // A takeover would lose what the guest has written to that disk.
+        if has_just_turned("ProtectionRequest", "UnreplicatedVolume", "True") {
+            return false;
+        }
+        let is_just_disarmed = has_just_turned("ProtectionGroup", "WitnessArmed", "False");
         let mut witnesses = board.groups.iter().filter_map(|it| it.witness.as_ref());
         let mut plans = states.model.all("hub", "RecoveryPlan");
         witnesses.any(|it| it.automatic && it.armed)
