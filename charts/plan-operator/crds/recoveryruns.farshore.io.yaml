@@ -84,6 +84,9 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              failBack:
+                description: "In a restore: once it is Completed, a second run returns the workloads that it has moved. Without this they stay on the points' site."
+                type: boolean
               force:
                 description: >-
                   Gives the consent that an engine needs, without an approval. Site Recovery gets
@@ -218,7 +221,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "Conditions: Complete, and Failed once the run has ended otherwise."
+                description: "Conditions: Complete, Failed once the run has ended otherwise, and FailedBack."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -307,6 +310,28 @@ spec:
                   - targets
                   type: object
                 description: The field dns of each step that had one when the run began.
+                type: object
+              failback:
+                description: >-
+                  The run that follows this restore once it is Completed. The condition
+                  FailedBack has its result.
+                nullable: true
+                properties:
+                  cluster:
+                    description: The site that the workloads ran on.
+                    type: string
+                  run:
+                    description: The RecoveryRun.
+                    type: string
+                  steps:
+                    description: The steps of those workloads.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - cluster
+                - run
+                - steps
                 type: object
               fingerprints:
                 additionalProperties:

@@ -1141,6 +1141,18 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              forcedFailover:
+                description: >-
+                  What a forced failover would do if the primary were lost now. Absent while the
+                  instance allows no failover.
+                enum:
+                - Starts
+                - StartsAfterRestore
+                - NotSynced
+                - ObjectsDeleted
+                - null
+                nullable: true
+                type: string
               formerPrimaryIsSaved:
                 description: "After a failover: whether every write on the former primary is also on the primary or in a point. If not, a reprotect takes an undo point."
                 type: boolean

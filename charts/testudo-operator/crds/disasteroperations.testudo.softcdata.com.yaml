@@ -792,6 +792,10 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                 type: object
+              failBack:
+                description: "For a restore: a lossless failover then returns the application to the cluster that it ran on. That needs a complete undo point, and no `force`. The condition `FailedBack` has the result."
+                nullable: true
+                type: boolean
               force:
                 default: false
                 description: >-
@@ -928,6 +932,8 @@ spec:
                 has(self.point)
             - message: spec.lossless cannot be combined with spec.point
               rule: "!has(self.point) || !has(self.lossless) || !self.lossless"
+            - message: spec.failBack needs operationType restore
+              rule: "!has(self.failBack) || !self.failBack || self.operationType == 'restore'"
           status:
             description: Progress of an operation.
             nullable: true
@@ -1074,7 +1080,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted` and `StandbyDiffers`."
+                description: "`Complete`, `Failed`, `SourceFenced`, `TargetFenced`, `Lossless`, `VolumesLeftBehind`, `MixedRecoveryPoints`, `WorkloadsNotStarted`, `StandbyDiffers` and `FailedBack`."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

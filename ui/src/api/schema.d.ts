@@ -4422,6 +4422,8 @@ export interface components {
             mode: components["schemas"]["Mode"];
             /** @description For a restore: keeps no points that undo it. */
             skipUndoPoint?: boolean | null;
+            /** @description For a restore: leaves the workloads on the points' site. */
+            stay?: boolean | null;
             /**
              * @description One of the plan's sites. The default is the primary for a failback, the standby for a test, and else the recovery site.
              * @default null
@@ -4752,7 +4754,7 @@ export interface components {
              */
             skipUndoPoint: boolean;
             /**
-             * @description Site Recovery: leaves the VMs on the point's site. Otherwise a planned restore fails them back after the resync.
+             * @description Leaves the workload on the point's site. Otherwise a planned restore fails it back once the other site is synced.
              * @default false
              */
             stay: boolean;
@@ -4799,6 +4801,8 @@ export interface components {
             reason: string | null;
             /** @description For a restore: keeps no points that undo it. */
             skipUndoPoint?: boolean | null;
+            /** @description For a restore: leaves the workloads on the points' site. Without it, a second run fails them back. */
+            stay?: boolean | null;
             /** @description One of the plan's sites. */
             targetCluster: string;
         };
