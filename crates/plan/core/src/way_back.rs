@@ -7,30 +7,36 @@ use std::collections::BTreeSet;
 
 use farshore_common::words;
 use farshore_plan_api::RecoveryRun;
-use farshore_plan_api::plan::{Mode, RecoveryPlanSpec, Step};
+use farshore_plan_api::plan::{Mode, RecoveryPlanSpec};
 use serde::Serialize;
 
 use crate::facts::Facts;
 use crate::graph::{self, is_in, is_workload};
 use crate::points::Chosen;
 use crate::steps::locations;
+use crate::steps::request::listed;
 
 /// The workloads that a restore takes away from their site.
 #[derive(Clone, Debug, Serialize)]
 pub struct WayBack {
     /// That site.
     pub cluster: String,
-    /// Their steps.
+    /// The steps of those that return.
     pub steps: Vec<String>,
+    /// The steps whose `modes` keep them from returning.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub staying: Vec<String>,
 }
 
 impl WayBack {
     /// What a preview reports of it.
     pub fn sentence(&self) -> String {
+        let staying = listed(" Not failed back, because of their modes", &self.staying);
         format!(
-            "After the resync, a second run fails {} back to {}. That is a second restart, and the plan's Jobs and approvals apply again.",
+            "After the resync, a second run fails {} back to {}. That is a second restart, and the plan's Jobs and approvals apply again.{}",
             words::list(&self.steps),
-            self.cluster
+            self.cluster,
+            staying.unwrap_or_default()
         )
     }
 }
@@ -58,16 +64,23 @@ pub(crate) fn choose(
     let open = open.filter_map(RecoveryRun::failback);
     let away = open.filter(|it| it.cluster == *home);
     let away = BTreeSet::from_iter(away.flat_map(|it| &it.steps));
-    let returns = |step: &&Step| {
+    let (mut steps, mut staying) = (Vec::new(), Vec::new());
+    for step in &plan.steps {
         let is_moved =
             points.contains_key(&step.name) && locations(step, facts).first() == Some(home);
-        (is_moved || away.contains(&step.name)) && is_in(step, mode(plan, home))
-    };
-    let steps = plan.steps.iter().filter(returns);
-    let steps = Vec::from_iter(steps.map(|step| step.name.clone()));
+        if !is_moved && !away.contains(&step.name) {
+            continue;
+        }
+        if is_in(step, mode(plan, home)) {
+            steps.push(step.name.clone());
+        } else {
+            staying.push(step.name.clone());
+        }
+    }
     (!steps.is_empty()).then(|| WayBack {
         cluster: home.clone(),
         steps,
+        staying,
     })
 }
 

@@ -136,7 +136,11 @@ impl Verb {
                 confirmation.ask_on_terminal("Approve?")?;
                 let spec = json!({ "approvals": [{ "step": step }] });
                 let run = hub.set(&run, spec).await?;
-                changed(hub, run, waiting, &format!("step {step} approved")).await
+                if waiting.wait {
+                    // A restore's failback may ask for the same approval, which this caller could then not give.
+                    return watch(hub, run, waiting, false).await;
+                }
+                hub.done(&run, &format!("step {step} approved"))
             }
             Self::Pause { name } => {
                 let run = change(hub, &name, json!({ "paused": true })).await?;
@@ -351,8 +355,17 @@ async fn changed(
     }
 }
 
-/// Prints a run; with `--wait`, at its end.
+/// Prints a run; with `--wait`, at its end, or at that of its failback.
 pub async fn follow(hub: &Hub, run: RecoveryRun, waiting: WaitOptions) -> anyhow::Result<()> {
+    watch(hub, run, waiting, true).await
+}
+
+async fn watch(
+    hub: &Hub,
+    run: RecoveryRun,
+    waiting: WaitOptions,
+    with_failback: bool,
+) -> anyhow::Result<()> {
     let again = format!("run status {} --wait", meta::name(&run.metadata));
     let poll = |run: &RecoveryRun| {
         let begun = run.tasks().iter().rev().filter(|task| {
@@ -362,7 +375,9 @@ pub async fn follow(hub: &Hub, run: RecoveryRun, waiting: WaitOptions) -> anyhow
             let why = it.message.clone().filter(|_| it.state == State::Running);
             wait::line(&it.name, it.state.as_str(), why)
         });
-        let failback = run.failed_back().filter(|_| run.awaits_failback());
+        let failback = run
+            .failed_back()
+            .filter(|_| with_failback && run.awaits_failback());
         let failback =
             failback.map(|it| wait::line("failback", "Running", Some(it.message.clone())));
         let is_over = run.has_ended() && failback.is_none();

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{Decision, POLL};
 use crate::facts::{Command, Facts, Key, RUN};
+use crate::steps::request::listed;
 use crate::way_back::{self, WayBack};
 
 /// The reason until the run was seen to exist. It is never created again after that.
@@ -66,11 +67,13 @@ pub(super) fn follow(
     let Ok(found) = facts.get::<RecoveryRun>(&key).known() else {
         return;
     };
+    let own = meta::name(&restore.metadata);
+    let found = found.filter(|run| run.followed_restore() == Some(own));
     let is_requested = (restore.failed_back()).is_some_and(|it| it.reason != REQUESTING);
     let ended = out.status.completion_time.as_ref().map_or(now, |it| it.0);
     let report = if let Some(run) = found {
         copy_progress(&run, out);
-        report_of(failback, &run)
+        report_of(restore, failback, &run)
     } else if is_requested {
         missed(failback, DELETED, &format!("Run {name} was deleted."))
     } else if restore.metadata.deletion_timestamp.is_some() {
@@ -98,13 +101,17 @@ fn missed(failback: &Failback, reason: &'static str, why: &str) -> Report {
     (Truth::False, reason, sentence)
 }
 
-fn report_of(failback: &Failback, run: &RecoveryRun) -> Report {
+fn report_of(restore: &RecoveryRun, failback: &Failback, run: &RecoveryRun) -> Report {
     let name = &failback.run;
     let message = run.status.as_ref().and_then(|it| it.message.as_deref());
     let message = message.unwrap_or("Waiting for it to begin.");
     match run.phase() {
         Some(Phase::Completed) => {
-            let sentence = format!("Run {name} has failed back. {message}");
+            let points = restore.status.iter().flat_map(|it| &it.points);
+            let restored = points.flat_map(|all| all.keys());
+            let staying = Vec::from_iter(restored.filter(|it| !failback.steps.contains(it)));
+            let staying = listed(" Not failed back", &staying).unwrap_or_default();
+            let sentence = format!("Run {name} has failed back. {message}{staying}");
             (Truth::True, FAILED_BACK, sentence)
         }
         Some(phase @ (Phase::Failed | Phase::Aborted)) => {

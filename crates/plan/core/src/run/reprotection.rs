@@ -15,8 +15,8 @@ use crate::graph::is_in;
 use crate::steps::request::with_command;
 use crate::steps::{Halt, Outcome, Scope, locations, work};
 
-/// A check that has seen no progress for so long was not running: it would have timed out. An operator that returns
-/// this late must not stop the workloads.
+/// A check that has seen no progress for so long was not running: it would have timed out. The operator was down, or the
+/// run was paused. It must not stop the workloads this late.
 const TOO_LATE: SignedDuration = SignedDuration::from_mins(20);
 
 impl Round<'_> {
@@ -41,7 +41,7 @@ impl Round<'_> {
         let since = last.map_or(began, |it| it.0);
         if now >= since + TOO_LATE {
             return Err(Halt::Fail(format!(
-                "The failback was interrupted at {}, and does not continue this late.",
+                "The failback has not advanced since {}, and does not continue this late.",
                 words::moment(since)
             )));
         }

@@ -189,6 +189,13 @@ fn a_restore_reports_its_failback_and_creates_it_once_and_never_late() {
     assert_eq!(failed_back(&world).unwrap(), "True FailedBack");
 
     let mut world = restored();
+    let foreign =
+        json!({ "metadata": { "ownerReferences": null }, "status": { "phase": "Completed" } });
+    world.put(BACK, foreign);
+    world.pass(1);
+    assert_eq!(failed_back(&world).unwrap(), "False Deleted");
+
+    let mut world = restored();
     world.remove_all("RecoveryRun", "");
     world.pass(1);
     assert_eq!(failed_back(&world).unwrap(), "False Deleted");
