@@ -100,7 +100,7 @@ fn of_instance(instance: &DisasterInstance, asked: Restore) -> Assessment {
         ..Assessment::default()
     };
     if asked.skip_undo_point || status.standby_lock.is_some() {
-        out.steps.push(format!("Take no undo point. {primary} keeps its present data, and there is no standby until you reprotect."));
+        out.steps.push(format!("Take no undo point, and stay on {site}. {primary} keeps its present data, and there is no standby until you reprotect."));
     } else {
         out.steps.push(format!("Take the undo point on {primary}{unless}. If that succeeds, make it the standby, which overwrites its volumes."));
     }

@@ -26,6 +26,9 @@ use crate::queue;
 
 /// How long after the end of one operation the next may begin. An operator that returns later must not stop the application.
 const TO_BEGIN: SignedDuration = SignedDuration::from_mins(10);
+/// How long the reprotect may be seen without progress. Velero continues while the operator is down, so the reprotect itself
+/// may complete after any outage.
+const WITHOUT_PROGRESS: SignedDuration = SignedDuration::from_hours(1);
 
 /// Announces the failback of a restore that has just completed, or reports why there is none.
 pub(super) fn announce(operation: &DisasterOperation, out: &mut Decision, now: Timestamp) {
@@ -225,6 +228,12 @@ fn before_failback<'a>(
     {
         let cause = format!("it did not begin within {} min", TO_BEGIN.as_mins());
         return missed(reason::TIMEOUT_EXCEEDED, &cause);
+    }
+    // The restore's own record, because the reprotect's may be newer than the operator's return.
+    let progress = (operation.status.as_ref()).and_then(|it| it.progress.as_ref());
+    if now >= progress.map_or(restored, |it| it.last_progress().max(restored)) + WITHOUT_PROGRESS {
+        let cause = "the reprotect has reported no progress for an hour";
+        return missed(reason::TIMEOUT_EXCEEDED, cause);
     }
     if !reprotect.has_ended() {
         return State::Running(reason::REPROTECTING, reprotect);

@@ -102,6 +102,11 @@ fn it_does_not_begin_after_a_long_outage_of_the_operator() {
     }
 
     let mut env = restored();
+    env.until(|env| env.syncs.data.status.run.is_some());
+    env.now += Duration::from_hours(2);
+    assert_eq!(result(&mut env), "TimeoutExceeded: Protected west 0:3");
+
+    let mut env = restored();
     env.until(|env| env.operations[REPROTECT].has_ended());
     env.now += Duration::from_mins(11);
     assert_eq!(result(&mut env), "TimeoutExceeded: Protected west 0:3");
