@@ -194,6 +194,10 @@ pub fn decide(seen: &Observed, memory: &mut Memory, now: Timestamp) -> Decision 
     };
     let mut status = seen.status().cloned();
     let mut steps = Vec::new();
+    let is_read = |site: &Site| site.resources.unknown().is_none();
+    if demand.is_none() && holder.is_none() && seen.sites.values().all(is_read) {
+        memory.withdrawn = 0;
+    }
     let mut only_withdraws = false;
     match hub::decide(&facts) {
         hub::Decision::Record(new) => {

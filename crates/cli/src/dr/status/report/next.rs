@@ -38,10 +38,13 @@ pub fn of(inventory: &Inventory, report: &Report) -> Option<Advice> {
 fn roll_back(inventory: &Inventory, operation: &Object) -> Option<Advice> {
     use FailoverState::{RemovingTaints, StoppingOnSource};
     let request = inventory.resource::<FailoverRequest>(operation).ok()?;
-    let (spec, state) = (&request.spec, request.status.as_ref()?.state?);
-    let is_stranded = matches!(state, StoppingOnSource | RemovingTaints)
+    let (spec, status) = (&request.spec, request.status.as_ref()?);
+    let is_lost = |cluster: &str| inventory.lost_sites().contains_key(cluster);
+    // Without its source it would start nothing, and the target may return first.
+    let is_stranded = matches!(status.state?, StoppingOnSource | RemovingTaints)
         && !spec.abort
-        && (inventory.lost_sites()).contains_key(spec.target_cluster.as_str());
+        && is_lost(&spec.target_cluster)
+        && !status.source_cluster.as_deref().is_some_and(is_lost);
     let words = format!("abort -n {} {}", operation.namespace, operation.name);
     is_stranded.then_some(("roll back the failover to the lost site", words))
 }
@@ -194,16 +197,19 @@ mod tests {
     fn a_request_that_has_stopped_vms_for_a_lost_site_is_aborted() {
         let abort = "abort -n dr-metro one";
         for (lost, type_, is_aborted) in [
-            (0, "planned", false),
-            (1, "planned", true),
-            (1, "unplanned", true),
+            (0..1, "planned", false),
+            (1..2, "planned", true),
+            (1..2, "unplanned", true),
+            (0..2, "unplanned", false),
         ] {
             let mut all = group("shop", 1);
-            all[0]["status"]["clusters"][lost]["reachable"] = json!(false);
+            for cluster in lost {
+                all[0]["status"]["clusters"][cluster]["reachable"] = json!(false);
+            }
             let request = json!({
                 "apiVersion": all[0]["apiVersion"], "kind": "FailoverRequest", "metadata": { "name": "one", "namespace": "dr-metro" },
                 "spec": { "protectionGroupRef": { "name": "shop" }, "targetCluster": "west", "failoverType": type_ },
-                "status": { "state": "RemovingTaints" },
+                "status": { "state": "RemovingTaints", "sourceCluster": "east" },
             });
             all.push(request);
             assert_eq!(next(&all).as_deref() == Some(abort), is_aborted);

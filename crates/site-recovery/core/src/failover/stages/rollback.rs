@@ -212,6 +212,7 @@ fn known_reason(read: &str) -> &'static str {
         reason::BUDGET_EXCEEDED,
         reason::ABORTED,
         reason::DELETED,
+        reason::CLUSTER_UNREACHABLE,
         reason::VM_STOP_TIMEOUT,
         reason::CONFLICTING_GROUPS,
         reason::HOOK_FAILED,

@@ -87,6 +87,10 @@ pub(super) fn stopping_on_source(stage: &Stage, journal: &mut Journal) -> Next {
         && !steps.is_empty()
         && let Some(obstacle) = preflight::reachable(seen)
     {
+        // Outside a takeover the source would write alone meanwhile, and the failover would then lose those writes.
+        if witness::takeover(seen).is_none() {
+            return stage.fail_or_roll_back(obstacle.reason, obstacle.problem);
+        }
         return stage.wait(obstacle.reason, obstacle.problem, vec![]);
     }
     journal.fact(

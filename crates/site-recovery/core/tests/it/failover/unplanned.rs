@@ -77,7 +77,7 @@ fn the_time_that_a_source_was_unreachable_before_the_request_counts() {
 
 #[test]
 fn a_lost_target_is_named_and_no_vm_is_stopped_for_it() {
-    for state in [StoppingOnSource, RemovingTaints] {
+    for (state, next) in [(StoppingOnSource, Failed), (RemovingTaints, RemovingTaints)] {
         let mut world = World::in_state(state);
         world.seen.request.spec.failover_type = FailoverType::Unplanned;
         if state == RemovingTaints {
@@ -87,7 +87,7 @@ fn a_lost_target_is_named_and_no_vm_is_stopped_for_it() {
         world.round();
         let (reason, message) = world.condition("Complete");
         assert_eq!(reason, "ClusterUnreachable", "{message}");
-        assert_eq!(world.state(), state);
+        assert_eq!(world.state(), next);
         assert!(!world.touched_production());
     }
 }
