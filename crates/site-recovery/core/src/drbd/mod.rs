@@ -22,6 +22,7 @@ pub(crate) mod verification;
 use farshore_site_recovery_api::DRBDResource;
 use farshore_site_recovery_api::conditions::resource as resource_condition;
 use farshore_site_recovery_api::drbd::Role;
+use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 /// Reason of a condition of a DRBDResource: a PVC that was in use is gone.
@@ -29,6 +30,15 @@ pub const VOLUME_LOST: &str = "VolumeLost";
 
 /// Condition of a DRBDResource, only while it is True: its disks are on their drained node for the time of a failover.
 pub(crate) const REATTACHED: &str = "Reattached";
+
+/// The longest time until a side notices that it has lost its peer.
+pub(crate) fn time_to_notice(resource: &DRBDResource) -> SignedDuration {
+    // DRBD 8.4 skips one ping on a connection that has just had data. Two seconds are for rounding.
+    let net = &resource.spec.net;
+    let seconds =
+        2 * i64::from(net.ping_interval_seconds) + i64::from(net.ping_timeout_tenths) / 10 + 2;
+    SignedDuration::from_secs(seconds)
+}
 
 /// Whether the agent reports that strict mode suspends the VM's I/O.
 pub(crate) fn is_suspended(resource: &DRBDResource) -> bool {

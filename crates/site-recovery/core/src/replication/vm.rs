@@ -150,9 +150,14 @@ pub(super) fn look(
         let going_on = before.filter(|b| is_in_sync(b)).and(last);
         Some(going_on.unwrap_or_else(|| whole_second(now)))
     } else if before.is_some_and(is_in_sync) {
-        // It was in sync until now: the last moment that was seen, or that the agents tell.
+        // It was in sync until now: the last poll, or the agents' time if that is earlier. A poll may have read an old status.
         let told = loss(answers.iter().copied().flatten());
-        let until = seen.last_poll.or(told).map(whole_second);
+        let until = seen
+            .last_poll
+            .into_iter()
+            .chain(told)
+            .min()
+            .map(whole_second);
         last.max(until.map(|u| u.min(now)))
     } else {
         last

@@ -190,28 +190,30 @@ fn a_hold_for_a_test_is_recorded_and_is_no_warning() {
 }
 
 #[test]
-fn after_a_restart_the_agents_tell_since_when() {
-    let mut monitor = Monitor::new(60);
-    monitor.poll();
-    monitor.now = at(86_400);
-    monitor.seen.last_poll = None;
-    monitor.link(false);
-    for side in monitor.seen.clusters.values_mut() {
-        let Seen::Present(all) = side else { continue };
-        for resource in all.values_mut() {
-            let conditions = &mut Arc::make_mut(resource).status.as_mut().unwrap().conditions;
-            conditions::set(
-                conditions,
-                "Connected",
-                conditions::Truth::False,
-                "Connecting",
-                "",
-                None,
-                at(86_390),
-            );
+fn after_a_restart_or_a_stale_poll_the_agents_tell_since_when() {
+    for last_poll in [None, Some(at(86_395))] {
+        let mut monitor = Monitor::new(60);
+        monitor.poll();
+        monitor.now = at(86_400);
+        monitor.seen.last_poll = last_poll;
+        monitor.link(false);
+        for side in monitor.seen.clusters.values_mut() {
+            let Seen::Present(all) = side else { continue };
+            for resource in all.values_mut() {
+                let conditions = &mut Arc::make_mut(resource).status.as_mut().unwrap().conditions;
+                conditions::set(
+                    conditions,
+                    "Connected",
+                    conditions::Truth::False,
+                    "Connecting",
+                    "",
+                    None,
+                    at(86_390),
+                );
+            }
         }
+        assert_eq!(monitor.poll().status.current_rpo_seconds, Some(10));
     }
-    assert_eq!(monitor.poll().status.current_rpo_seconds, Some(10));
 }
 
 #[test]

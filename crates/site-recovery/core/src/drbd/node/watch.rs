@@ -43,11 +43,7 @@ impl Watch {
         let volumes = spec.volumes.iter().filter(|_| applies);
         self.names = volumes.map(|v| kernel_name(resource, v)).collect();
         self.promoted = crate::drbd::is_promoted(resource);
-        // DRBD 8.4 skips one ping on a connection that has just had data. Two seconds are for rounding.
-        let net = &spec.net;
-        let seconds =
-            2 * i64::from(net.ping_interval_seconds) + i64::from(net.ping_timeout_tenths) / 10 + 2;
-        self.window = SignedDuration::from_secs(seconds);
+        self.window = crate::drbd::time_to_notice(resource);
     }
 
     /// Learns that the agent has stopped all disks together, or is about to connect or promote one.

@@ -77,12 +77,13 @@ pub(crate) fn progress(ctx: &RequestContext, decision: &mut Decision, health: &H
     status.source_node = status.nodes.get(ctx.source).cloned();
     status.target_node = status.nodes.get(ctx.target).cloned();
     if was_in_sync != health.in_sync {
-        // Nobody may have looked for a while: the agents know when it ended.
-        let sides = [ctx.s, ctx.t].map(|side| side.resource.present());
-        let ended = replication::loss(sides.into_iter().flatten());
-        let ended = ended
-            .filter(|_| was_in_sync)
-            .map_or(ctx.now, |at| at.min(ctx.now));
+        let mut ended = ctx.now;
+        if was_in_sync {
+            // The agents know when it ended, but report it only after DRBD has noticed. A loss must not be understated.
+            let reported = replication::loss(ctx.resources()).map_or(ctx.now, |at| at.min(ctx.now));
+            let delay = ctx.resources().map(crate::drbd::time_to_notice).max();
+            ended = reported - delay.unwrap_or_default();
+        }
         let began = status.last_in_sync_time.take().map(|t| t.0);
         status.last_in_sync_time = began.max(Some(whole_second(ended))).map(Time);
     }

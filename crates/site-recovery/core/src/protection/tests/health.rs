@@ -732,6 +732,18 @@ fn the_side_whose_disks_lack_something_is_the_one_that_is_named() {
     assert!(protected.message.contains(said), "{}", protected.message);
 }
 
+#[test]
+fn the_last_time_in_sync_is_not_after_a_cut_that_was_noticed_late() {
+    let mut world = World::new(observed());
+    world.settle();
+    let cut = world.now + jiff::SignedDuration::from_secs(60);
+    world.now = cut + jiff::SignedDuration::from_secs(20);
+    world.link = false;
+    world.agent(EAST);
+    let ended = decide(&world.seen, world.now).status.last_in_sync_time;
+    assert_eq!(cut.duration_since(ended.unwrap().0).as_secs(), 2);
+}
+
 /// After an unplanned failover the site that was left may turn out to be alive.
 #[test]
 fn a_vm_that_runs_on_both_clusters_is_said_until_one_has_stopped() {
