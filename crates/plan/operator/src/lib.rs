@@ -151,7 +151,11 @@ async fn reconcile_run(cx: &Context, mut run: RecoveryRun) -> Result<Requeue> {
     // A run that has ended does not repeat its last commands, so they must not be lost with the process.
     let ends = decision.status.completion_time.is_some();
     if ends {
-        frame.record_steps(&facts::execute(frame, &run.metadata, &decision.commands).await);
+        let sent = facts::execute(frame, &run.metadata, &decision.commands).await;
+        // A success must not clear the error that has ended the run: the reconcile is repeated at its first write.
+        if sent.is_err() {
+            frame.record_steps(&sent);
+        }
     }
     // It is a conflict if the run was paused or aborted meanwhile, and then nothing is sent.
     frame.write_status(&mut run, &decision.status).await?;
