@@ -7,13 +7,25 @@ use farshore_plan_api::run::{Action, State, Task};
 
 use super::{Round, is_older};
 use crate::graph::{is_in, is_workload};
-use crate::steps::{Halt, Outcome, Scope};
+use crate::steps::{Halt, Outcome, Scope, catch_up};
 use crate::{access, checks, loss, points};
 
 /// Seconds for which a check that fails is repeated: the engines report a recent change with some delay.
-pub(super) const TIMEOUT: i32 = 60;
+const TIMEOUT: i32 = 60;
+/// The same while a recovery point is the cause.
+const CATCH_UP_TIMEOUT: i32 = 300;
 
 impl Round<'_> {
+    /// In seconds, by the checks that the last round has stored.
+    pub(super) fn check_timeout(&self) -> i32 {
+        let mut stored = self.out.status.checks.iter().flatten();
+        if stored.any(|check| catch_up::explains(&self.scope, check)) {
+            CATCH_UP_TIMEOUT
+        } else {
+            TIMEOUT
+        }
+    }
+
     pub(super) fn check(&mut self, task: &Task) -> Outcome {
         let Scope { mode, plan, .. } = self.scope;
         let steps = plan.steps.iter().filter(|step| is_in(step, mode));

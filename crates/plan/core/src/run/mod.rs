@@ -294,7 +294,7 @@ impl<'a> Round<'a> {
                 timeout::from_seconds(DEFAULT_TIMEOUT_SECONDS),
                 work::of_reprotection(&self.scope),
             ),
-            None => (timeout::from_seconds(check::TIMEOUT), Work::default()),
+            None => (timeout::from_seconds(self.check_timeout()), Work::default()),
         };
         let rollback_time = work.rollback_time.unwrap_or(began);
         let last_progress = self.note_progress(task, work, began);

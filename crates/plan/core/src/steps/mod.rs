@@ -1,6 +1,7 @@
 //! What each kind of step checks, requests and waits for.
 
 pub(crate) mod automatic;
+pub(crate) mod catch_up;
 pub(crate) mod consent;
 pub(crate) mod dns;
 pub(crate) mod drpc;

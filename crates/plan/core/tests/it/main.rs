@@ -4,6 +4,7 @@
 
 mod admission;
 mod automatic;
+mod catch_up;
 mod consent;
 mod dns;
 mod failback;
