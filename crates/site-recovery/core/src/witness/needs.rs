@@ -183,7 +183,12 @@ fn of_data(pair: &Pair) -> Option<Demand> {
     unsupported(format!("VM {vm} {cause}."))
 }
 
-fn of_activities(seen: &Observed, pair: &Pair, lock: &Seen<Lock>, now: Timestamp) -> Option<Demand> {
+fn of_activities(
+    seen: &Observed,
+    pair: &Pair,
+    lock: &Seen<Lock>,
+    now: Timestamp,
+) -> Option<Demand> {
     if has_lost_site(seen, pair) {
         return None;
     }
@@ -232,7 +237,13 @@ fn of_requests(seen: &Observed, pair: &Pair, requested: Term) -> Option<Demand> 
         );
         return changing(witness_need(Activity::DrainStandby), message);
     }
-    let order = pair.standby.resource?.spec.witness.as_ref()?;
+    let standby = pair.standby.resource?;
+    // DRBD refuses to take down a standby that its primary needs for quorum.
+    if standby.metadata.deletion_timestamp.is_some() {
+        let message = format!("The standby of VM {vm} is being deleted.");
+        return changing(Need::OneCopy, message);
+    }
+    let order = standby.spec.witness.as_ref()?;
     if order.mode != OrderMode::Enforce {
         return None;
     }

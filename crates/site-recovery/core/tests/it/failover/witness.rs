@@ -208,3 +208,15 @@ fn a_restore_that_has_only_cloned_its_point_keeps_the_term() {
         assert_eq!(decision.conditions[0].status, promise, "{state}");
     }
 }
+
+#[test]
+fn the_deletion_of_a_standby_ends_the_term_that_would_keep_it_up() {
+    let mut objects = armed("planned", "Completed");
+    objects["standby"]["metadata"]["deletionTimestamp"] = json!(at(0));
+    let (mut seen, memory) = (healthy(objects), &mut Memory::default());
+    let withdrawn = decide(&seen, memory, at(0)).conditions;
+    let group = Arc::make_mut(seen.group.as_mut().unwrap());
+    group.status.as_mut().unwrap().conditions = withdrawn;
+    let status = decide(&seen, memory, at(0)).status.unwrap();
+    assert_eq!(status.state, WitnessState::Released);
+}
