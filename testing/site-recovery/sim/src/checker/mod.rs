@@ -516,9 +516,11 @@ impl Inner {
             ("hub", "Lease", Some(before)) => self.one_holder(before, object, commit.deleted),
             ("hub", ..) => {}
             (_, "DRBDResource", before) => {
-                if commit.deleted
-                    && (self.is_recreated_by_move(cluster, object)
-                        || self.is_deleted_in_restore(cluster, object))
+                // The PVCs of a deleted namespace can go before the DRBDResource.
+                let is_marked = |it: &Value| it["metadata"]["deletionTimestamp"].is_string();
+                let goes = commit.deleted || is_marked(object) && !before.is_some_and(is_marked);
+                if commit.deleted && self.is_recreated_by_move(cluster, object)
+                    || goes && self.is_deleted_in_restore(cluster, object)
                 {
                     let namespace = text(object, "/metadata/namespace").to_owned();
                     self.discarded.insert(namespace, self.clock.now());

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::model::has_condition;
 use super::{Inner, key, number, peer_of, text};
 
 fn is_vm(reference: &Value, vm: &str) -> bool {
@@ -43,6 +44,7 @@ impl Inner {
                 .all("hub", "RestoreRequest")
                 .any(|it| it["spec"]["unplanned"] == true);
         let unplanned = is_unplanned_restore
+            || holder.is_none() && self.has_left_without_a_stop(group, cluster)
             || holder.is_some_and(|f| text(f, "/spec/failoverType") == "unplanned");
         // A group on both sides runs each VM on one.
         let runs_too = |there: &Value| {
@@ -69,6 +71,21 @@ impl Inner {
             );
             self.broken("start-after-primary", &what);
         }
+    }
+
+    /// Whether the group's last failover has brought it here without reaching its source, whose mirror is then out of date.
+    /// A group that was stopped at that time is told to run only after the failover.
+    fn has_left_without_a_stop(&self, group: &str, cluster: &str) -> bool {
+        let all = self.model.all("hub", "FailoverRequest");
+        let completed = all.filter(|it| {
+            text(it, "/spec/protectionGroupRef/name") == group
+                && text(it, "/status/state") == "Completed"
+        });
+        let last = completed.max_by_key(|it| text(it, "/status/completionTime").to_owned());
+        last.is_some_and(|it| {
+            text(it, "/spec/targetCluster") == cluster
+                && has_condition(it, "SourceStopped", "Unknown")
+        })
     }
 
     /// In a failover, each VM is started only where its own disks were seen Primary.
