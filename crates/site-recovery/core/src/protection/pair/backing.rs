@@ -313,6 +313,12 @@ pub(crate) fn expanded(side: &Side, volume: &ProtectedVolume) -> Option<i64> {
     Some(bytes).filter(|bytes| *bytes > volume.size_bytes)
 }
 
+/// Whether a side's claim is its owner's, which placement does not enlarge on a primary, and is smaller than the volume.
+pub(crate) fn lacks_room(side: &Side, volume: &ProtectedVolume) -> bool {
+    let bytes = side.claim(&volume.pvc).and_then(capacity);
+    side.options().origin(&volume.pvc).is_none() && bytes.is_some_and(|it| it < volume.size_bytes)
+}
+
 /// The size of the image that fits into a Filesystem claim.
 pub(crate) fn image_bytes(claim_bytes: i64) -> i64 {
     // A small file system keeps more than a sixteenth: ext4 has 957 MiB of 1 GiB free, and XFS's log takes 64 MiB.

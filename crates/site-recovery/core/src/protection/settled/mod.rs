@@ -420,7 +420,7 @@ fn replace_target(ctx: &RequestContext, decision: &mut Decision, health: &mut He
 /// and the replicated device has it as soon as the other side has room. Replication goes on meanwhile. If a claim
 /// was not read, the condition stays as it is.
 fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
-    let mut waits = Vec::new();
+    let (mut waits, mut too_small) = (Vec::new(), None);
     let told = ctx.s.status();
     for volume in &mut health.volumes {
         if ctx.s.claim(&volume.pvc).is_none() {
@@ -439,6 +439,11 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
                 .find(|v| v.index == ctx.seen.request.index_of(volume))
         });
         if let Some(has) = entry.and_then(|e| e.size_bytes).filter(|b| *b < wanted) {
+            // The size was taken over, and a failover came before this side's claim had followed.
+            if backing::lacks_room(ctx.s, volume) {
+                too_small = Some(volume.pvc.clone());
+                continue;
+            }
             waits.push(format!(
                 "PersistentVolumeClaim {}/{} has {} on {}, its replicated disk {}",
                 ctx.vm.namespace,
@@ -451,7 +456,7 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
     }
     let type_ = condition::RESIZE_PENDING;
     if waits.is_empty() {
-        return report_enlarged_standby(ctx, decision, health);
+        return report_enlarged_standby(ctx, decision, health, too_small.as_deref());
     }
     let told = Problem::new(
         "A disk is being resized",
@@ -465,9 +470,19 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
 }
 
 /// A claim that was enlarged too shortly before a failover is now the standby's, which the disk does not follow.
-fn report_enlarged_standby(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
+/// `too_small` is a claim of the primary that keeps its disk below the size of the pair.
+fn report_enlarged_standby(
+    ctx: &RequestContext,
+    decision: &mut Decision,
+    health: &Health,
+    too_small: Option<&str>,
+) {
     let type_ = condition::RESIZE_PENDING;
     let larger = health.volumes.iter().find_map(|volume| {
+        if too_small == Some(volume.pvc.as_str()) {
+            let asked = backing::owners_request(ctx.t, &volume.pvc).unwrap_or(0);
+            return Some((&volume.pvc, asked.max(volume.size_bytes)));
+        }
         backing::expanded(ctx.t, volume)?;
         Some((&volume.pvc, backing::owners_request(ctx.t, &volume.pvc)?))
     });

@@ -325,6 +325,19 @@ fn a_claim_that_was_enlarged_too_late_is_reported_until_the_primary_follows() {
 }
 
 #[test]
+fn a_resize_that_the_new_primarys_claim_has_missed_asks_for_that_claim() {
+    let mut world = flipped();
+    world.settle();
+    let volumes = &mut world.seen.request.status.as_mut().unwrap().volumes;
+    let data = volumes.iter_mut().find(|it| it.pvc == "db01-data").unwrap();
+    data.size_bytes = 3 << 30;
+    world.reconcile();
+    let (_, reason, message) = world.says("ResizePending").unwrap();
+    assert_eq!(reason, "EnlargedOnStandby");
+    assert!(message.contains("raise its request on west"), "{message}");
+}
+
+#[test]
 fn a_large_group_reports_a_promotion_after_its_starts_but_within_half_a_minute() {
     let mut world = flipped();
     for cluster in [EAST, WEST] {
