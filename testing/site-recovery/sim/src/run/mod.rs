@@ -332,7 +332,14 @@ impl SiteRecoveryRun<'_> {
             let uptime = self.lab.guests.uptime(source, &vm.key());
             let is_booting = group.waits_for_guests
                 && uptime.is_some_and(|up| up < self.lab.profile.figures().vm_boot);
+            // A guest may take its whole grace period to end, and then restarts.
+            let instance = self
+                .checker
+                .object(source, "VirtualMachineInstance", &vm.key());
+            let is_stopping =
+                instance.is_some_and(|it| it["metadata"]["deletionTimestamp"].is_string());
             text(&request, "/status/phase") == "Protected"
+                && !is_stopping
                 && !has_open_task(&request)
                 && self.lab.guests.places(&vm.key()) == runs.then_some(source).as_slice()
                 && !is_booting

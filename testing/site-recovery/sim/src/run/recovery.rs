@@ -95,6 +95,9 @@ impl SiteRecoveryRun<'_> {
             if help < MAX_INTERVENTIONS && self.settle_splits().await {
                 continue;
             }
+            if help < MAX_INTERVENTIONS && self.discard_kept_replicas().await {
+                continue;
+            }
             let target = self.resumable(group);
             let Some(target) = target.filter(|_| help < MAX_INTERVENTIONS) else {
                 return Err(broken(
@@ -212,6 +215,25 @@ impl SiteRecoveryRun<'_> {
                     .await;
             }
         }
+    }
+
+    /// A restore of a deleted VM keeps a replica that no undo point has, until a user discards it. Tells whether there was one.
+    async fn discard_kept_replicas(&self) -> bool {
+        let mut has_discarded = false;
+        for request in self.checker.objects("hub", "ProtectionRequest") {
+            let message = text(condition(&request, "Validated"), "/message");
+            if !message.contains("still has the VM's data from before the restore") {
+                continue;
+            }
+            let name = text(&request, "/metadata/name");
+            self.trace
+                .event(&format!("the user discards the kept replica of {name}"));
+            let _ = self
+                .annotate(name, annotations::REUSE_STANDBY, "true")
+                .await;
+            has_discarded = true;
+        }
+        has_discarded
     }
 
     /// Both sides of a VM have written: a user keeps the one that has it now. Tells whether there was one.
