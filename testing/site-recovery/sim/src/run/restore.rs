@@ -207,7 +207,19 @@ impl SiteRecoveryRun<'_> {
                     .is_none()
             })
         };
-        Ok(group.machines().iter().any(is_gone))
+        // A standby that has outlived its primary is no VM. While the primary's site is lost, its restore is refused.
+        let requests = self.checker.objects("hub", "ProtectionRequest");
+        let has_only_standby = |vm: &Vm| {
+            requests.iter().any(|it| {
+                let source = text(it, "/spec/sourceCluster");
+                text(it, "/spec/vmNamespace") == group.name
+                    && text(it, "/spec/vmName") == vm.name
+                    && (self.checker.object(source, "VirtualMachine", &vm.key())).is_none()
+            })
+        };
+        let needs_restore =
+            |vm: &Vm| is_gone(vm) || (restore.standby_first && has_only_standby(vm));
+        Ok(group.machines().iter().any(needs_restore))
     }
 
     /// Waits for the end of a request. The inner error is the message of one that has not completed.
