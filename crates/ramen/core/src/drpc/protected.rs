@@ -7,7 +7,6 @@ use farshore_common::conditions::{self, Truth};
 use farshore_common::doubt::DOUBTED;
 use farshore_common::meta::{self, path};
 use farshore_common::problem::split_command;
-use farshore_ramen_api::VolumeReplicationGroup;
 use farshore_ramen_api::conditions::{
     CLUSTER_DATA_PROTECTED, CLUSTER_DATA_READY, DATA_PROTECTED, DATA_READY,
     DESTINATION_INFO_AVAILABLE, HOOKS_READY, KUBE_OBJECTS_PROTECTED, NO_CLUSTER_DATA_CONFLICT,
@@ -17,6 +16,7 @@ use farshore_ramen_api::drpc::{Phase, Primary, RequiredMode, ResourceConditions,
 use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::meta::annotations::APP_NAMESPACE;
 use farshore_ramen_api::vrg::{Role, State};
+use farshore_ramen_api::{Action, VolumeReplicationGroup};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::vrg_namespace::NO_PVCS;
@@ -63,17 +63,7 @@ pub(super) fn report(pass: &mut Pass) {
             "The application is not protected; see the condition Available",
         );
     };
-    let repeated = pass.status.resource_conditions.get_or_insert_default();
-    let meta = &mut repeated.resource_meta;
-    meta.kind = "VolumeReplicationGroup".into();
-    meta.namespace = o.namespace().unwrap_or_default().into();
-    meta.name = meta::name(&o.drpc.metadata).into();
-    meta.generation = home.view.present().and_then(|vrg| vrg.metadata.generation);
-    repeated.conditions = home
-        .view
-        .present()
-        .and_then(|vrg| Some(vrg.status.as_ref()?.conditions.clone()))
-        .unwrap_or_default();
+    repeat_vrg(pass, &primary, home);
     // While the application is on its way, what was last known of it is what counts.
     if let Some(vrg) = home.view.present().filter(|_| has_run_on(pass, &primary)) {
         remember(pass, vrg);
@@ -97,6 +87,30 @@ pub(super) fn report(pass: &mut Pass) {
     left_out::report(pass, home, peer);
     removed::report(pass, home, peer);
     unreplicated::report(pass, home, peer);
+}
+
+/// Repeats the conditions of the primary's VRG, in the record of its PVCs.
+fn repeat_vrg(pass: &mut Pass, primary: &Primary, home: &Site) {
+    let o = pass.o;
+    // The hub has lost the record during a group's failover. An empty one would say that no PVC was ever protected.
+    if pass.status.resource_conditions.is_none()
+        && o.group().is_some()
+        && primary.stage == Stage::Promoting
+        && primary.action == Some(Action::Failover)
+    {
+        return;
+    }
+    let repeated = pass.status.resource_conditions.get_or_insert_default();
+    let meta = &mut repeated.resource_meta;
+    meta.kind = "VolumeReplicationGroup".into();
+    meta.namespace = o.namespace().unwrap_or_default().into();
+    meta.name = meta::name(&o.drpc.metadata).into();
+    meta.generation = home.view.present().and_then(|vrg| vrg.metadata.generation);
+    repeated.conditions = home
+        .view
+        .present()
+        .and_then(|vrg| Some(vrg.status.as_ref()?.conditions.clone()))
+        .unwrap_or_default();
 }
 
 /// A target that is demoted again before it got the application knows only what it could restore.

@@ -110,6 +110,24 @@ fn awaited() -> DrpcEnv {
 }
 
 #[test]
+fn a_member_whose_status_is_lost_during_its_promotion_starts_on_what_the_target_has_restored() {
+    let mut env = awaited();
+    env.deaf.push("west");
+    assert!(env.run().contains(&"west primary".into()));
+    env.o.drpc.status = None;
+    env.run();
+    env.deaf = vec!["east"];
+    env.run();
+    assert_eq!(
+        env.o.placement.active(),
+        ["west"],
+        "{}",
+        env.says(AVAILABLE)
+    );
+    assert!(env.status().knows_pvcs());
+}
+
+#[test]
 fn a_member_whose_replica_is_behind_holds_its_group_only_while_the_source_can_resync_it() {
     for is_lost in [false, true] {
         let mut env = awaited();
