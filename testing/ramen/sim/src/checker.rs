@@ -150,8 +150,10 @@ impl Checker {
                 .contains(&(cluster.into(), name.into(), epoch, state.into()))
         };
         let (action, target) = requested(drpc);
-        // A relocation that was withdrawn ends as a relocation to its source, whichever cluster the spec still names.
-        let withdrawn = action.is_empty() && primary["action"] == "Relocate";
+        // A relocation that was withdrawn leaves the application on its source, whichever cluster the spec still names. If
+        // it had not begun, the record still has the failover that brought it there.
+        let withdrawn =
+            action.is_empty() && matches!(text(&primary["action"]), "Relocate" | "Failover");
         let action = if action.is_empty() {
             "Relocate"
         } else {
