@@ -4,7 +4,7 @@ use farshore_simulation::model::{Model, text};
 use serde_json::Value;
 
 /// Kinds that are kept.
-const KINDS: [&str; 14] = [
+const KINDS: [&str; 15] = [
     "ProtectionGroup",
     "ProtectionRequest",
     "ReplicationGroupStatus",
@@ -17,6 +17,7 @@ const KINDS: [&str; 14] = [
     "Namespace",
     "VolumeSnapshot",
     "VirtualMachine",
+    "VirtualMachineInstance",
     "PersistentVolume",
     "Secret",
 ];
