@@ -319,6 +319,12 @@ pub(crate) fn lacks_room(side: &Side, volume: &ProtectedVolume) -> bool {
     side.options().origin(&volume.pvc).is_none() && bytes.is_some_and(|it| it < volume.size_bytes)
 }
 
+/// Whether the owner of a side's Block claim has asked for more than these bytes.
+pub(crate) fn block_asks_for_more(side: &Side, pvc: &str, bytes: i64) -> bool {
+    let is_block = (side.claim(pvc)).is_some_and(|it| matches!(mode(it), VolumeMode::Block));
+    is_block && owners_request(side, pvc).is_some_and(|asked| asked > bytes)
+}
+
 /// The size of the image that fits into a Filesystem claim.
 pub(crate) fn image_bytes(claim_bytes: i64) -> i64 {
     // A small file system keeps more than a sixteenth: ext4 has 957 MiB of 1 GiB free, and XFS's log takes 64 MiB.

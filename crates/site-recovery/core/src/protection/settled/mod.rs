@@ -442,6 +442,14 @@ fn grow(ctx: &RequestContext, decision: &mut Decision, health: &mut Health) {
             // The size was taken over, and a failover came before this side's claim had followed.
             if backing::lacks_room(ctx.s, volume) {
                 too_small = Some(volume.pvc.clone());
+                // The disk has never had that size, and a new standby would wait for it in vain.
+                if has > 0
+                    && health.trouble.is_none()
+                    && ctx.blocker(Activity::ResizeDisk).is_none()
+                    && backing::block_asks_for_more(ctx.t, &volume.pvc, has)
+                {
+                    volume.size_bytes = has;
+                }
                 continue;
             }
             waits.push(format!(

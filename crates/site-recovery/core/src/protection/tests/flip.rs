@@ -330,8 +330,16 @@ fn a_resize_that_the_new_primarys_claim_has_missed_asks_for_that_claim() {
     world.settle();
     let volumes = &mut world.seen.request.status.as_mut().unwrap().volumes;
     let data = volumes.iter_mut().find(|it| it.pvc == "db01-data").unwrap();
-    data.size_bytes = 3 << 30;
+    let real = std::mem::replace(&mut data.size_bytes, 3 << 30);
+    let mut grown = claim("db01-data", "Block");
+    grown["spec"]["resources"]["requests"]["storage"] = json!("3Gi");
+    grown["status"]["capacity"]["storage"] = json!("3Gi");
+    let grown = Seen::Present(serde_json::from_value(grown).unwrap());
+    world.side(EAST).pvcs.insert("db01-data".into(), grown);
     world.reconcile();
+    let volumes = &world.seen.request.status.as_ref().unwrap().volumes;
+    let data = volumes.iter().find(|it| it.pvc == "db01-data").unwrap();
+    assert_eq!(data.size_bytes, real, "a new standby gets this size");
     let (_, reason, message) = world.says("ResizePending").unwrap();
     assert_eq!(reason, "EnlargedOnStandby");
     assert!(message.contains("raise its request on west"), "{message}");
