@@ -111,7 +111,8 @@ pub async fn has_lost(hub: &Hub, zone: &ProtectionZone, seen: &mut Observed, whi
     let is_primary = which == Which::Primary;
     let mut clusters = zone.spec.clusters.iter();
     let primary = seen.primary_of_open_term();
-    let Some(cluster) = clusters.find(|it| (primary == Some(it.name.as_str())) == is_primary) else {
+    let Some(cluster) = clusters.find(|it| (primary == Some(it.name.as_str())) == is_primary)
+    else {
         return false;
     };
     let Some(site) = seen.sites.get_mut(&cluster.name) else {
