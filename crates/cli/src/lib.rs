@@ -3,6 +3,7 @@
 pub mod check;
 mod cluster;
 mod command_line;
+mod commands;
 pub mod dr;
 pub mod exit;
 pub mod gather;

@@ -18,11 +18,11 @@ use serde_json::{Value, json};
 
 use self::finding::{Outcome, Report};
 use crate::cluster::{Access, Cluster, host};
+use crate::commands::plugin::commands_in;
 use crate::exit::Exit;
 use crate::install::component::Component;
 use crate::install::site::{self, Site, SiteFlag};
 use crate::output::{self, Format};
-use crate::pgctl::plugin::commands_in;
 use crate::time;
 use crate::wait::{self, Progress, line};
 

@@ -16,8 +16,8 @@ use super::testudo;
 use crate::check::finding::{Finding, Outcome, Place, Report};
 use crate::check::{self, Args};
 use crate::cluster::Access;
+use crate::commands::readiness::{self, Entry};
 use crate::exit::Exit;
-use crate::pgctl::readiness::{self, Entry};
 use crate::wait::bounded;
 
 #[derive(clap::Args)]

@@ -8,11 +8,11 @@ use super::name::Name;
 use super::object::Object;
 use super::scope::{Scope, Selector};
 use crate::cluster::{Access, host};
+use crate::commands::options::GlobalOptions;
+use crate::commands::plugin;
+use crate::commands::session::{Hub, Session};
 use crate::exit::{Exit, advise};
 use crate::output;
-use crate::pgctl::options::GlobalOptions;
-use crate::pgctl::plugin;
-use crate::pgctl::session::{Hub, Session};
 use crate::resources::{Resources, by_cause};
 use crate::wait::bounded;
 

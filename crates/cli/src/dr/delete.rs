@@ -8,9 +8,9 @@ use super::context::Context;
 use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Proposal, Submission, Write, same, submit};
+use crate::commands::options::WaitOptions;
 use crate::exit::Exit;
 use crate::output::Confirmation;
-use crate::pgctl::options::WaitOptions;
 
 #[derive(clap::Subcommand)]
 pub enum Verb {

@@ -8,8 +8,8 @@ use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::object::{Kind, Object};
-use crate::pgctl::session::Hub;
-use crate::pgctl::{self, explain};
+use crate::commands::session::Hub;
+use crate::commands::{self, explain};
 
 #[derive(clap::Args)]
 pub struct Explain {
@@ -22,7 +22,7 @@ pub struct Explain {
 enum Subject {
     Named(Name),
     /// A part of a zone that is no workload.
-    Part(pgctl::object::Object),
+    Part(commands::object::Object),
 }
 
 fn subject(text: &str) -> Result<Subject, String> {
@@ -55,7 +55,7 @@ impl Explain {
             }
         };
         let name = object.name.clone();
-        let part = pgctl::object::Object { kind, name };
+        let part = commands::object::Object { kind, name };
         explain::run(&cx.zone_of(object).await?, &part).await
     }
 }

@@ -19,11 +19,11 @@ use super::object::{Kind, Object};
 use super::progress::CONCURRENCY;
 use super::proposal::{Proposal, Submission, Write, submit};
 use super::{plans, ramen, testudo};
+use crate::commands::failover::StartOptions;
+use crate::commands::run;
+use crate::commands::session::Hub;
 use crate::exit::Exit;
 use crate::output;
-use crate::pgctl::failover::StartOptions;
-use crate::pgctl::run;
-use crate::pgctl::session::Hub;
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("what").args(["names", "from", "selector"]).required(true).multiple(true))]

@@ -45,6 +45,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use self::context::Context;
 use self::scope::{Scope, Selector};
 use crate::cluster::Access;
+use crate::commands;
 use crate::output::{self, Format};
 use crate::pgctl::{self, InZone};
 use crate::{command_line, exit};
@@ -185,22 +186,22 @@ enum Command {
     /// Wait until workloads are protected, or an operation has completed
     Wait(WithSelector<wait::Wait>),
     /// Show what a loss would do, without changing anything
-    Whatif(WithArgs<pgctl::whatif::WhatIf>),
+    Whatif(WithArgs<commands::whatif::WhatIf>),
     /// Rebuild a lost hub from the sites that are left, on any cluster
-    Recover(WithArgs<pgctl::recover::Recover>),
+    Recover(WithArgs<commands::recover::Recover>),
     /// Check the installation, or workloads; with --pre, that the clusters are fit for an installation
     Check(check::Check),
     Install(crate::setup::Args),
     Renew(crate::setup::renew::Args),
     Gather(crate::gather::Args),
     /// Show the checks of all plans and workloads, with the fix for each failure
-    Readiness(WithArgs<pgctl::readiness::Readiness>),
+    Readiness(WithArgs<commands::readiness::Readiness>),
     /// Plans: list, approve, pause or abort runs
-    Run(WithVerb<pgctl::run::Verb>),
+    Run(WithVerb<commands::run::Verb>),
     /// Site Recovery: list, create, take over or delete zones
-    Zone(WithVerb<pgctl::zone::Verb>),
+    Zone(WithVerb<commands::zone::Verb>),
     /// Site Recovery: manage groups of VMs that fail over together
-    Group(WithVerb<pgctl::group::Verb>),
+    Group(WithVerb<commands::group::Verb>),
     /// Site Recovery: list protected VMs, or replace a lost node
     Vm(WithVerb<pgctl::Vm>),
     /// Site Recovery: prepare a node for a drain
@@ -208,11 +209,11 @@ enum Command {
     /// Site Recovery: resolve a split brain, in which both sites have written
     SplitBrain(WithVerb<pgctl::SplitBrain>),
     /// Site Recovery: abort a running failover and roll it back
-    Abort(WithArgs<pgctl::failover_status::Abort>),
+    Abort(WithArgs<commands::failover_status::Abort>),
     /// Site Recovery: the same as `failover --dry-run`
     // The checks of a plan name this command.
     #[command(hide = true)]
-    Preview(WithArgs<pgctl::failover::Preview>),
+    Preview(WithArgs<commands::failover::Preview>),
     /// Print the completion script of the program kubectl-dr for a shell
     Completion {
         /// Your shell
@@ -227,7 +228,7 @@ enum Command {
 }
 
 pub(crate) fn command() -> clap::Command {
-    let examples = pgctl::examples(pgctl::plugin::DR, EXAMPLES);
+    let examples = pgctl::examples(commands::plugin::DR, EXAMPLES);
     command_line::with_examples(Cli::command(), "kubectl ", &examples)
 }
 

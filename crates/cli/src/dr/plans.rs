@@ -17,10 +17,10 @@ use super::inventory::Inventory;
 use super::object::{Kind, Object};
 use super::proposal::{Proposal, Write};
 use crate::cluster::host;
+use crate::commands::failover::StartOptions;
+use crate::commands::session::Hub;
+use crate::commands::{self, readiness};
 use crate::output;
-use crate::pgctl::failover::StartOptions;
-use crate::pgctl::session::Hub;
-use crate::pgctl::{self, readiness};
 use crate::wait::{Progress, line};
 
 pub fn mode(start: &StartOptions) -> Mode {
@@ -129,13 +129,13 @@ pub async fn propose(
     );
     proposal.next = (start.waiting.wait && !start.is_planned()).then_some(record);
     let (mode, now) = (mode(start), host::clock().now());
-    match pgctl::plans::decide(hub, |facts| {
+    match commands::plans::decide(hub, |facts| {
         preview(plan, mode, target, None, force, facts, now)
     })
     .await
     {
         Ok(found) => {
-            match pgctl::run::admitted(
+            match commands::run::admitted(
                 hub,
                 plan,
                 &found,
@@ -206,7 +206,7 @@ pub fn requested(
 }
 
 fn describe(proposal: &mut Proposal, inventory: &Inventory, plan: &RecoveryPlan, found: Preview) {
-    proposal.steps.push(pgctl::run::report::steps(&found));
+    proposal.steps.push(commands::run::report::steps(&found));
     let time = found.prediction.rto_seconds;
     proposal
         .steps

@@ -19,8 +19,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::Value;
 
 use super::object::Kind;
-use crate::pgctl::failover_status;
-use crate::pgctl::session::Hub;
+use crate::commands::failover_status;
+use crate::commands::session::Hub;
 use crate::wait::{self, Limit, Line, Progress, line};
 use crate::{output, rest};
 

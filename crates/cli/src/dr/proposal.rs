@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 use super::progress::{self, CONCURRENCY, reference};
 use crate::cluster::host;
+use crate::commands::options::WaitOptions;
+use crate::commands::session::Hub;
 use crate::exit::{Exit, advise};
 use crate::output::{self, Confirmation};
-use crate::pgctl::options::WaitOptions;
-use crate::pgctl::session::Hub;
 use crate::rest;
 
 /// The field manager of our writes.

@@ -19,12 +19,12 @@ use super::proposal::{Proposal, Submission, submit};
 use super::scope::Selector;
 use super::{fleet, overlap, ramen, sites, snapshots, testudo};
 use crate::cluster::name;
+use crate::commands::protect::ProtectOptions;
+use crate::commands::session::Hub;
+use crate::commands::{self, group};
 use crate::exit::{Exit, advise};
 use crate::lookup::{self, Lookup};
 use crate::output;
-use crate::pgctl::protect::ProtectOptions;
-use crate::pgctl::session::Hub;
-use crate::pgctl::{self, group};
 use crate::rest;
 
 const VMS: &str = "VMs (Site Recovery)";
@@ -222,7 +222,7 @@ impl Protect {
             Target::Vm(vm) => Some(VmRef::new(&vm.namespace.unwrap_or_default(), &vm.name)),
             _ => None,
         });
-        let mut protect = pgctl::protect::Protect {
+        let mut protect = commands::protect::Protect {
             vms: names.collect(),
             options: self.options,
             asks: true,

@@ -17,9 +17,9 @@ use super::inventory::Inventory;
 use super::object::{Kind, Object};
 use super::proposal::{Proposal, Write, generated, manifest, same};
 use crate::cluster::host;
+use crate::commands::session::Hub;
+use crate::commands::test_failover::TestOptions;
 use crate::exit::Exit;
-use crate::pgctl::session::Hub;
-use crate::pgctl::test_failover::TestOptions;
 use crate::rest;
 
 /// The ids of an application and of the others of its global group, whatever the flags select.

@@ -14,11 +14,11 @@ use super::object::{Kind, Object};
 use super::plans;
 use super::points::{PointOptions, describe, subject};
 use super::proposal::{Proposal, Submission, Write, generated, submit};
+use crate::commands::options::WaitOptions;
+use crate::commands::session::Hub;
+use crate::commands::{failover, run};
 use crate::exit::Exit;
 use crate::output::Confirmation;
-use crate::pgctl::options::WaitOptions;
-use crate::pgctl::session::Hub;
-use crate::pgctl::{failover, run};
 use crate::rest;
 
 #[derive(clap::Args)]

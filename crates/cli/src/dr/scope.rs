@@ -5,8 +5,8 @@ use farshore_workloads::fleet::check_selector;
 
 use super::object::Object;
 use crate::cluster::{Access, name};
+use crate::commands::options::GlobalOptions;
 use crate::output::Format;
-use crate::pgctl::options::GlobalOptions;
 
 #[derive(Clone, clap::Args)]
 pub struct Scope {

@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::inventory::Inventory;
 use crate::cluster::host;
-use crate::pgctl::session::Hub;
+use crate::commands::session::Hub;
 use crate::{rest, zone_state};
 
 /// What was read on each cluster, or why nothing was.

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::inventory::Inventory;
 use super::proposal::Proposal;
 use super::sites;
-use crate::pgctl::session::Hub;
+use crate::commands::session::Hub;
 
 /// What the source's storage allows.
 #[derive(Debug, PartialEq)]

@@ -8,11 +8,11 @@ use super::object::Kind;
 use super::points::{PointOptions, describe};
 use super::proposal::{Proposal, Submission, Write, submit};
 use super::{ramen, testudo};
+use crate::commands::options::WaitOptions;
+use crate::commands::run;
+use crate::commands::test_failover::{TestOptions, clean_up, report};
 use crate::exit::Exit;
 use crate::output::{self, Confirmation};
-use crate::pgctl::options::WaitOptions;
-use crate::pgctl::run;
-use crate::pgctl::test_failover::{TestOptions, clean_up, report};
 use crate::rest;
 
 #[derive(clap::Args)]

@@ -19,8 +19,8 @@ use super::inventory::Inventory;
 use super::object::{Kind, Object};
 use super::points::describe;
 use super::proposal::{Proposal, Write, generated, manifest, same};
+use crate::commands::session::Hub;
 use crate::exit::Exit;
-use crate::pgctl::session::Hub;
 
 /// An instance, or the members of a group.
 fn instances<'a>(

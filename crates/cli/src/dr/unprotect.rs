@@ -12,10 +12,10 @@ use super::context::Context;
 use super::name::Name;
 use super::object::Kind;
 use super::proposal::{Proposal, Submission, Write, same, submit};
+use crate::commands::options::WaitOptions;
 use crate::exit::Exit;
 use crate::output::Confirmation;
 use crate::pgctl;
-use crate::pgctl::options::WaitOptions;
 
 #[derive(clap::Args)]
 pub struct Unprotect {
@@ -49,7 +49,7 @@ impl Unprotect {
             .iter()
             .all(|o| o.vm.is_some() && o.namespace == first.namespace)
         {
-            let unprotect = pgctl::protect::Unprotect {
+            let unprotect = commands::protect::Unprotect {
                 vms: objects
                     .iter()
                     .flat_map(|o| &o.vm)

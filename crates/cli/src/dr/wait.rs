@@ -14,9 +14,9 @@ use super::name::Name;
 use super::object::{Kind, Object};
 use super::progress;
 use crate::cluster::name;
+use crate::commands::options::WaitOptions;
+use crate::commands::{failover_status, run, test_failover};
 use crate::exit::Exit;
-use crate::pgctl::options::WaitOptions;
-use crate::pgctl::{failover_status, run, test_failover};
 use crate::time;
 use crate::wait::{self, Limit, LimitParser, Progress, line};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use farshore_common::words;
 use farshore_site_recovery_api::{ProtectionGroup, RPOEvent};
 
-use super::session::Session;
 use crate::cluster::name;
+use crate::commands::session::Session;
 use crate::table::cell;
 use crate::time;
 

@@ -1,40 +1,22 @@
 //! `pgctl`: disaster recovery from a terminal. Except for `recover`, it writes nothing but custom resources of the hub, so
 //! whatever it starts goes on without it.
 
-mod config;
-mod evacuate;
 mod events;
-pub(crate) mod explain;
-pub(crate) mod failover;
-pub(crate) mod failover_status;
-pub(crate) mod group;
-mod node_move;
-pub(crate) mod object;
-pub(crate) mod options;
-pub(crate) mod plans;
-pub(crate) mod plugin;
-pub(crate) mod protect;
-pub(crate) mod protect_plan;
-pub(crate) mod readiness;
-pub(crate) mod recover;
-mod repair;
-pub(crate) mod run;
-pub(crate) mod session;
 mod status;
-mod take_over;
-pub(crate) mod test_failover;
-pub(crate) mod whatif;
-pub(crate) mod zone;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use self::object::Object;
-use self::options::{GlobalOptions, WaitOptions, program};
-use self::session::{Hub, Session};
+use crate::commands::object::Object;
+use crate::commands::options::{GlobalOptions, WaitOptions, program};
+use crate::commands::session::{Hub, Session};
 
 pub use crate::cluster::host::Host;
+use crate::commands::{
+    config, evacuate, explain, failover, failover_status, group, protect, readiness, recover,
+    repair, run, test_failover, whatif, zone,
+};
 use crate::{command_line, exit, output, wait};
 
 #[derive(Parser)]

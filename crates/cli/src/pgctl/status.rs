@@ -24,11 +24,11 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use serde::Serialize;
 
-use super::options::WaitOptions;
-use super::session::{Hub, Session, met, unmet};
-use super::{group, protect, zone};
 use crate::cluster::host;
 use crate::cluster::name;
+use crate::commands::options::WaitOptions;
+use crate::commands::session::{Hub, Session, met, unmet};
+use crate::commands::{group, protect, zone};
 use crate::output::{self, Format};
 use crate::table::{cell, table};
 use crate::time;

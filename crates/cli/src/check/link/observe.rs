@@ -25,9 +25,9 @@ use tokio::time::{Instant, sleep};
 
 use super::super::finding::{Finding, Place};
 use super::super::read::look;
+use crate::commands::failover_status::has_ended;
 use crate::exit::Exit;
 use crate::install::site::Site;
-use crate::pgctl::failover_status::has_ended;
 use crate::rest;
 
 /// Between two reads of a site whose agents are starting.

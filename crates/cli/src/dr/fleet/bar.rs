@@ -10,7 +10,7 @@ use farshore_workloads::fleet::Stage;
 use kube::ResourceExt;
 use tokio::time::Instant;
 
-use crate::pgctl::protect::problem;
+use crate::commands::protect::problem;
 use crate::wait::{Line, Screen};
 
 const WIDTH: usize = 20;

@@ -22,10 +22,10 @@ use super::context::Context;
 use super::object::Kind;
 use super::overlap;
 use crate::cluster::host;
+use crate::commands::group::Members;
+use crate::commands::protect::{Protect, ProtectOptions};
+use crate::commands::session::{Hub, Session, unreadable};
 use crate::exit::Exit;
-use crate::pgctl::group::Members;
-use crate::pgctl::protect::{Protect, ProtectOptions};
-use crate::pgctl::session::{Hub, Session, unreadable};
 use crate::{output, rest, zone_state};
 
 /// The site evaluates the selector, so it means exactly what it does to kubectl.

@@ -8,9 +8,9 @@ use farshore_workloads::fleet::{self, Stage, free_slots};
 
 use super::bar::Bar;
 use crate::cluster::host;
+use crate::commands::protect::Protect;
+use crate::commands::session::Session;
 use crate::exit::Exit;
-use crate::pgctl::protect::Protect;
-use crate::pgctl::session::Session;
 use crate::wait::{self, Line, Progress};
 
 const NEXT: &str = "The VMs that were begun continue. To protect the others and fill the group, repeat this command.";

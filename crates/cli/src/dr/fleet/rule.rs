@@ -14,10 +14,10 @@ use tokio::time::Instant;
 
 use super::super::proposal::manifest;
 use super::bar::Bar;
+use crate::commands::group::{is_ready, trouble};
+use crate::commands::protect::ProtectOptions;
+use crate::commands::session::{Session, title};
 use crate::exit::Exit;
-use crate::pgctl::group::{is_ready, trouble};
-use crate::pgctl::protect::ProtectOptions;
-use crate::pgctl::session::{Session, title};
 use crate::wait::{Limit, Progress};
 use crate::{output, rest};
 

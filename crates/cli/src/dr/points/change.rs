@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 use super::sites;
 use super::subject::read;
 use crate::cluster::host;
+use crate::commands::session::Hub;
 use crate::dr::object::{Kind, Object};
 use crate::dr::proposal::{MANAGER, Proposal, Write, generated, preview};
 use crate::exit::{Exit, advise};
 use crate::output::Confirmation;
-use crate::pgctl::session::Hub;
 use crate::rest;
 use crate::wait::{self, Limit, Progress, line};
 

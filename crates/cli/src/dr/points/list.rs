@@ -8,9 +8,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::subject::read;
+use crate::commands::session::Hub;
 use crate::dr::object::Object;
 use crate::dr::progress::CONCURRENCY;
-use crate::pgctl::session::Hub;
 use crate::table::{cell, table};
 use crate::time;
 

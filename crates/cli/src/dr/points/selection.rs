@@ -7,9 +7,9 @@ use farshore_workloads::points::{Selection, Workload};
 use jiff::Timestamp;
 
 use super::subject::read;
+use crate::commands::session::Hub;
 use crate::dr::object::Object;
 use crate::exit::Exit;
-use crate::pgctl::session::Hub;
 use crate::time;
 
 #[derive(clap::Args)]

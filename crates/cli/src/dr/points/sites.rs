@@ -5,7 +5,7 @@ use farshore_site_recovery_core::points::record::NAMESPACE;
 use farshore_workloads::points::sites::SiteSetup;
 use futures::future::join_all;
 
-use crate::pgctl::session::{Hub, Session};
+use crate::commands::session::{Hub, Session};
 use crate::rest;
 use crate::zone_state::bounded;
 

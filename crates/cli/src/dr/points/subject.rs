@@ -3,13 +3,13 @@
 use farshore_client::points;
 use farshore_workloads::points::Workload;
 
+use crate::commands::session::Hub;
 use crate::dr::context::Context;
 use crate::dr::inventory::Inventory;
 use crate::dr::name::Name;
 use crate::dr::object::{Kind, Object};
 use crate::exit::Exit;
 use crate::output;
-use crate::pgctl::session::Hub;
 
 pub async fn read(hub: &Hub, object: &Object) -> anyhow::Result<Workload> {
     points::read(&hub.cluster.client, &object.id)

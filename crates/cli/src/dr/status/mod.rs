@@ -11,9 +11,9 @@ use super::context::Context;
 use super::inventory::Inventory;
 use super::name::Name;
 use super::sites::{self, BySite, Contents};
+use crate::commands::recover;
 use crate::exit::Exit;
 use crate::output::{self, Format};
-use crate::pgctl::recover;
 use crate::wait;
 
 #[derive(clap::Args)]

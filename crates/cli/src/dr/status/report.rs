@@ -18,10 +18,10 @@ use serde::Serialize;
 
 pub use self::lost_site::LostSite;
 use super::detail::{Detail, Next};
+use crate::commands::run;
 use crate::dr::inventory::Inventory;
 use crate::dr::object::{Kind, Object};
 use crate::dr::sites::Unprotected;
-use crate::pgctl::run;
 use crate::resources::Unread;
 
 /// Makes a command of ours out of its words.

@@ -10,7 +10,7 @@ use farshore_plan_api::{RecoveryPlan, RecoveryRun};
 use farshore_plan_core::checks::needs_source;
 use farshore_plan_core::preview::Preview;
 
-use crate::pgctl::readiness;
+use crate::commands::readiness;
 use crate::table::{cell, table};
 
 fn time(milliseconds: Option<i64>) -> String {

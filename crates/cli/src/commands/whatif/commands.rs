@@ -7,7 +7,7 @@ use farshore_common::text::shell;
 use farshore_workloads::whatif::outcome::Outcome;
 
 use super::plans::Run;
-use crate::pgctl::session::Hub;
+use crate::commands::session::Hub;
 
 /// For scripts: those of one workload, with its engine's own request.
 pub fn of(hub: &Hub, one: &Outcome) -> Vec<String> {

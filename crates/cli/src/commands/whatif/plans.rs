@@ -13,8 +13,8 @@ use farshore_workloads::whatif::loss::Lost;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::pgctl::plans;
-use crate::pgctl::session::Hub;
+use crate::commands::plans;
+use crate::commands::session::Hub;
 
 /// An unplanned run that has something to fail over.
 #[derive(Serialize)]

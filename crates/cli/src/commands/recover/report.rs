@@ -6,7 +6,7 @@ use farshore_common::hub::rebuild::{Command, NEVER_RESTORED, Rebuild};
 use farshore_common::text::{line, shell};
 use farshore_common::words;
 
-use crate::pgctl::session::Hub;
+use crate::commands::session::Hub;
 use crate::table::table;
 
 /// `is_new`: the hub gets a new epoch. When it only takes over a site that has returned, the tables would repeat its status.
