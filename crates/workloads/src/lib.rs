@@ -5,6 +5,7 @@
 //! [`new_plan`] writes a plan for what is protected, and [`fleet`] previews and paces the protection of many VMs.
 //! [`report`] accounts for all of that to an auditor, also for what is [`unprotected`].
 
+pub mod action;
 pub mod assess;
 pub mod board;
 pub mod dependents;
