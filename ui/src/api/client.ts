@@ -29,6 +29,8 @@ export class Problem extends Error {
   constructor(
     readonly code: number,
     message: string,
+    /** The field of the request that is wrong. */
+    readonly field?: string | null,
   ) {
     super(message);
   }
@@ -42,5 +44,5 @@ export async function answer<T>(request: Promise<{ data?: T; error?: Schema["Pro
   const { data, error, response } = await request.catch(() => Promise.reject(new Problem(0, UNREACHABLE)));
   if (data !== undefined) return visible(data);
   if (response.status === 401) void queries.invalidateQueries({ queryKey: SESSION });
-  throw new Problem(response.status, visible(error?.message ?? UNREACHABLE));
+  throw new Problem(response.status, visible(error?.message ?? UNREACHABLE), error?.field);
 }

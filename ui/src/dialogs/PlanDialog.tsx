@@ -4,7 +4,6 @@ import { Alert, List, ListItem, Spinner, Title } from "@patternfly/react-core";
 import { useQuery } from "@tanstack/react-query";
 import { type ReactNode, useState } from "react";
 import { Problem, type Schema } from "../api/client";
-import { Tick } from "../parts/Field";
 import { byName, Listing } from "../parts/Listing";
 import { Failure, Sentences } from "../parts/Message";
 import { Facts } from "../parts/Screen";
@@ -43,10 +42,12 @@ export function PlanDialog({ name, terms, plan: ask, submit, children, after, ..
       submit={() => submit(plan)}
       isReady={!isRefusal(error) && (!isDoubtful || insisted === key)}
       confirm={plan?.destructive || (isDoubtful && insisted === key) ? name : undefined}
-      footer={
-        isDoubtful && (
-          <Tick label={doubt} value={insisted === key} onChange={(ticked) => setInsisted(ticked ? key : undefined)} />
-        )
+      blockers={plan?.blockers.map((message) => ({ message }))}
+      risk={!!plan?.dataAtRisk.length && <Sentences of={plan.dataAtRisk} />}
+      consent={
+        isDoubtful
+          ? { label: doubt, value: insisted === key, onChange: (ticked) => setInsisted(ticked ? key : undefined) }
+          : undefined
       }
     >
       {children}
