@@ -2,7 +2,7 @@
 
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use farshore_plan_api::RecoveryRun;
 use farshore_ramen_api::{DRPlacementControl, DRTest};
@@ -18,10 +18,43 @@ use super::work::Work;
 /// An object of any kind.
 pub type Object = Arc<dyn Any + Send + Sync>;
 
+/// The objects of one kind.
+#[derive(Clone, Default)]
+struct Kind {
+    objects: Vec<Object>,
+    /// Their positions, by namespace and name. The first search sorts them, because only it knows their type.
+    sorted: OnceLock<Vec<usize>>,
+}
+
+impl Kind {
+    fn find<'a>(
+        &'a self,
+        wanted: (&str, &str),
+        path: fn(&'a Object) -> (&'a str, &'a str),
+    ) -> Option<&'a Object> {
+        let sorted = self.sorted.get_or_init(|| {
+            let mut positions = Vec::from_iter(0..self.objects.len());
+            positions.sort_by_key(|at| path(&self.objects[*at]));
+            positions
+        });
+        let first = sorted.partition_point(|at| path(&self.objects[*at]) < wanted);
+        let found = &self.objects[*sorted.get(first)?];
+        (path(found) == wanted).then_some(found)
+    }
+}
+
+fn namespace_and_name<K: Resource + 'static>(object: &Object) -> (&str, &str) {
+    let Some(object) = object.downcast_ref::<K>() else {
+        return ("", "");
+    };
+    let name = object.meta().name.as_deref().unwrap_or_default();
+    (namespace_of(object), name)
+}
+
 /// The last known state of the hub.
 #[derive(Clone, Default)]
 pub struct HubObjects {
-    objects: BTreeMap<TypeId, Vec<Object>>,
+    kinds: BTreeMap<TypeId, Kind>,
     /// The engines that are installed.
     pub engines: Vec<Engine>,
     /// What is missing, or old.
@@ -33,10 +66,9 @@ pub struct HubObjects {
 impl HubObjects {
     /// Adds an object.
     pub fn add(&mut self, object: Object) {
-        self.objects
-            .entry((*object).type_id())
-            .or_default()
-            .push(object);
+        let kind = self.kinds.entry((*object).type_id()).or_default();
+        kind.objects.push(object);
+        kind.sorted.take();
     }
 
     /// The progress of the object with this id. None if its kind reports none.
@@ -60,8 +92,9 @@ impl HubObjects {
     }
 
     pub fn all<K: 'static>(&self) -> impl Iterator<Item = &K> {
-        let of_kind = self.objects.get(&TypeId::of::<K>()).into_iter().flatten();
-        of_kind.filter_map(|object| object.downcast_ref())
+        let kind = self.kinds.get(&TypeId::of::<K>());
+        let objects = kind.into_iter().flat_map(|kind| &kind.objects);
+        objects.filter_map(|object| object.downcast_ref())
     }
 
     pub fn within<'a, K: Resource + 'static>(
@@ -74,9 +107,9 @@ impl HubObjects {
 
     /// The namespace is empty for a kind without one.
     pub fn find<K: Resource + 'static>(&self, namespace: &str, name: &str) -> Option<&K> {
-        self.all().find(|object: &&K| {
-            namespace_of(*object) == namespace && object.meta().name.as_deref() == Some(name)
-        })
+        let kind = self.kinds.get(&TypeId::of::<K>())?;
+        let found = kind.find((namespace, name), namespace_and_name::<K>)?;
+        found.downcast_ref()
     }
 }
 
@@ -96,4 +129,31 @@ pub fn id_of<K: Resource<DynamicType = ()>>(object: &K) -> String {
 /// The `<namespace>/<name>` of an id.
 pub fn path_in(id: &str) -> &str {
     id.split_once('/').map_or("", |(_, path)| path)
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::api::coordination::v1::Lease;
+
+    use super::*;
+
+    fn lease(namespace: &str, name: &str) -> Object {
+        let mut lease = Lease::default();
+        lease.metadata.namespace = Some(namespace.into());
+        lease.metadata.name = Some(name.into());
+        Arc::new(lease)
+    }
+
+    #[test]
+    fn an_object_is_found_in_any_order_and_when_it_is_added_after_a_search() {
+        let paths = [("b", "x"), ("a", "z"), ("a-b", "a"), ("a", "x")];
+        let mut objects = HubObjects::default();
+        for (added, (namespace, name)) in paths.into_iter().enumerate() {
+            objects.add(lease(namespace, name));
+            for (at, (namespace, name)) in paths.into_iter().enumerate() {
+                let found = objects.find::<Lease>(namespace, name).map(id_of);
+                assert_eq!(found, (at <= added).then(|| id::<Lease>(namespace, name)));
+            }
+        }
+    }
 }
