@@ -43,7 +43,7 @@ spec:
               value: {{ .Values.logLevel | default "info" | quote }}
             - name: WEBHOOK_CERT_DIR
               value: /run/webhook
-            # For the sites' copies, from which `pgctl recover` installs the same images.
+            # For the sites' copies, from which `kubectl dr recover` installs the same images.
             - name: CHART_VALUES
               value: {{ printf "{\"image\":%s,\"imagePullSecrets\":%s,\"probe\":{\"image\":%s,\"runAsUser\":%s}}" (toJson .Values.image) (toJson .Values.imagePullSecrets) (toJson (.Values.probe).image) (toJson ((.Values.probe).runAsUser | default "")) | quote }}
             - name: PROBE_IMAGE

@@ -38,7 +38,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: {{`"A check of RecoveryPlan {{ $labels.namespace }}/{{ $labels.plan }} does not pass"`}}
-            description: "Run: pgctl readiness"
+            description: "Run: kubectl dr readiness"
             runbook_url: "{{ .Values.monitoring.runbookBaseURL }}/plans.md#check-readiness"
         - alert: RecoveryPlanNotVerified
           expr: min by (namespace, plan) (farshore_plan_verified == 0 or time() - farshore_plan_last_verified_timestamp_seconds > {{ .Values.monitoring.maxTestAgeDays }} * 86400)

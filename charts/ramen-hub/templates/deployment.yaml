@@ -39,7 +39,7 @@ spec:
                   fieldPath: metadata.namespace
             - name: RAMEN_TRANSPORT
               value: {{ .Values.transport | quote }}
-            # For the sites' copies, from which `pgctl recover` installs the same image.
+            # For the sites' copies, from which `kubectl dr recover` installs the same image.
             - name: IMAGE_REGISTRY
               value: {{ .Values.image.registry | quote }}
             - name: IMAGE_TAG

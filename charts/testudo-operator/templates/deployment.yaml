@@ -37,7 +37,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # For the sites' copies, from which `pgctl recover` installs the same image.
+            # For the sites' copies, from which `kubectl dr recover` installs the same image.
             - name: IMAGE_REGISTRY
               value: {{ .Values.image.registry | quote }}
             - name: IMAGE_TAG

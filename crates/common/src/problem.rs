@@ -99,10 +99,11 @@ mod tests {
 
     #[test]
     fn a_warning_comes_before_its_command() {
-        let problem = Problem::new("Replication has stopped", "split brain").run("pgctl resolve");
+        let problem =
+            Problem::new("Replication has stopped", "split brain").run("kubectl dr resolve");
         assert_eq!(
             problem.advise("This discards data").advise("").to_string(),
-            "Replication has stopped: split brain. This discards data. Run: pgctl resolve"
+            "Replication has stopped: split brain. This discards data. Run: kubectl dr resolve"
         );
     }
 }

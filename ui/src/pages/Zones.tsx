@@ -10,7 +10,7 @@ import { duration, moment } from "../units";
 import { Clusters } from "./Health";
 
 export const NO_ZONE = (
-  <Message text="A zone pairs two clusters. To create one, run: pgctl zone create NAME --primary CLUSTER --dr CLUSTER" />
+  <Message text="A zone pairs two clusters. To create one, run: kubectl dr zone create NAME --primary CLUSTER --dr CLUSTER" />
 );
 
 export function Zones() {

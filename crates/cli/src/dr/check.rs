@@ -69,7 +69,7 @@ fn subjects<'a>(inventory: &'a Inventory, names: &[Name]) -> anyhow::Result<Vec<
     if names.is_empty() {
         inventory.ensure_complete()?;
         let wholes = inventory.selected();
-        named.extend(wholes.filter(|o| o.kind < Kind::ProtectionRequest || o.is_workload()));
+        named.extend(wholes.filter(|o| o.kind.fails_over() || o.is_workload()));
     }
     let mut all = Vec::<&Object>::new();
     for root in named {

@@ -66,7 +66,7 @@ pub struct Failback {
 }
 
 fn fails_over(kind: Kind) -> bool {
-    kind < Kind::ProtectionRequest
+    kind.fails_over()
 }
 
 /// Replaces VMs by their group. Returns them, or those of `--vm`: the members that fail over alone.

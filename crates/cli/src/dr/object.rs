@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use farshore_common::{meta, words};
 use farshore_testudo_api::DisasterGroup;
-use farshore_workloads::board::rows::{Engine, Exposure, LastTest, Subject, TwoSites};
+pub use farshore_workloads::board::kind::Kind;
+use farshore_workloads::board::rows::{Exposure, LastTest, Subject, TwoSites};
 use farshore_workloads::board::{Board, Health, Verdict};
 use farshore_workloads::unprotected::namespaces_of;
 use serde::Serialize;
@@ -12,88 +13,6 @@ use serde::Serialize;
 use crate::resources::Resources;
 use crate::time;
 pub use crate::time::age;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub enum Kind {
-    RecoveryPlan,
-    ProtectionGroup,
-    DisasterGroup,
-    DisasterInstance,
-    #[serde(rename = "DRPlacementControl")]
-    Drpc,
-    /// A protected VM.
-    ProtectionRequest,
-    FailoverRequest,
-    TestFailover,
-    RestoreRequest,
-    DisasterOperation,
-    DisasterDrill,
-    #[serde(rename = "DRTest")]
-    DrTest,
-    RecoveryRun,
-}
-
-/// The words for each kind, in the order of [`Kind`]: ours first, the plural last.
-const WORDS: [(Kind, &[&str]); 13] = [
-    (Kind::RecoveryPlan, &["plan", "recoveryplans"]),
-    (Kind::ProtectionGroup, &["pg", "protectiongroups"]),
-    (Kind::DisasterGroup, &["dg", "disastergroups"]),
-    (Kind::DisasterInstance, &["di", "disasterinstances"]),
-    (Kind::Drpc, &["drpc", "drplacementcontrols"]),
-    (
-        Kind::ProtectionRequest,
-        &["vm", "pr", "virtualmachines", "protectionrequests"],
-    ),
-    (Kind::FailoverRequest, &["fr", "failoverrequests"]),
-    (Kind::TestFailover, &["tf", "testfailovers"]),
-    (Kind::RestoreRequest, &["rr", "restorerequests"]),
-    (Kind::DisasterOperation, &["do", "disasteroperations"]),
-    (Kind::DisasterDrill, &["drill", "disasterdrills"]),
-    (Kind::DrTest, &["drtest", "drtests"]),
-    (Kind::RecoveryRun, &["run", "recoveryruns"]),
-];
-
-impl Kind {
-    /// Also reads what `kubectl get -o name` prints.
-    pub fn parse(word: &str) -> Option<Self> {
-        let word = word.split('.').next()?.to_lowercase();
-        let is = |known: &&str| *known == word || known.strip_suffix('s') == Some(word.as_str());
-        let found = WORDS.iter().find(|(_, words)| words.iter().any(is));
-        found.map(|(kind, _)| *kind)
-    }
-
-    fn words(self) -> &'static [&'static str] {
-        WORDS[self as usize].1
-    }
-
-    pub fn short(self) -> &'static str {
-        self.words()[0]
-    }
-
-    pub fn plural(self) -> &'static str {
-        self.words()[self.words().len() - 1]
-    }
-
-    pub fn is_operation(self) -> bool {
-        self >= Self::FailoverRequest
-    }
-
-    pub fn engine(self) -> Engine {
-        use Kind::*;
-        match self {
-            ProtectionGroup | ProtectionRequest | FailoverRequest | TestFailover
-            | RestoreRequest => Engine::SiteRecovery,
-            DisasterGroup | DisasterInstance | DisasterOperation | DisasterDrill => Engine::Testudo,
-            Drpc | DrTest => Engine::Ramen,
-            RecoveryPlan | RecoveryRun => Engine::Plans,
-        }
-    }
-
-    /// The board's id of an object.
-    pub fn id(self, namespace: &str, name: &str) -> String {
-        format!("{}/{namespace}/{name}", self.plural())
-    }
-}
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -403,21 +322,5 @@ fn add_references(all: &mut [Object]) {
                 object.name
             ),
         };
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_kind_is_read_as_we_and_kubectl_print_it() {
-        for (kind, _) in WORDS {
-            assert_eq!(Kind::parse(kind.short()), Some(kind));
-            assert_eq!(Kind::parse(kind.plural()), Some(kind));
-        }
-        let printed = "disasterinstance.testudo.softcdata.com";
-        assert_eq!(Kind::parse(printed), Some(Kind::DisasterInstance));
-        assert_eq!(Kind::parse("shop"), None);
     }
 }

@@ -16,12 +16,12 @@ pub const NEWER_FORMAT: &str = "NewerFormat";
 
 /// What a hub can show to one engine's site.
 ///
-/// The hub's epoch alone gives no access: `pgctl recover` may have raised it for other engines or sites only.
+/// The hub's epoch alone gives no access: `kubectl dr recover` may have raised it for other engines or sites only.
 #[derive(Clone, Copy, Debug)]
 pub struct Access<'a> {
     /// The hub's identity.
     pub uid: Option<&'a str>,
-    /// The epoch at which `pgctl recover`, or an administrator, has handed this site to the hub. 0 if never.
+    /// The epoch at which `kubectl dr recover`, or an administrator, has handed this site to the hub. 0 if never.
     pub granted: i64,
     /// The highest such epoch of any of the engine's sites. A site that was added later has none of its own.
     pub highest: i64,
@@ -30,7 +30,7 @@ pub struct Access<'a> {
 /// Why a hub must leave a site's copy alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// `pgctl recover` has given the site to a later hub.
+    /// `kubectl dr recover` has given the site to a later hub.
     Superseded {
         /// The epoch of that claim.
         claimed: i64,
@@ -137,7 +137,7 @@ impl Refusal {
                     .advise("Upgrade this hub to the release that wrote the copy");
             }
         };
-        let command = format!("pgctl recover --from {}", shell(cluster));
+        let command = format!("kubectl dr recover --from {}", shell(cluster));
         (Problem::new(fact, self.cause(cluster)).advise(advice)).run(command)
     }
 }

@@ -42,7 +42,7 @@ pub struct Hub {
 pub struct Record {
     /// Its epoch.
     pub epoch: i64,
-    /// When `pgctl recover` set that.
+    /// When `kubectl dr recover` set that.
     pub rebuilt_at: Option<Timestamp>,
     /// The resourceVersion that was read. None if the hub has no record.
     pub version: Option<String>,

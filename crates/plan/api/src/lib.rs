@@ -30,7 +30,7 @@ pub const COPY: &str = "farshore.io/plan-copy";
 pub const AUTHOR: &str = "farshore.io/author";
 /// Annotation on a run: the user who set `spec.abort`.
 pub const ABORTED_BY: &str = "farshore.io/aborted-by";
-/// Annotation on a plan that `pgctl recover` creates. Such a plan has no [`AUTHOR`]: its Jobs were written by somebody else.
+/// Annotation on a plan that `kubectl dr recover` creates. Such a plan has no [`AUTHOR`]: its Jobs were written by somebody else.
 pub const RESTORED: &str = "farshore.io/restored";
 /// Label on what a run creates, and annotation on a DRPC whose action it has set: the run's UID.
 pub const RUN: &str = "farshore.io/run";

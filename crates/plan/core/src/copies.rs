@@ -1,4 +1,4 @@
-//! The copy of a plan on each site, from which `pgctl recover` restores it.
+//! The copy of a plan on each site, from which `kubectl dr recover` restores it.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ impl Record {
 
 /// A plan's ConfigMap on a site.
 pub(crate) struct OnSite {
-    /// The epoch of the hub that `pgctl recover` has given it to.
+    /// The epoch of the hub that `kubectl dr recover` has given it to.
     pub claimed: i64,
     pub copy: Option<Stored>,
     version: Value,

@@ -242,10 +242,10 @@ fn verified(
     let since = last.map(|last| last.time.0 + Duration::from_secs(1));
     if let Some(failed) = newest(Phase::Failed).filter(|run| ended_at(run) >= since) {
         let run = meta::name(&failed.metadata);
-        let message = format!("Test {run} failed. Run: pgctl -n {namespace} run status {run}");
+        let message = format!("Test {run} failed. Run: kubectl dr -n {namespace} run status {run}");
         return (false, reason::TEST_FAILED, message);
     }
-    let test = format!("Run: pgctl -n {namespace} run start {name} --mode test");
+    let test = format!("Run: kubectl dr -n {namespace} run start {name} --mode test");
     let Some(last) = last else {
         return (
             false,
@@ -343,7 +343,7 @@ fn test_on_schedule(
         return out.notes.push(Note::warning("TestSkipped", message));
     }
     let Some(author) = author(plan) else {
-        let message = "Skipped the scheduled test: the plan has no author, as after `pgctl recover`. Change its spec as a user who may run the test.";
+        let message = "Skipped the scheduled test: the plan has no author, as after `kubectl dr recover`. Change its spec as a user who may run the test.";
         return out.notes.push(Note::warning("TestSkipped", message));
     };
     let (key, mut run) = own_run(plan, Mode::Test, &name, &author, "Scheduled test");

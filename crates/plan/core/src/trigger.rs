@@ -90,7 +90,7 @@ pub(crate) fn decide(
             None => (Truth::False, reason::NOT_ARMED, why),
         },
         (_, None) => {
-            let why = "The plan has no author, as after `pgctl recover`.";
+            let why = "The plan has no author, as after `kubectl dr recover`.";
             match due.first() {
                 Some(loss) => stalled(loss, why, &run_by_hand(plan, loss)),
                 None => {
@@ -258,11 +258,11 @@ fn follow(plan: &RecoveryPlan, loss: &Loss, name: &str, obstacle: Option<Obstacl
             return stalled(loss, &cause, &run_by_hand(plan, loss));
         }
         Some(Obstacle::Paused) => {
-            let resume = format!("pgctl -n {namespace} run resume {name}");
+            let resume = format!("kubectl dr -n {namespace} run resume {name}");
             return stalled(loss, &format!("Run {name} is paused."), &resume);
         }
         Some(Obstacle::Approval(message)) => format!("{why}. {message}"),
-        None => format!("{why}. Run: pgctl -n {namespace} run status {name}"),
+        None => format!("{why}. Run: kubectl dr -n {namespace} run status {name}"),
     };
     (Truth::True, reason::RUN_STARTED, message)
 }

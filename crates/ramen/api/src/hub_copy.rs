@@ -1,5 +1,5 @@
 //! What a site keeps of its hub, in annotations of its DRClusterConfig, which both transports carry. The hub writes the
-//! copy, and `pgctl recover` reads it. Only `pgctl recover` writes the epoch.
+//! copy, and `kubectl dr recover` reads it. Only `kubectl dr recover` writes the epoch.
 
 use farshore_common::hub::{Body, Hub, Slot};
 use farshore_common::object::annotation;
@@ -15,9 +15,9 @@ pub const SAVED_AT: &str = "ramendr.openshift.io/hub-copy-saved-at";
 pub const EPOCH: &str = "ramendr.openshift.io/hub-epoch";
 /// Annotation of a DRCluster: the higher [`EPOCH`] that its site has shown. It outlasts the loss of that site.
 pub const SUPERSEDED_BY: &str = "ramendr.openshift.io/superseded-by";
-/// Annotation of a DRCluster or DRPC that `pgctl recover` has not finished. It is not reconciled, and no copy is written.
+/// Annotation of a DRCluster or DRPC that `kubectl dr recover` has not finished. It is not reconciled, and no copy is written.
 pub const RECOVERING: &str = "ramendr.openshift.io/recovering";
-/// Annotation of a DRCluster: when `pgctl recover` stored its kubeconfig. The change makes the operator read that at once.
+/// Annotation of a DRCluster: when `kubectl dr recover` stored its kubeconfig. The change makes the operator read that at once.
 pub const ACCESS_STORED_AT: &str = "ramendr.openshift.io/access-stored-at";
 /// Reason of a DRCluster or DRPC that a newer hub has taken over.
 pub const SUPERSEDED: &str = "HubSuperseded";

@@ -419,7 +419,7 @@ mod tests {
         let (reason, message) = refused.condition.unwrap();
         assert_eq!(reason, hub::NOT_RECOVERED);
         assert!(
-            message.ends_with("Run: pgctl recover --from west"),
+            message.ends_with("Run: kubectl dr recover --from west"),
             "{message}"
         );
 

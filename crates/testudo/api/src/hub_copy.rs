@@ -1,5 +1,5 @@
 //! What a site keeps of its hub, in ConfigMaps of Velero's namespace. The operator writes the copies, and
-//! `pgctl recover` reads them. Only `pgctl recover` writes the claim.
+//! `kubectl dr recover` reads them. Only `kubectl dr recover` writes the claim.
 
 use farshore_common::hub::{Body, Slot, only};
 use farshore_common::object::annotation;
@@ -11,7 +11,7 @@ use crate::names;
 /// Annotation of a Cluster: the epoch at which the hub was handed Testudo's sites. On the [`CLAIM`] and on a copy: the
 /// epoch of the hub that wrote it. Absent is 0.
 pub const EPOCH: &str = "testudo.softcdata.com/hub-epoch";
-/// Annotation of what `pgctl recover` has not finished. An instance or a sync with it is not reconciled, and no copy
+/// Annotation of what `kubectl dr recover` has not finished. An instance or a sync with it is not reconciled, and no copy
 /// is written while a Cluster has it.
 pub const RECOVERING: &str = "testudo.softcdata.com/recovering";
 /// Annotation of a copy: when it last changed, in seconds since 1970.

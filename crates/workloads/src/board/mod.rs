@@ -2,6 +2,7 @@
 
 pub mod credentials;
 pub mod history;
+pub mod kind;
 mod left_out;
 pub mod objects;
 pub mod operations;

@@ -232,7 +232,7 @@ impl Outcome {
         self.new_hub = Some((*host).into());
         let from = Vec::from_iter(left.iter().map(|site| shell(site))).join(" ");
         self.preparations
-            .insert(0, Command::Pgctl(format!("recover --from {from}")));
+            .insert(0, Command::Shared(format!("recover --from {from}")));
     }
 }
 

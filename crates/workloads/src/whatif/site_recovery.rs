@@ -344,7 +344,7 @@ impl<'a> Workload<'a> {
                 ))
             };
             out.preparations
-                .extend(without_standby.iter().map(replace).map(Command::Pgctl));
+                .extend(without_standby.iter().map(replace).map(Command::Shared));
         }
     }
 
@@ -396,7 +396,7 @@ impl<'a> Workload<'a> {
                     Some(Blocked),
                     &title(vm),
                     format!(
-                        "The VM is in no group, and only a group can fail over. Run: pgctl {create}"
+                        "The VM is in no group, and only a group can fail over. Run: kubectl dr {create}"
                     ),
                 );
             }
@@ -424,15 +424,11 @@ impl<'a> Workload<'a> {
             );
         }
         self.tell_of_witness(is_only_loss, out);
-        let (name, to) = (shell(name(&group.metadata)), shell(standby));
-        let command = self.in_zone(&format!(
-            "failover {name} --to {to} --type unplanned --wait"
-        ));
-        out.fail_over(
-            standby,
-            Command::Pgctl(command),
-            estimate(group, self.objects),
-        );
+        let command = Command::Failover {
+            group: name(&group.metadata).into(),
+            flags: self.in_zone(&format!("--to {} --type unplanned --wait", shell(standby))),
+        };
+        out.fail_over(standby, command, estimate(group, self.objects));
     }
 
     /// That of the VM that is furthest behind.
@@ -587,13 +583,16 @@ mod tests {
     #[test]
     fn a_lost_hub_is_rebuilt_before_the_failover() {
         let out = after("hub site east", &shop(HEALTHY));
-        let failover = "failover shop --to west --type unplanned --wait --zone metro";
+        let failover = Command::Failover {
+            group: "shop".into(),
+            flags: "--to west --type unplanned --wait --zone metro".into(),
+        };
         assert_eq!(out.new_hub.unwrap(), "west");
         assert_eq!(
             out.preparations,
-            [Command::Pgctl("recover --from west".into())]
+            [Command::Shared("recover --from west".into())]
         );
-        assert_eq!(out.failover.unwrap().1, Command::Pgctl(failover.into()));
+        assert_eq!(out.failover.unwrap().1, failover);
         assert_eq!((out.data_loss, out.time), (DataLoss::None, None));
     }
 

@@ -1,4 +1,4 @@
-//! The plan of a rebuild, as data. Each engine's `core` makes its own from what it reads; `pgctl recover` shows and executes
+//! The plan of a rebuild, as data. Each engine's `core` makes its own from what it reads; `kubectl dr recover` shows and executes
 //! them all. No plan changes a role.
 
 mod reads;
@@ -66,8 +66,10 @@ pub type Planner = fn(&Facts, &Situation) -> Result<Rebuild, String>;
 /// A command that a rebuild proposes. The tool adds its name and the flags that reach the new hub.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// The arguments of pgctl.
-    Pgctl(String),
+    /// Arguments that `kubectl dr` and `pgctl` both take.
+    Shared(String),
+    /// The failover of a ProtectionGroup, which the two name differently.
+    Failover { group: String, flags: String },
     /// The arguments of kubectl.
     Kubectl(String),
 }

@@ -99,7 +99,7 @@ impl Round<'_> {
         earlier.map_or(Ok(()), |other| {
             let (namespace, name) = meta::namespace_and_name(&other.metadata);
             Err(Halt::Wait(format!(
-                "Run {name} is failing it over. Run: pgctl -n {namespace} run status {name}"
+                "Run {name} is failing it over. Run: kubectl dr -n {namespace} run status {name}"
             )))
         })
     }
@@ -127,7 +127,7 @@ impl Round<'_> {
         others.iter().find(is_ahead).map_or(Ok(()), |other| {
             let name = meta::name(&other.metadata);
             Err(Halt::Wait(format!(
-                "Run {name} of this plan has not ended. Wait for it, or abort it. Run: pgctl -n {} run status {name}",
+                "Run {name} of this plan has not ended. Wait for it, or abort it. Run: kubectl dr -n {} run status {name}",
                 self.scope.namespace
             )))
         })

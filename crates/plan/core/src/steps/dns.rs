@@ -88,7 +88,7 @@ fn record_problem(
         let problem = Problem::new(fact, cause)
             .advise("A run to that site sets the name, and runs the plan's Jobs again")
             .run(format!(
-                "pgctl -n {} run start {} --mode planned --to {home}",
+                "kubectl dr -n {} run start {} --mode planned --to {home}",
                 scope.namespace, scope.name
             ));
         return Some((CheckResult::Warning, problem.into()));

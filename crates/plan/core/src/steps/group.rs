@@ -61,7 +61,7 @@ pub(super) fn checks(scope: &Scope, at: &ObjectRef) -> Vec<Finding> {
         RpoStatus::Compliant => passed("Replication"),
         other => {
             let message = format!(
-                "The RPO of {} is {other}. Run: pgctl -n {} explain pg/{}",
+                "The RPO of {} is {other}. Run: kubectl dr -n {} explain pg/{}",
                 key.object(),
                 at.namespace,
                 at.name
@@ -186,14 +186,14 @@ fn running(scope: &Scope, at: &ObjectRef, has_moved: bool) -> Running {
                 "{object} is stopped, because its restore has not finished. Restore a point, then run the plan again. Run: kubectl dr -n {namespace} points pg/{name}"
             ))),
             _ => Err(Halt::Fail(format!(
-                "{object} is stopped, because the hub was lost during its failover. Start it, then run the plan again. Run: pgctl -n {namespace} group start {name} --wait"
+                "{object} is stopped, because the hub was lost during its failover. Start it, then run the plan again. Run: kubectl dr -n {namespace} group start {name} --wait"
             ))),
         };
     }
     match has_moved || runs_on(&group, target) {
         true => Ok(None),
         false => Err(Halt::Wait(format!(
-            "The VMs of {object} are not all running on {target}. Run: pgctl -n {namespace} explain pg/{name}"
+            "The VMs of {object} are not all running on {target}. Run: kubectl dr -n {namespace} explain pg/{name}"
         ))),
     }
 }
@@ -258,7 +258,7 @@ fn dry_run(scope: &Scope, at: &ObjectRef, point: Option<&str>) -> Finding {
             format!("kubectl dr -n {namespace} restore pg/{name} --point {point} --dry-run")
         }
         None => format!(
-            "pgctl -n {namespace} preview {name} --to {}",
+            "kubectl dr -n {namespace} preview {name} --to {}",
             scope.target.name
         ),
     };
@@ -281,7 +281,7 @@ pub(super) fn data_at_risk(scope: &Scope, at: &ObjectRef) -> Option<DataLoss> {
     let message = match group.status?.rpo_status.unwrap_or(RpoStatus::Unknown) {
         RpoStatus::Compliant => "None, while the sites stay connected.".into(),
         _ => format!(
-            "The writes since the sites were last in sync. Run: pgctl -n {} preview {} --to {} --type unplanned",
+            "The writes since the sites were last in sync. Run: kubectl dr -n {} preview {} --to {} --type unplanned",
             at.namespace, at.name, scope.target.name
         ),
     };

@@ -217,7 +217,7 @@ fn approval(cx: &Context, task: &Task) -> Outcome {
     let until = task.deadline();
     let until = until.map(|time| format!(" until {}", words::moment(time.0)));
     Err(Halt::Wait(format!(
-        "Waiting for approval by {}{}. {}Run: pgctl -n {} run approve {} {}",
+        "Waiting for approval by {}{}. {}Run: kubectl dr -n {} run approve {} {}",
         words::list(&task.owners),
         until.unwrap_or_default(),
         question.map_or(String::new(), |text| format!("{} ", text.trim())),

@@ -45,7 +45,7 @@ fn then_dns(workload: Value) -> Vec<Value> {
     ]
 }
 
-/// The group is as `pgctl recover` leaves it after an interrupted failover.
+/// The group is as `kubectl dr recover` leaves it after an interrupted failover.
 pub fn interrupt(world: &mut World) {
     let metadata = json!({ "annotations": { "siterecovery.trilio.io/interrupted": "true" } });
     world.put(

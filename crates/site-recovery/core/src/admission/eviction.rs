@@ -286,7 +286,7 @@ fn refusal(resource: &DRBDResource, facts: &Facts) -> Option<Denial> {
     };
     let (node, cluster) = (node(resource), shell(&spec.cluster));
     let message = format!(
-        "node {node} cannot be drained: {why}. Run: pgctl node evacuate {node} --cluster {cluster}"
+        "node {node} cannot be drained: {why}. Run: kubectl dr node evacuate {node} --cluster {cluster}"
     );
     Some(Denial::new(reason, "metadata.name", message))
 }
@@ -405,7 +405,7 @@ mod tests {
         assert!(
             refusal
                 .message
-                .ends_with("Run: pgctl node evacuate n1 --cluster west"),
+                .ends_with("Run: kubectl dr node evacuate n1 --cluster west"),
             "{refusal:?}"
         );
     }

@@ -54,15 +54,17 @@ pub(super) fn describe(rebuilt: &Rebuilt, host: Option<usize>, plan: &mut Rebuil
         }
         let to = plan.clusters.iter().find(|it| *it != from);
         if let Some(to) = to.filter(|_| group.is_split) {
-            let command =
-                format!("failover {name} --zone {zone} --to {to} --type unplanned --wait");
+            let command = Command::Failover {
+                group: name.into(),
+                flags: format!("--zone {zone} --to {to} --type unplanned --wait"),
+            };
             let text = format!("Group {name} is assigned to {from}. To start it on {to}");
-            plan.next.push((text, Some(Command::Pgctl(command))));
+            plan.next.push((text, Some(command)));
         } else if rebuilt.lost.as_ref() == Some(from) {
             plan.stranded.insert(from.clone());
         }
         if group.is_interrupted {
-            let command = Command::Pgctl(format!("group start {name} --zone {zone} --wait"));
+            let command = Command::Shared(format!("group start {name} --zone {zone} --wait"));
             (plan.next).push((
                 format!("Group {name} is stopped. To start it"),
                 Some(command),

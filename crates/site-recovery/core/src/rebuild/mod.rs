@@ -249,7 +249,7 @@ fn hand_over(
         claims.iter().map(|(claim, record)| (claim, *record)),
     );
     if needed.is_none() && foreign.is_some() {
-        plan.refuse("the sites are claimed by two different hubs. Recover from the site with the newer claim alone, then take the other over with `pgctl zone take-over`");
+        plan.refuse("the sites are claimed by two different hubs. Recover from the site with the newer claim alone, then take the other over with `kubectl dr zone take-over`");
     }
     Ok(needed.map(|needed| Confirmation {
         without: rebuilt.lost.clone(),

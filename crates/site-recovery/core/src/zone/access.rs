@@ -126,7 +126,10 @@ pub fn unreadable(zone: &ProtectionZone, cluster: &str, why: &Cause) -> Fault {
     // Its Secret is missing because the site is lost, and creating one would not help.
     if why.kind == CauseKind::Kubeconfig && left_out_since(zone, cluster).is_some() {
         let cause = format!("the hub was rebuilt without cluster {cluster}");
-        let recover = format!("pgctl recover --from {}", zone.cluster_names().join(" "));
+        let recover = format!(
+            "kubectl dr recover --from {}",
+            zone.cluster_names().join(" ")
+        );
         return Fault::new(CLUSTER_UNREACHABLE, Cause::new(why.kind, cause), recover)
             .advise("When it is back, copy what you need from it, and then add it");
     }

@@ -122,7 +122,7 @@ async fn the_claims_are_handed_over_only_on_request_and_the_identity_survives_tw
         let confirmation = format!("{holder}/{epoch}");
         for part in [
             &format!("{TAKE_OVER}={confirmation}"),
-            "Run: pgctl zone take-over metro1",
+            "Run: kubectl dr zone take-over metro1",
         ] {
             assert!(refusal.contains(part), "{refusal}");
         }

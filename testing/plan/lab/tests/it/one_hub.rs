@@ -194,7 +194,7 @@ async fn a_hub_that_gitops_has_filled_leaves_each_engines_copies_alone_until_tha
             let said = copied(&lab, "west", kind).await?;
             assert_eq!(said["reason"], NOT_RECOVERED, "{kind}: {said}");
             assert!(
-                text(&said["message"]).ends_with("Run: pgctl recover --from west"),
+                text(&said["message"]).ends_with("Run: kubectl dr recover --from west"),
                 "{said}"
             );
         }

@@ -60,7 +60,7 @@ impl Writer<'_> {
             "After that, nothing fails over until you rebuild the hub on {other}"
         ))
         .run(format!(
-            "pgctl --context {other} recover --from {other} --dry-run"
+            "kubectl dr recover --context {other} --from {other} --dry-run"
         ));
         Some(NewCondition::unmet(types::HUB_ON_SITE, problem))
     }
