@@ -1,6 +1,7 @@
 //! The requests that the CLIs and the console make, with the permissions of their user.
 
 pub mod dependents;
+pub mod operations;
 pub mod plans;
 pub mod points;
 pub mod report;

@@ -22,12 +22,17 @@ pub async fn decide<T>(hub: &Client, decide: impl Fn(&Facts) -> T) -> T {
                 missing => missing,
             }
         };
-        let reads = Vec::from_iter(missing.iter().map(|query| answer(hub, query)));
-        let answers: Vec<_> = stream::iter(reads).buffered(CONCURRENCY).collect().await;
+        let answers = answer_all(hub, &missing).await;
         for (query, answer) in missing.into_iter().zip(answers) {
             facts.answer(query, answer);
         }
     }
+}
+
+/// In the order of the queries.
+pub(crate) async fn answer_all(hub: &Client, queries: &[Query]) -> Vec<Seen<Value>> {
+    let reads = Vec::from_iter(queries.iter().map(|query| answer(hub, query)));
+    stream::iter(reads).buffered(CONCURRENCY).collect().await
 }
 
 /// Fails unless the hub would accept this RecoveryRun. Its webhook checks the user's permissions for every step.

@@ -14,6 +14,7 @@ pub mod git;
 pub mod migrate;
 pub mod new_plan;
 pub mod points;
+pub mod propose;
 pub mod protect_plan;
 pub mod remedy;
 pub mod report;
