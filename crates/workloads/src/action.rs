@@ -9,6 +9,10 @@ response_types! {
     pub enum Action {
         /// Look at all workloads.
         Status,
+        /// Look at one workload or plan.
+        Show { id: String },
+        /// Look at the past operations of a workload, or of all.
+        History { id: Option<String> },
         /// Find the root cause of an object's problem.
         Explain { id: String },
         /// Follow an operation or a run to its end.

@@ -1,4 +1,4 @@
-//! `pgctl config`: named hubs. The file holds the paths of their kubeconfigs, and no credential.
+//! `config`: named hubs. The file holds the paths of their kubeconfigs, and no credential.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

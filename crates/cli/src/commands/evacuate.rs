@@ -1,4 +1,4 @@
-//! `pgctl node evacuate`: fails over the groups whose primary disks are on a node, so that it can be drained. With
+//! `node evacuate`: fails over the groups whose primary disks are on a node, so that it can be drained. With
 //! `--within-site` it moves every replica to another node instead, so that the node can be retired.
 
 use farshore_common::{meta, words};

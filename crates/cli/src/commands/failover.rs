@@ -1,4 +1,4 @@
-//! `pgctl preview`, `failover` and `failback`: show the plan, ask, and make the request.
+//! `preview`, `failover` and `failback`: show the plan, ask, and make the request.
 
 use std::time::Duration;
 
@@ -15,8 +15,11 @@ use farshore_site_recovery_api::{
 };
 use farshore_site_recovery_core::failover::plan::{WHOLE, for_display};
 use farshore_site_recovery_core::zone::access::only_kubeconfigs_fail;
+use farshore_workloads::action::Action;
 use farshore_workloads::assess::Severity;
 use farshore_workloads::assess::site_recovery::assess;
+use farshore_workloads::board::objects::id;
+use farshore_workloads::points::parse_vm;
 use kube::ResourceExt;
 use serde_json::json;
 
@@ -49,6 +52,9 @@ pub struct Failover {
     /// Cluster to fail over to
     #[arg(long, required = true, value_name = "CLUSTER")]
     pub to: Option<String>,
+    /// Fail over only this VM of the group; the others keep running. Can be repeated
+    #[arg(long = "vm", value_name = "NAMESPACE/NAME", value_delimiter = ',', value_parser = parse_vm)]
+    vms: Vec<VmRef>,
     #[command(flatten)]
     pub start: StartOptions,
     #[command(subcommand)]
@@ -84,7 +90,7 @@ pub struct FailoverOptions {
     /// Reason, recorded for audits
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
-    /// The members that fail over; empty for all. Only `kubectl dr` selects any.
+    /// The members that fail over; empty for all. `node evacuate` shares these flags, and has no `--vm`.
     #[arg(skip)]
     pub vms: Vec<VmRef>,
 }
@@ -188,8 +194,15 @@ fn obstacle(lines: &[String]) -> Option<(String, &'static str)> {
     certain.or_else(|| find(Severity::Unknown).zip(Some(undecided)))
 }
 
-impl Failover {
+impl Preview {
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
+        self.options.plan(session, &self.group, &self.to).await
+    }
+}
+
+impl Failover {
+    pub async fn run(mut self, session: &Session) -> anyhow::Result<()> {
+        self.start.options.vms = self.vms;
         match (self.verb, self.group, self.to) {
             (Some(verb), None, None) if !self.start.waiting.wait => verb.run(session).await,
             (None, Some(group), Some(to)) => self.start.fail_over(session, &group, &to).await,
@@ -356,7 +369,7 @@ impl StartOptions {
         };
         let from = from.map_err(|why| {
             let why = format!("cannot fail back: group {group} {why}. Choose the target yourself");
-            let next = format!("failover {group} --to CLUSTER");
+            let next = format!("failover {} --to CLUSTER", session.group(group));
             session.error(Exit::Refused, &why, &next)
         })?;
         let to = session.peer_of(&from)?;
@@ -407,8 +420,9 @@ impl StartOptions {
             Err(error) if Exit::of(&error) == Exit::Unreachable => {
                 let why =
                     format!("{error:#}\nThe request may have been created. Check before you retry");
-                let next = format!("failover list {group}");
-                return Err(session.error(Exit::Unreachable, &why, &next));
+                let id = Some(id::<ProtectionGroup>(&session.namespace, group));
+                let next = session.spell(&Action::History { id });
+                return Err(Exit::Unreachable.because(format!("{why}. Run: {next}")));
             }
             made => made?,
         };
@@ -417,7 +431,7 @@ impl StartOptions {
             return failover_status::report(session, made, self.waiting).await;
         }
         session.done(&made, "created")?;
-        let again = session.command(&failover_status::again(&made));
+        let again = session.command(&session.following(&made));
         output::note(&format!("To follow it, run: {again}"));
         Ok(())
     }

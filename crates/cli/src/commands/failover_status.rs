@@ -1,4 +1,4 @@
-//! `pgctl failover status`, `list` and `abort`: failovers that were requested. Test failovers are found the same way.
+//! `failover status`, `list` and `abort`: failovers that were requested. Test failovers are found the same way.
 
 use farshore_common::{conditions, spelling, text, words};
 use farshore_site_recovery_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
@@ -72,11 +72,6 @@ fn is_of(record: &impl OperationRecord, group: &str) -> bool {
     row(record).is_some_and(|row| row.subject == id::<ProtectionGroup>(&row.namespace, group))
 }
 
-/// The command that follows a request.
-pub fn again(request: &FailoverRequest) -> String {
-    format!("failover status {} --wait", request.name_any())
-}
-
 /// The failovers or tests of a group or of the zone, the oldest first.
 pub async fn history<K: Kind + OperationRecord>(
     session: &Session,
@@ -114,9 +109,13 @@ pub async fn find<K: Kind + OperationRecord>(
         return Err(Exit::Usage.because(why));
     }
     let of = name.map(|name| format!(" for {name}")).unwrap_or_default();
-    let (why, list) = (format!("no {verb} found{of}{hint}"), format!("{verb} list"));
+    let list = if session.is_dr() {
+        "events".into()
+    } else {
+        format!("{verb} list")
+    };
     let found = open.pop().or(ended.pop());
-    found.ok_or_else(|| session.error(Exit::Error, &why, &list))
+    found.ok_or_else(|| session.error(Exit::Error, &format!("no {verb} found{of}{hint}"), &list))
 }
 
 /// A line for each VM. Of many, those that run come last: a terminal shows only the first.
@@ -185,7 +184,7 @@ pub async fn follow(
     request: FailoverRequest,
     waiting: WaitOptions,
 ) -> anyhow::Result<FailoverRequest> {
-    let again = again(&request);
+    let again = hub.following(&request);
     hub.follow(request, waiting, &again, poll).await
 }
 
@@ -206,7 +205,7 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
     }
     let (status, spec) = (request.status.clone().unwrap_or_default(), &request.spec);
     let group = &spec.protection_group_ref.name;
-    let (mut exit, mut next) = (Exit::Error, format!("status {group}"));
+    let (mut exit, mut next) = (Exit::Error, format!("status {}", hub.group(group)));
     let what = if state(request) == FailoverState::Blocked {
         (exit, next) = (Exit::Refused, "status".into());
         "is blocked by another group. Fail that group over first, or add --queue or --force"
@@ -233,14 +232,7 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
                 title(request)
             );
         }
-        // `pgctl` selects no VMs.
-        anyhow::ensure!(
-            vms.is_empty(),
-            "{} failed partway. Fix the cause, then resume it. Run: {}",
-            title(request),
-            hub.dr_command(&format!("failover pg/{group}{vms} --to {to} --type {kind}"))
-        );
-        next = format!("failover {group} --to {to} --type {kind}");
+        next = format!("failover {}{vms} --to {to} --type {kind}", hub.group(group));
         "failed partway. Fix the cause, then resume it"
     } else if status.rolled_back == Some(true) {
         "failed and was rolled back. Check the group before you retry"
@@ -287,7 +279,10 @@ impl Verb {
 impl Abort {
     pub async fn run(self, session: &Session) -> anyhow::Result<()> {
         let request: FailoverRequest = find(session, "failover", Some(&self.name)).await?;
-        let next = format!("status {}", request.spec.protection_group_ref.name);
+        let next = format!(
+            "status {}",
+            session.group(&request.spec.protection_group_ref.name)
+        );
         let stands = format!("Run: {}", session.command(&next));
         if has_ended(&request) {
             let (name, state) = (title(&request), shown_state(&request));

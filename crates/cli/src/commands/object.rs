@@ -1,4 +1,4 @@
-//! The argument of `pgctl explain`: an object, named as kubectl names it.
+//! The argument of `explain`: an object, named as kubectl names it.
 
 use std::str::FromStr;
 

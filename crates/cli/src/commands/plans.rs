@@ -1,4 +1,4 @@
-//! What `pgctl run` and `pgctl readiness` share: they make the operator's decisions, from what the user may read.
+//! What `run` and `readiness` share: they make the operator's decisions, from what the user may read.
 
 use farshore_common::spelling;
 use farshore_plan_core::Facts;

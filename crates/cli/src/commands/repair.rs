@@ -1,4 +1,4 @@
-//! `pgctl vm replace-node` and `split-brain resolve`: the two commands that can discard a replica.
+//! `vm replace-node` and `split-brain resolve`: the two commands that can discard a replica.
 
 use farshore_common::problem::split_command;
 use farshore_site_recovery_api::ProtectionRequest;

@@ -7,6 +7,7 @@ use farshore_common::hub::rebuild::Command;
 use farshore_common::{Cause, CauseKind, spelling, words};
 use farshore_site_recovery_api::meta::ZONE_NAMESPACE_PREFIX;
 use farshore_site_recovery_api::{ProtectionZone, names};
+use farshore_workloads::action::Action;
 use farshore_workloads::board;
 use farshore_workloads::board::objects::namespace_of;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -16,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::options::{GlobalOptions, WaitOptions, program};
+use super::spelling::{full_reference, pgctl_words, short_reference, words as dr_words};
 use super::{config, plugin};
 use crate::cluster::{Access, Cluster, host};
 use crate::exit::Exit;
@@ -77,6 +79,11 @@ impl Hub {
         self.globals.is_dr && self.format != Format::Wide
     }
 
+    /// Whether the tool is `kubectl dr`.
+    pub fn is_dr(&self) -> bool {
+        self.globals.is_dr
+    }
+
     /// The namespace of `-n`.
     pub fn namespace(&self) -> Option<&str> {
         self.globals.namespace.as_deref()
@@ -97,10 +104,37 @@ impl Hub {
         ];
         let is_open = |flag: &str| !words.contains(&format!("{flag} "));
         let flags = plugin::flags(flags.into_iter().filter(|it| is_open(it.0)));
-        match typed.is_dr {
-            true => format!("{}{flags} {}", plugin::DR, plugin::respell(words)),
-            false => format!("{}{flags} {words}", program()),
+        let tool = if typed.is_dr { plugin::DR } else { program() };
+        format!("{tool}{flags} {words}")
+    }
+
+    /// The words of an action within this zone, if this tool has a command for it.
+    fn words(&self, action: &Action) -> Option<String> {
+        if self.globals.is_dr {
+            return Some(dr_words(action, &short_reference));
         }
+        pgctl_words(action)
+    }
+
+    /// The command of an action within this zone. It is one of `kubectl dr` if `pgctl` has none.
+    pub fn spell(&self, action: &Action) -> String {
+        match self.words(action) {
+            Some(words) => self.command(&words),
+            None => self.dr_command(&dr_words(action, &full_reference)),
+        }
+    }
+
+    /// The words that follow an operation of this zone again, for [`Self::follow`].
+    pub fn following<K: Kind>(&self, operation: &K) -> String {
+        let id = board::objects::id_of(operation);
+        self.words(&Action::Follow { id })
+            .unwrap_or_else(|| "status".into())
+    }
+
+    /// How this tool's commands name a ProtectionGroup.
+    pub fn group(&self, name: &str) -> String {
+        let kind = if self.globals.is_dr { "pg/" } else { "" };
+        format!("{kind}{name}")
     }
 
     /// A command that only `kubectl dr` has, for the whole hub.
@@ -111,7 +145,10 @@ impl Hub {
     /// A command that a decision proposes.
     pub fn proposed(&self, command: &Command) -> String {
         match command {
-            Command::Pgctl(words) => self.command(words),
+            Command::Shared(words) => self.command(words),
+            Command::Failover { group, flags } => {
+                self.command(&format!("failover {} {flags}", self.group(group)))
+            }
             // kubectl takes no flag before a plugin's name.
             Command::Kubectl(words) => match words.strip_prefix("dr ") {
                 Some(words) => self.dr_command(words),
@@ -148,7 +185,7 @@ impl Hub {
 
     /// Messages of the controllers are written for a reader whose current context is the hub's.
     pub fn in_context(&self, text: &str) -> String {
-        plugin::commands_in(text, self.chosen.context.as_deref(), self.globals.is_dr)
+        plugin::with_context(text, self.chosen.context.as_deref())
     }
 
     pub fn failed(&self, error: anyhow::Error) -> anyhow::Error {

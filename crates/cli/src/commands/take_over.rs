@@ -1,4 +1,4 @@
-//! `pgctl zone take-over`: confirms the hand-over of a zone's claims to this hub.
+//! `zone take-over`: confirms the hand-over of a zone's claims to this hub.
 
 use farshore_common::conditions;
 use farshore_common::object::text;

@@ -1,4 +1,4 @@
-//! `pgctl zone`.
+//! The command `zone`.
 
 use farshore_common::{conditions, words};
 use farshore_site_recovery_api::conditions::zone::{

@@ -1,7 +1,7 @@
 //! `kubectl dr`: one set of verbs for all engines and for plans.
 //!
 //! `inventory` reads the hub, and judges it with `farshore_workloads`, as the console does. `name` finds the objects that a
-//! command is about. Site Recovery and plans are then operated by `pgctl`'s code; `testudo` and `ramen` make a `proposal`.
+//! command is about. A verb that changes something shows and submits a `proposal`. What `pgctl` has too is in `commands`.
 
 mod check;
 mod complete;
@@ -45,9 +45,11 @@ use clap::{CommandFactory, Parser, Subcommand};
 use self::context::Context;
 use self::scope::{Scope, Selector};
 use crate::cluster::Access;
+use crate::cluster::host::Host;
 use crate::commands;
+use crate::commands::session::Hub;
+use crate::commands::verbs::{self, in_zone, on_hub};
 use crate::output::{self, Format};
-use crate::pgctl::{self, InZone};
 use crate::{command_line, exit};
 
 const PROGRAM: &str = "kubectl-dr";
@@ -203,11 +205,11 @@ enum Command {
     /// Site Recovery: manage groups of VMs that fail over together
     Group(WithVerb<commands::group::Verb>),
     /// Site Recovery: list protected VMs, or replace a lost node
-    Vm(WithVerb<pgctl::Vm>),
+    Vm(WithVerb<verbs::Vm>),
     /// Site Recovery: prepare a node for a drain
-    Node(WithVerb<pgctl::Node>),
+    Node(WithVerb<verbs::Node>),
     /// Site Recovery: resolve a split brain, in which both sites have written
-    SplitBrain(WithVerb<pgctl::SplitBrain>),
+    SplitBrain(WithVerb<verbs::SplitBrain>),
     /// Site Recovery: abort a running failover and roll it back
     Abort(WithArgs<commands::failover_status::Abort>),
     /// Site Recovery: the same as `failover --dry-run`
@@ -228,7 +230,7 @@ enum Command {
 }
 
 pub(crate) fn command() -> clap::Command {
-    let examples = pgctl::examples(commands::plugin::DR, EXAMPLES);
+    let examples = verbs::examples(commands::plugin::DR, EXAMPLES);
     command_line::with_examples(Cli::command(), "kubectl ", &examples)
 }
 
@@ -249,7 +251,7 @@ pub async fn main() -> ExitCode {
 }
 
 /// Runs a command inside another program, such as the simulation. The words are those after `kubectl dr`.
-pub async fn call(host: pgctl::Host, words: &[&str]) -> anyhow::Result<()> {
+pub async fn call(host: Host, words: &[&str]) -> anyhow::Result<()> {
     let words = verb_first(words.iter().map(OsString::from).collect());
     // A time such as `--before 2h` is read with the host's clock.
     let command = async {
@@ -318,55 +320,75 @@ impl<T: clap::Args> WithSelector<T> {
 }
 
 async fn run(cli: Cli) -> anyhow::Result<()> {
-    use pgctl::Command as Pgctl;
     let access = cli.access;
-    let (scope, command) = match cli.command {
-        Command::Status(it) => return it.run(&access, status::Status::run).await,
-        Command::Protect(it) => return it.run(&access, protect::Protect::run).await,
-        Command::Unprotect(it) => return it.run(&access, unprotect::Unprotect::run).await,
+    let globals = |scope: &Scope| scope.globals(&access);
+    match cli.command {
+        Command::Status(it) => it.run(&access, status::Status::run).await,
+        Command::Protect(it) => it.run(&access, protect::Protect::run).await,
+        Command::Unprotect(it) => it.run(&access, unprotect::Unprotect::run).await,
         Command::Create(WithVerb { verb, scope }) => {
             let create::Verb::Plan(args) = verb;
             let it = WithArgs { args, scope };
-            return it.run(&access, create::CreatePlan::run).await;
+            it.run(&access, create::CreatePlan::run).await
         }
         Command::Delete(WithVerb { verb, scope }) => {
             let delete::Verb::Plan(args) = verb;
             let it = WithArgs { args, scope };
-            return it.run(&access, delete::DeletePlan::run).await;
+            it.run(&access, delete::DeletePlan::run).await
         }
-        Command::Failover(it) => return it.run(&access, failover::Failover::run).await,
-        Command::Failback(it) => return it.run(&access, failover::Failback::run).await,
-        Command::Test(it) => return it.run(&access, test_failover::Test::run).await,
-        Command::Points(it) => return it.run(&access, points::Points::run).await,
-        Command::Restore(it) => return it.run(&access, restore::Restore::run).await,
-        Command::Explain(it) => return it.run(&access, explain::Explain::run).await,
-        Command::Tree(it) => return it.run(&access, tree::Tree::run).await,
-        Command::Events(it) => return it.run(&access, events::Events::run).await,
-        Command::Wait(it) => return it.run(&access, wait::Wait::run).await,
-        Command::Report(report) => return report.run(&access).await,
-        Command::Check(check) => return check.run(&access).await,
-        Command::Install(args) => return crate::setup::run(args, &access).await,
-        Command::Renew(args) => return crate::setup::renew::run(args, &access).await,
-        Command::Gather(args) => return crate::gather::run(args, &access).await,
-        Command::Version { output } => return output::version(PROGRAM, output),
-        Command::Completion { shell } => {
-            return output::completion(shell, Cli::command().name(PROGRAM));
+        Command::Failover(it) => it.run(&access, failover::Failover::run).await,
+        Command::Failback(it) => it.run(&access, failover::Failback::run).await,
+        Command::Test(it) => it.run(&access, test_failover::Test::run).await,
+        Command::Points(it) => it.run(&access, points::Points::run).await,
+        Command::Restore(it) => it.run(&access, restore::Restore::run).await,
+        Command::Explain(it) => it.run(&access, explain::Explain::run).await,
+        Command::Tree(it) => it.run(&access, tree::Tree::run).await,
+        Command::Events(it) => it.run(&access, events::Events::run).await,
+        Command::Wait(it) => it.run(&access, wait::Wait::run).await,
+        Command::Report(report) => report.run(&access).await,
+        Command::Check(check) => check.run(&access).await,
+        Command::Install(args) => crate::setup::run(args, &access).await,
+        Command::Renew(args) => crate::setup::renew::run(args, &access).await,
+        Command::Gather(args) => crate::gather::run(args, &access).await,
+        Command::Version { output } => output::version(PROGRAM, output),
+        Command::Completion { shell } => output::completion(shell, Cli::command().name(PROGRAM)),
+        Command::Whatif(it) => it.args.run(globals(&it.scope)).await,
+        Command::Recover(it) => it.args.run(&Hub::connect(globals(&it.scope)).await?).await,
+        Command::Readiness(it) => {
+            on_hub(
+                globals(&it.scope),
+                it.args,
+                commands::readiness::Readiness::run,
+            )
+            .await
         }
-        Command::Whatif(it) => (it.scope, Pgctl::Whatif(it.args)),
-        Command::Recover(it) => (it.scope, Pgctl::Recover(it.args)),
-        Command::Readiness(it) => (it.scope, Pgctl::Readiness(it.args)),
-        Command::Run(it) => (it.scope, Pgctl::Run(it.verb)),
-        Command::Zone(it) => (it.scope, Pgctl::Zone(it.verb)),
-        Command::Group(WithVerb { verb, scope }) => {
-            (scope, Pgctl::InZone(InZone::Group { verb: Some(verb) }))
+        Command::Run(it) => on_hub(globals(&it.scope), it.verb, commands::run::Verb::run).await,
+        Command::Zone(it) => on_hub(globals(&it.scope), it.verb, commands::zone::Verb::run).await,
+        Command::Group(it) => {
+            in_zone(globals(&it.scope), it.verb, commands::group::Verb::run).await
         }
-        Command::Vm(it) => (it.scope, Pgctl::InZone(InZone::Vm(it.verb))),
-        Command::Node(it) => (it.scope, Pgctl::InZone(InZone::Node(it.verb))),
-        Command::SplitBrain(it) => (it.scope, Pgctl::InZone(InZone::SplitBrain(it.verb))),
-        Command::Abort(it) => (it.scope, Pgctl::InZone(InZone::Abort(it.args))),
-        Command::Preview(it) => (it.scope, Pgctl::InZone(InZone::Preview(it.args))),
-    };
-    pgctl::run(scope.globals(&access), command).await
+        Command::Vm(it) => in_zone(globals(&it.scope), it.verb, verbs::Vm::run).await,
+        Command::Node(it) => in_zone(globals(&it.scope), it.verb, verbs::Node::run).await,
+        Command::SplitBrain(it) => {
+            in_zone(globals(&it.scope), it.verb, verbs::SplitBrain::run).await
+        }
+        Command::Abort(it) => {
+            in_zone(
+                globals(&it.scope),
+                it.args,
+                commands::failover_status::Abort::run,
+            )
+            .await
+        }
+        Command::Preview(it) => {
+            in_zone(
+                globals(&it.scope),
+                it.args,
+                commands::failover::Preview::run,
+            )
+            .await
+        }
+    }
 }
 
 #[cfg(test)]
@@ -378,6 +400,15 @@ mod tests {
         command().debug_assert();
         let kubectl = clap::Command::new("kubectl").subcommand(command());
         command_line::check_examples(&kubectl, &command());
+    }
+
+    #[test]
+    fn every_action_is_spelled_as_a_valid_command() {
+        use crate::commands::spelling::{full_reference, tests::spelled, words};
+        for words in spelled(|action| Some(words(action, &full_reference))) {
+            let line = std::iter::once(PROGRAM).chain(words.split(' '));
+            assert!(Cli::try_parse_from(line).is_ok(), "{words}");
+        }
     }
 
     #[test]

@@ -8,14 +8,14 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+pub use crate::cluster::host::Host;
 use crate::commands::object::Object;
 use crate::commands::options::{GlobalOptions, WaitOptions, program};
 use crate::commands::session::{Hub, Session};
-
-pub use crate::cluster::host::Host;
+use crate::commands::verbs::{Node, SplitBrain, Vm, examples, on_hub};
 use crate::commands::{
-    config, evacuate, explain, failover, failover_status, group, protect, readiness, recover,
-    repair, run, test_failover, whatif, zone,
+    config, explain, failover, failover_status, group, protect, readiness, recover, run,
+    test_failover, whatif, zone,
 };
 use crate::{command_line, exit, output, wait};
 
@@ -61,51 +61,8 @@ pgctl config delete-hub prod
 pgctl config list
 pgctl config set-cluster quorum --context hub";
 
-/// Of the commands that `kubectl dr` has too.
-const SHARED_EXAMPLES: &str = "preview shop --to west
-abort shop --wait
-group list
-group show shop
-group create shop --vm db01,web01 --in-order
-group add shop --vm cache01 --start-order 1
-group remove shop --vm cache01
-group start shop --wait
-group stop shop --wait
-group delete shop
-vm list -o wide
-vm replace-node shop/db01 --wait
-node evacuate east-1 --cluster east
-node evacuate west-1 --cluster west --within-site --dry-run
-split-brain resolve shop/db01 --keep west --wait
-zone list
-zone create metro --primary east --dr west --wait
-zone take-over metro --wait
-zone delete metro --wait
-readiness
-readiness shop -o wide
-run start shop --mode planned --dry-run
-run start shop --mode unplanned --wait
-run start shop --mode test --wait
-run status shop --wait
-run list
-run approve shop
-run pause shop
-run resume shop --wait
-run abort shop --wait
-whatif --lose site east
-whatif --lose node east/east-1
-whatif --lose hub --lose site=east -o json
-completion bash
-version";
-
-/// A tool's own examples, and the shared ones under its name.
-pub(crate) fn examples(tool: &str, own: &str) -> String {
-    let shared = SHARED_EXAMPLES.lines();
-    shared.fold(own.into(), |all, words| format!("{all}\n{tool} {words}"))
-}
-
 #[derive(Subcommand)]
-pub(crate) enum Command {
+enum Command {
     #[command(flatten)]
     InZone(InZone),
     /// List, create, take over or delete zones
@@ -133,7 +90,7 @@ pub(crate) enum Command {
 }
 
 #[derive(Subcommand)]
-pub(crate) enum InZone {
+enum InZone {
     /// Show where each group runs and how far its replicas lag
     Status(status::Status),
     /// Find the root cause of an object's problem
@@ -174,26 +131,6 @@ pub(crate) enum InZone {
     SplitBrain(SplitBrain),
 }
 
-#[derive(Subcommand)]
-pub(crate) enum Vm {
-    /// List the protected VMs
-    List,
-    /// Move a VM's standby or primary to another node of its site
-    ReplaceNode(repair::ReplaceNode),
-}
-
-#[derive(Subcommand)]
-pub(crate) enum Node {
-    /// Fail over the groups with VMs on a node, or move its replicas, and wait until it can be drained
-    Evacuate(evacuate::Evacuate),
-}
-
-#[derive(Subcommand)]
-pub(crate) enum SplitBrain {
-    /// Keep one cluster's data and discard what the other wrote since the split
-    Resolve(repair::Resolve),
-}
-
 pub(crate) fn command() -> clap::Command {
     command_line::with_examples(Cli::command(), "", &examples("pgctl", EXAMPLES))
 }
@@ -210,24 +147,16 @@ pub async fn call(host: Host, arguments: &[&str]) -> anyhow::Result<()> {
     host.run(Box::pin(run(cli.globals, cli.command))).await
 }
 
-/// Runs a command, also for `kubectl dr`.
-pub(crate) async fn run(mut globals: GlobalOptions, command: Command) -> anyhow::Result<()> {
+async fn run(mut globals: GlobalOptions, command: Command) -> anyhow::Result<()> {
     match command {
         Command::Version => output::version("pgctl", globals.output),
         Command::Completion { shell } => output::completion(shell, Cli::command()),
         Command::Config(verb) => verb.run(&globals).await,
-        Command::Zone(verb) => {
-            let hub = Hub::connect(globals).await?;
-            verb.run(&hub).await.map_err(|error| hub.failed(error))
-        }
+        Command::Zone(verb) => on_hub(globals, verb, zone::Verb::run).await,
         Command::Recover(recover) => recover.run(&Hub::connect(globals).await?).await,
-        Command::Run(verb) => {
-            let hub = Hub::connect(globals).await?;
-            verb.run(&hub).await.map_err(|error| hub.failed(error))
-        }
+        Command::Run(verb) => on_hub(globals, verb, run::Verb::run).await,
         Command::Readiness(readiness) => {
-            let hub = Hub::connect(globals).await?;
-            readiness.run(&hub).await.map_err(|error| hub.failed(error))
+            on_hub(globals, readiness, readiness::Readiness::run).await
         }
         Command::Whatif(whatif) => whatif.run(globals).await,
         Command::InZone(mut command) => {
@@ -269,7 +198,7 @@ impl InZone {
             Self::Status(status) => status.run(session).await,
             Self::Explain { object } => explain::run(session, &object).await,
             Self::Events(events) => events.run(session).await,
-            Self::Preview(it) => it.options.plan(session, &it.group, &it.to).await,
+            Self::Preview(it) => it.run(session).await,
             Self::Failover(failover) => failover.run(session).await,
             Self::Failback(it) => it.start.fail_back(session, &it.group, it.dry_run).await,
             Self::Abort(abort) => abort.run(session).await,
@@ -277,10 +206,9 @@ impl InZone {
             Self::Protect(protect) => protect.run(session).await,
             Self::Unprotect(unprotect) => unprotect.run(session).await,
             Self::Group { verb } => verb.unwrap_or(group::Verb::List).run(session).await,
-            Self::Vm(Vm::List) => protect::list(session).await,
-            Self::Vm(Vm::ReplaceNode(replace)) => replace.run(session).await,
-            Self::Node(Node::Evacuate(evacuate)) => evacuate.run(session).await,
-            Self::SplitBrain(SplitBrain::Resolve(resolve)) => resolve.run(session).await,
+            Self::Vm(verb) => verb.run(session).await,
+            Self::Node(verb) => verb.run(session).await,
+            Self::SplitBrain(verb) => verb.run(session).await,
         }
     }
 }
@@ -292,6 +220,15 @@ mod tests {
     #[test]
     fn every_command_has_a_valid_example() {
         command_line::check_examples(&command(), &command());
+    }
+
+    #[test]
+    fn every_action_is_spelled_as_a_valid_command() {
+        use crate::commands::spelling::{pgctl_words, tests::spelled};
+        for words in spelled(pgctl_words) {
+            let line = std::iter::once("pgctl").chain(words.split(' '));
+            assert!(Cli::try_parse_from(line).is_ok(), "{words}");
+        }
     }
 
     #[test]

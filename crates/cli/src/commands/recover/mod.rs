@@ -1,4 +1,4 @@
-//! `pgctl recover`: rebuilds the hub from its sites. Each engine's `core` plans its part; this reads for them, shows the
+//! `recover`: rebuilds the hub from its sites. Each engine's `core` plans its part; this reads for them, shows the
 //! plans and carries them out. It changes no role, and can be repeated at any point.
 
 mod plan;

@@ -1,4 +1,4 @@
-//! What `pgctl recover` shows before it asks, and when it is done.
+//! What `recover` shows before it asks, and when it is done.
 
 use std::collections::BTreeSet;
 

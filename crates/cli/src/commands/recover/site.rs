@@ -1,4 +1,4 @@
-//! Connects to the sites of `pgctl recover`.
+//! Connects to the sites of `recover`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `pgctl run`: starts, follows and steers the runs of a RecoveryPlan.
+//! `run`: starts, follows and steers the runs of a RecoveryPlan.
 
 pub mod report;
 

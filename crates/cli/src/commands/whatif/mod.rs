@@ -1,4 +1,4 @@
-//! `pgctl whatif`: what a loss would do to everything that the hub protects. It only reads, and only the hub.
+//! `whatif`: what a loss would do to everything that the hub protects. It only reads, and only the hub.
 //!
 //! `read` lists the objects, `farshore_workloads` judges them, and `report` prints the result.
 
@@ -64,7 +64,7 @@ impl WhatIf {
     }
 }
 
-/// As with `pgctl preview`, what is not known to work counts as refused.
+/// As with `preview`, what is not known to work counts as refused.
 fn exit(report: &Report) -> anyhow::Result<()> {
     let verdicts = report.workloads.iter().map(|one| one.outcome.verdict);
     let bad = verdicts.filter(|v| *v < Verdict::Recoverable).count();

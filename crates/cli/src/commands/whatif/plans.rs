@@ -65,7 +65,7 @@ pub async fn runs(hub: &Hub, objects: &HubObjects, lost: &Lost, now: Timestamp) 
             continue;
         }
         let decide = |facts: &_| preview(plan, Mode::Unplanned, Some(to), None, false, facts, now);
-        // A plan that is invalid would not run; `pgctl readiness` reports it.
+        // A plan that is invalid would not run; `readiness` reports it.
         let Ok(found) = plans::decide(hub, decide).await else {
             continue;
         };
