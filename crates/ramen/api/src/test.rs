@@ -81,6 +81,16 @@ pub struct DRTestSpec {
     pub cleanup: bool,
 }
 
+impl DRTestSpec {
+    /// An isolated test of an application.
+    pub fn new(drpc: &str) -> Self {
+        Self {
+            drpc_name: drpc.into(),
+            ..Self::default()
+        }
+    }
+}
+
 /// The part of a DRTest that runs on the standby cluster. The hub creates and deletes it.
 #[serde_with::skip_serializing_none]
 #[derive(CustomResource, KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

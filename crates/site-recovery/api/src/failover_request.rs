@@ -180,6 +180,8 @@ pub struct FailoverRequestStatus {
     pub resumable: Option<bool>,
     /// The recovery point that is restored.
     pub point: Option<String>,
+    /// That point has every write from before this time. It is recorded because the point expires.
+    pub point_time: Option<Time>,
     /// The recovery point that holds the state from before this restore. Restore it to undo this one.
     pub undo_point: Option<String>,
     /// The failover that follows this restore once it is Completed. The condition FailedBack has its result.

@@ -2,11 +2,15 @@
 //!
 //! A request names its point in its spec, or in the annotations of this module. Admission refuses one in which they differ.
 
+use std::collections::BTreeMap;
+
 use farshore_common::points::Point;
 use farshore_common::text::shell;
 use farshore_common::{Problem, conditions, meta};
 use kube::core::ObjectMeta;
 
+use crate::failover_request::FailoverRequestSpec;
+use crate::test_failover::TestFailoverSpec;
 use crate::{FailoverRequest, ProtectionGroup, TestFailover, VmRef};
 
 /// On a FailoverRequest or a TestFailover: the name of the point to restore or to test. It is immutable.
@@ -39,6 +43,32 @@ pub const HALF_RESTORED: &str = "HalfRestored";
 
 fn named_point<'a>(field: Option<&'a str>, metadata: &'a ObjectMeta) -> Option<&'a str> {
     field.or(meta::entry(&metadata.annotations, POINT))
+}
+
+impl FailoverRequestSpec {
+    /// The annotations that repeat the fields of a restore. A zone's manager is upgraded after its CRDs, and must never take a
+    /// restore for a failover.
+    pub fn point_annotations(&self) -> BTreeMap<String, String> {
+        let Some(point) = &self.point else {
+            return BTreeMap::new();
+        };
+        let mut all = BTreeMap::from([(POINT.into(), point.clone())]);
+        if let Some(vms) = &self.vms {
+            let names = Vec::from_iter(vms.iter().map(ToString::to_string));
+            all.insert(RESTORE_VMS.into(), names.join(","));
+        }
+        if self.skip_undo_point == Some(true) {
+            all.insert(SKIP_UNDO_POINT.into(), "true".into());
+        }
+        all
+    }
+}
+
+impl TestFailoverSpec {
+    /// As [`FailoverRequestSpec::point_annotations`].
+    pub fn point_annotations(&self) -> BTreeMap<String, String> {
+        BTreeMap::from_iter(self.point.clone().map(|point| (POINT.into(), point)))
+    }
 }
 
 impl FailoverRequest {

@@ -72,6 +72,23 @@ pub struct TestFailoverSpec {
     pub hooks: Option<TestHooks>,
 }
 
+impl TestFailoverSpec {
+    /// An isolated test of all VMs of a group, on its standby.
+    pub fn new(group: &str) -> Self {
+        Self {
+            protection_group_ref: LocalRef { name: group.into() },
+            target_cluster: None,
+            point: None,
+            vm_names: Vec::new(),
+            network_isolation: isolated(),
+            ttl_seconds: one_hour(),
+            cleanup: false,
+            start_vms: yes(),
+            hooks: None,
+        }
+    }
+}
+
 fn isolated() -> NetworkIsolation {
     NetworkIsolation::Isolated
 }

@@ -92,6 +92,25 @@ pub struct DisasterDrillSpec {
     pub point: Option<String>,
 }
 
+impl DisasterDrillSpec {
+    /// An isolated drill that starts at once. It has no instance or group yet.
+    pub fn confirmed(namespace_mapping: BTreeMap<String, String>) -> Self {
+        Self {
+            namespace_mapping,
+            confirmed: true,
+            ..Self::default()
+        }
+    }
+
+    /// The same of one instance.
+    pub fn of_instance(instance: &str, namespace_mapping: BTreeMap<String, String>) -> Self {
+        Self {
+            instance_name: Some(instance.into()),
+            ..Self::confirmed(namespace_mapping)
+        }
+    }
+}
+
 string_enum! {
     /// State of a drill.
     pub enum DrillState {

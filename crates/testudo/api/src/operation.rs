@@ -148,6 +148,24 @@ impl DisasterOperationSpec {
         }
     }
 
+    /// The planned restore of an instance's recovery point, with an undo point.
+    pub fn restore(instance: &str, point: &str) -> Self {
+        Self {
+            instance_name: Some(instance.into()),
+            point: Some(point.into()),
+            ..Self::of(OperationType::Restore)
+        }
+    }
+
+    /// A sync of an instance whose recovery point is not thinned out.
+    pub fn take_point(instance: &str, keep: KeepPoint) -> Self {
+        Self {
+            instance_name: Some(instance.into()),
+            keep_point: Some(keep),
+            ..Self::of(OperationType::SyncOnce)
+        }
+    }
+
     /// Whether an operation that begins with this spec has a last sync.
     pub fn is_lossless(&self) -> bool {
         let is_planned = self.operation_type == OperationType::Failover
@@ -335,6 +353,8 @@ pub struct DisasterOperationStatus {
     pub target_was_running: bool,
     /// The point that a reprotect has taken of that cluster.
     pub undo_point: Option<UndoPoint>,
+    /// For a restore: the recovery point that holds the state from before it. Restore that to undo this one.
+    pub undo_point_name: Option<String>,
     /// For each cluster that the step cannot read, the time since which it has been unreachable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unreachable_since: BTreeMap<String, Time>,

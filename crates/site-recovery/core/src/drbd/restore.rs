@@ -30,7 +30,7 @@ pub(crate) fn awaits_resync(resource: &DRBDResource) -> bool {
 }
 
 /// Name of the point that keeps the disks which a request replaces.
-pub(crate) fn undo_point(request: &str) -> String {
+pub fn undo_point(request: &str) -> String {
     let mark = names::test_mark(&format!("{request}/disks"));
     format!("before-restore-{mark}")
 }

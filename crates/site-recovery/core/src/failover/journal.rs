@@ -9,7 +9,7 @@ use farshore_site_recovery_api::conditions::failover as reason;
 use farshore_site_recovery_api::failover_request::{
     FailoverRequestStatus, FailoverState, FailoverStep, SafetyCheckStatus, StepState,
 };
-use farshore_site_recovery_api::restore::{CLONING, POINT_RESTORED};
+use farshore_site_recovery_api::restore::{self, CLONING, POINT_RESTORED};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -72,6 +72,9 @@ impl Journal {
             journal.status.source_cluster = active_cluster(seen);
             if let Some(point) = seen.request.point() {
                 journal.status.point = Some(point.into());
+                let group = seen.group.as_ref();
+                let listed = group.and_then(|group| restore::find(group, point, None).ok());
+                journal.status.point_time = listed.map(|point| point.time.clone());
                 journal.fact(
                     POINT_RESTORED,
                     Truth::False,

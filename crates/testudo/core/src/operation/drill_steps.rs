@@ -149,13 +149,9 @@ pub fn validation_error(
     cluster: &str,
     namespaces: &[ObjectMeta],
 ) -> Option<String> {
-    let (instance_name, state) = (name(&instance.metadata), instance.state());
-    if !drill.skip_validation && !matches!(state, FsmState::Protected | FsmState::Active) {
-        return Some(format!(
-            "DisasterInstance {instance_name} is {state}. Wait until it is Protected, or set skipValidation."
-        ));
+    if let Some(why) = state_error(instance, drill) {
+        return Some(format!("{why} To drill it regardless, set skipValidation."));
     }
-    let (primary, secondary) = instance.roles().unwrap_or_default();
     if drill
         .velero_hooks
         .as_ref()
@@ -163,24 +159,56 @@ pub fn validation_error(
     {
         return Some("A drill takes no backup. Remove veleroHooks.dataBackup.".into());
     }
-    let mut used = BTreeSet::new();
-    mapping(instance, drill).into_iter().find_map(|(from, to)| {
-        let letters = to.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
+    let exists = |to: &str| {
+        let mut all = namespaces.iter();
+        all.any(|found| name(found) == to && label_of(found) != Some(mark))
+    };
+    let (from, why) = mapping_errors(instance, drill, cluster, exists).pop_first()?;
+    Some(format!(
+        "{why} Map {from} to a new namespace in namespaceMapping."
+    ))
+}
+
+/// Why an instance may not be drilled in its state. The tools ask this too, before they create a drill.
+pub fn state_error(instance: &DisasterInstance, drill: &DrillConfig) -> Option<String> {
+    let (name, state) = (name(&instance.metadata), instance.state());
+    if drill.skip_validation || matches!(state, FsmState::Protected | FsmState::Active) {
+        return None;
+    }
+    Some(format!(
+        "DisasterInstance {name} is {state}. Wait until it is Protected."
+    ))
+}
+
+/// Why the copy of a protected namespace may not have its name on `cluster`, for each such namespace. `exists` tells whether a
+/// namespace is there and belongs to something else. The tools ask this too, with those that the hub knows.
+pub fn mapping_errors(
+    instance: &DisasterInstance,
+    drill: &DrillConfig,
+    cluster: &str,
+    exists: impl Fn(&str) -> bool,
+) -> BTreeMap<String, String> {
+    let (primary, secondary) = instance.roles().unwrap_or_default();
+    let (mut used, mut errors) = (BTreeSet::new(), BTreeMap::new());
+    for (from, to) in mapping(instance, drill) {
+        let is_allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
+        let letters = to.bytes().all(is_allowed);
         let why = if !letters || !(1..=63).contains(&to.len()) || to.trim_matches('-') != to {
-            "is not a valid name"
+            "is not a valid name: use up to 63 lower-case letters and digits, with - between them"
         } else if cluster == primary && instance.spec.namespaces.contains(&to) {
             "holds the application"
         } else if cluster == secondary && instance.spec.namespaces.contains(&to) {
             "holds the standby"
-        } else if namespaces.iter().any(|found| name(found) == to && label_of(found) != Some(mark)) {
+        } else if exists(&to) {
             "exists and was not created by this drill"
         } else if !used.insert(to.clone()) {
             "is the target of two mappings"
         } else {
-            return None;
+            continue;
         };
-        Some(format!("Namespace {to} on cluster {cluster} {why}. Map {from} to a new namespace in namespaceMapping."))
-    })
+        errors.insert(from, format!("Namespace {to} on cluster {cluster} {why}."));
+    }
+    errors
 }
 
 /// Stops the restores of a drill that has failed or given way: Velero runs one at a time, and a failover may need it.

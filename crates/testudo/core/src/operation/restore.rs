@@ -223,6 +223,7 @@ impl<'a> Step<'a> {
         self.await_last_runs()?;
         let kept = self.new_point()?;
         let point = &kept.summary.name;
+        self.out.status.undo_point_name = Some(point.clone());
         let lacking = self.unmounted_claims()?;
         if !lacking.is_empty() {
             let claims = words::list(&lacking);
