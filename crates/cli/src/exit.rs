@@ -1,5 +1,7 @@
 //! Exit codes, and errors that carry one.
 
+use farshore_workloads::propose::BlockerKind;
+
 /// The exit codes of failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
@@ -43,6 +45,21 @@ impl Exit {
         error
             .downcast_ref::<Failure>()
             .map_or(Self::Error, |failure| failure.exit)
+    }
+}
+
+impl From<BlockerKind> for Exit {
+    fn from(kind: BlockerKind) -> Self {
+        match kind {
+            BlockerKind::Invalid => Self::Usage,
+            BlockerKind::NotFound => Self::Error,
+            BlockerKind::Unavailable => Self::Unreachable,
+            BlockerKind::Conflict
+            | BlockerKind::WouldFail
+            | BlockerKind::Unauthorized
+            | BlockerKind::Forbidden
+            | BlockerKind::Denied => Self::Refused,
+        }
     }
 }
 

@@ -1,8 +1,10 @@
 //! Spells an [`Action`] as the words of a command. `Hub::command` adds the tool's name and the flags that reach the hub.
 
+use farshore_client::operations::Effect;
 use farshore_common::text::shell;
 use farshore_workloads::action::Action;
 use farshore_workloads::board::kind::Kind;
+use farshore_workloads::propose::Blocker;
 
 /// The words for `kubectl dr`. `reference` names the object of an id, such as `pg/shop`.
 pub fn words(action: &Action, reference: &dyn Fn(&str) -> String) -> String {
@@ -83,6 +85,24 @@ pub fn pgctl_words(action: &Action) -> Option<String> {
         | Action::CreateGroup { .. } => words(action, &short_reference),
         _ => return None,
     })
+}
+
+/// A blocker's message, and the command that helps.
+pub fn blocker(blocker: &Blocker, command: &dyn Fn(&Action) -> String) -> String {
+    match &blocker.action {
+        Some(action) => format!("{} Run: {}", blocker.message, command(action)),
+        None => blocker.message.clone(),
+    }
+}
+
+/// What a write has done, after the name of its object.
+pub fn effect(effect: Effect) -> &'static str {
+    match effect {
+        Effect::Created => "created",
+        Effect::Joined => "was already requested",
+        Effect::Patched => "patched",
+        Effect::Deleted => "is being deleted",
+    }
 }
 
 /// Such as `pg/shop`, for a command whose flags select the namespace.

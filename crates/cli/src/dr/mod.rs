@@ -1,7 +1,7 @@
 //! `kubectl dr`: one set of verbs for all engines and for plans.
 //!
 //! `inventory` reads the hub, and judges it with `farshore_workloads`, as the console does. `name` finds the objects that a
-//! command is about. A verb that changes something shows and submits a `proposal`. What `pgctl` has too is in `commands`.
+//! command is about. A verb that changes something shows and submits a proposal of `workloads` with `submit`. What `pgctl` has too is in `commands`.
 
 mod check;
 mod complete;
@@ -30,6 +30,7 @@ mod scope;
 mod sites;
 mod snapshots;
 mod status;
+mod submit;
 mod test_failover;
 mod testudo;
 mod tree;
