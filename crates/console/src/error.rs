@@ -2,6 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use farshore_runtime::rejection::{Rejection, classify};
+use farshore_workloads::propose::{Blocker, BlockerKind};
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use schemars::JsonSchema;
@@ -17,6 +18,9 @@ pub struct ApiError {
     pub code: u16,
     /// What is wrong, and what to do.
     pub message: String,
+    /// The input that is wrong, by its name in the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
 }
 
 impl ApiError {
@@ -24,6 +28,7 @@ impl ApiError {
         Self {
             code: code.as_u16(),
             message: message.into(),
+            field: None,
         }
     }
 
@@ -72,7 +77,30 @@ impl From<kube::Error> for ApiError {
             Some(rest) => format!("The {rest}."),
             None => message + ".",
         };
-        Self { code, message }
+        Self {
+            code,
+            message,
+            field: None,
+        }
+    }
+}
+
+impl From<Blocker> for ApiError {
+    fn from(blocker: Blocker) -> Self {
+        let code = match blocker.kind {
+            BlockerKind::Invalid => 400,
+            BlockerKind::Unauthorized => 401,
+            BlockerKind::Forbidden => 403,
+            BlockerKind::NotFound => 404,
+            BlockerKind::Conflict | BlockerKind::WouldFail => 409,
+            BlockerKind::Denied => 422,
+            BlockerKind::Unavailable => 503,
+        };
+        Self {
+            code,
+            message: blocker.message,
+            field: blocker.field,
+        }
     }
 }
 

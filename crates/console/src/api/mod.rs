@@ -6,6 +6,7 @@ mod endpoints;
 mod failover;
 mod fleet;
 mod instances;
+mod operate;
 mod permissions;
 mod plan;
 mod points;

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use super::Call;
 use crate::live::Snapshot;
+use farshore_workloads::action::Next;
 use farshore_workloads::assess::Assessment;
 use farshore_workloads::board::operations::{Sort, last_good};
 use farshore_workloads::board::{Board, Unusable};
+pub use farshore_workloads::propose::WorkloadSteps as Planned;
+use farshore_workloads::propose::{Blocker, Proposal};
 use farshore_workloads::response_types;
 
 response_types! {
@@ -26,13 +29,33 @@ response_types! {
         pub steps: Vec<String>,
         /// What happens to each VM or application.
         pub workloads: Vec<Planned>,
+        /// Such as `Fail over di/shop from east to west`.
+        pub title: String,
+        /// The blockers, each with the input that it is about and the action that helps.
+        pub problems: Vec<Blocker>,
+        /// What else depends on the workload, and is affected.
+        pub dependents: Vec<String>,
+        /// What you have to do afterwards.
+        pub next: Option<Next>,
     }
+}
 
-    /// The steps of a preview for one VM or application.
-    pub struct Planned {
-        /// `namespace/name`.
-        pub name: String,
-        pub steps: Vec<String>,
+impl From<Proposal> for Plan {
+    fn from(proposal: Proposal) -> Self {
+        let blockers = proposal.blockers.iter();
+        Self {
+            blockers: blockers.map(|blocker| blocker.message.clone()).collect(),
+            cautions: proposal.warnings,
+            downtime: proposal.downtime,
+            data_at_risk: proposal.data_at_risk,
+            destructive: proposal.destructive,
+            steps: proposal.steps,
+            workloads: proposal.workloads,
+            title: proposal.title,
+            problems: proposal.blockers,
+            dependents: proposal.dependents,
+            next: proposal.next,
+        }
     }
 }
 
@@ -45,7 +68,7 @@ impl From<Assessment> for Plan {
             data_at_risk: found.data_at_risk,
             destructive: found.destructive,
             steps: found.steps,
-            workloads: Vec::new(),
+            ..Self::default()
         }
     }
 }

@@ -202,7 +202,7 @@ impl From<DryRun> for Plan {
                 .collect(),
             destructive: dry_run.destructive,
             steps: dry_run.steps.iter().map(step).collect(),
-            workloads: Vec::new(),
+            ..Self::default()
         }
     }
 }

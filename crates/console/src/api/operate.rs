@@ -1,0 +1,102 @@
+//! Proposes an intent from the caller's board, and sends its writes as the caller.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use farshore_client::operations::{Proposer, Sender};
+use farshore_common::words;
+use farshore_workloads::board::objects::id_of;
+use farshore_workloads::board::{Board, HubObjects};
+use farshore_workloads::propose::{Intent, Proposal};
+use kube::ResourceExt;
+use tokio::time::{sleep, timeout};
+
+use super::Call;
+use super::endpoints::Written;
+use crate::NAME;
+use crate::error::{ApiError, Result};
+use crate::hub::{self, Kind};
+use crate::live::Snapshot;
+
+/// How long a request waits for the board to catch up with the hub.
+const CATCH_UP: Duration = Duration::from_secs(2);
+const CATCH_UP_POLL: Duration = Duration::from_millis(50);
+
+/// What a proposal is made from.
+pub enum Known {
+    Board(Arc<Snapshot>),
+    /// One object, because the board does not have it.
+    Alone(Box<(HubObjects, Board)>),
+}
+
+impl Known {
+    /// The board, once it has the object that the path names as that is now. A failover does not fail for want of the board.
+    pub async fn about<K: Kind + Send + Sync + 'static>(call: &Call) -> Result<(Self, String)> {
+        let object: K = call.get().await?;
+        let version = |object: &K| object.resource_version()?.parse::<u64>().ok();
+        let (namespace, name) = (call.namespace(), object.name_any());
+        let (id, newest) = (id_of(&object), version(&object));
+        let current = async {
+            loop {
+                let snapshot = call.snapshot().await.ok()?;
+                let known = snapshot.objects.find::<K>(&namespace, &name);
+                if known.is_some_and(|known| version(known) >= newest) {
+                    return Some(snapshot);
+                }
+                sleep(CATCH_UP_POLL).await;
+            }
+        };
+        if let Ok(Some(snapshot)) = timeout(CATCH_UP, current).await {
+            return Ok((Self::Board(snapshot), id));
+        }
+        let mut objects = HubObjects::default();
+        objects.add(Arc::new(object));
+        let board = Board::of(&objects, call.console.clock.now());
+        Ok((Self::Alone(Box::new((objects, board))), id))
+    }
+
+    pub fn proposer<'a>(&'a self, call: &'a Call) -> Proposer<'a> {
+        let (objects, board) = match self {
+            Self::Board(snapshot) => (&snapshot.objects, &snapshot.board),
+            Self::Alone(alone) => (&alone.0, &alone.1),
+        };
+        Proposer {
+            hub: &call.hub().client,
+            objects,
+            board,
+            now: call.console.clock.now(),
+        }
+    }
+}
+
+/// Fails with the first blocker, if there is one.
+pub async fn send(call: &Call, proposal: Proposal) -> Result<Written> {
+    if let Some(blocker) = proposal.blockers.into_iter().next() {
+        return Err(blocker.into());
+    }
+    let sender = Sender {
+        hub: &call.hub().client,
+        manager: NAME,
+        user: Some(&call.hub().user),
+        now: call.console.clock.now(),
+    };
+    match sender.send(&proposal.writes).await {
+        Ok(sent) => Ok(sent.into_iter().map(|sent| sent.object).collect()),
+        Err(unsent) if unsent.sent.is_empty() => Err(hub::may_have_arrived(unsent.error)),
+        Err(unsent) => Err(ApiError::unavailable(format!(
+            "The request failed for {}, and the others were written. Try again. {}",
+            words::list(&unsent.failed),
+            ApiError::from(unsent.error).message
+        ))),
+    }
+}
+
+/// From the board as it is. A route that names an object uses [`Known::about`] instead.
+pub async fn propose(call: &Call, intent: &Intent) -> Result<Proposal> {
+    let known = Known::Board(call.snapshot().await?);
+    Ok(known.proposer(call).propose(intent).await)
+}
+
+pub async fn start(call: &Call, intent: &Intent) -> Result<Written> {
+    send(call, propose(call, intent).await?).await
+}
