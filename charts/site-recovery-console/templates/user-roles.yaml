@@ -53,6 +53,10 @@ rules:
   - apiGroups: ["farshore.io"]
     resources: ["recoveryruns"]
     verbs: ["create", "patch"]
+  # A run may then do what the plan's author has written into it and may do: its Jobs, probes and DNS steps.
+  - apiGroups: ["farshore.io"]
+    resources: ["recoveryplans"]
+    verbs: ["run"]
   # The console's audit Events are made with the user's token too.
   - apiGroups: [""]
     resources: ["events"]

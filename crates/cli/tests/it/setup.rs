@@ -97,21 +97,6 @@ fn the_tutorial_leads_to_a_tested_plan(terminal: &Terminal, quick_install: &str)
     installed
 }
 
-/// The bare lab has no external-dns, and `kubectl create role` accepts only resources that the server has.
-const DNS_ENDPOINT_CRD: &str = "kubectl apply -f - <<EOF
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata:
-  name: dnsendpoints.externaldns.k8s.io
-  annotations: {api-approved.kubernetes.io: unapproved}
-spec:
-  group: externaldns.k8s.io
-  names: {kind: DNSEndpoint, plural: dnsendpoints}
-  scope: Namespaced
-  versions: [{name: v1alpha1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
-EOF
-kubectl wait --for=condition=Established crd/dnsendpoints.externaldns.k8s.io --timeout=3m";
-
 /// The node loses its module only now. An installation fails if that node's agent is the only one that has reported.
 fn the_loader_is_added_to_the_zone(terminal: &Terminal) {
     let node =
@@ -244,8 +229,6 @@ fn the_quick_install_leads_from_empty_clusters_to_a_protected_vm_and_check_finds
     let installed = terminal.does(&CONSOLE.replace("INSTALL", install.trim()));
     console.printed(&install, &installed);
     console.follow("farshore-console-operator", &[]);
-    terminal.does(DNS_ENDPOINT_CRD);
-    console.follow("plan-sites", &[]);
     console.finish();
     terminal
         .does("kubectl dr install ramen --site east --site west -f .farshore/ramen-values.yaml");

@@ -135,6 +135,10 @@ pub struct RecoveryRunStatus {
     /// The plan when the run began, with a step for each member of a DisasterGroup. Later changes of the plan do not apply.
     /// An approval is added for each step whose engine asks for consent.
     pub plan: Option<RecoveryPlanSpec>,
+    /// Who had last changed that plan. Its Jobs, probes and DNS steps run with this user's permissions, if the requester has the
+    /// verb `run` on the plan and lacks them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_author: Option<User>,
     /// The field dns of each step that had one when the run began.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub dns: BTreeMap<String, Dns>,

@@ -17,6 +17,9 @@ use crate::validate::{site_namespace, workloads};
 /// A verb on an object; without a name, on all of its kind in the namespace.
 pub(crate) type Access = (&'static str, Key);
 
+/// The verb on a RecoveryPlan that lets a user's runs do what the plan's author has written into it.
+const RUN_VERB: &str = "run";
+
 /// Why a user may not.
 pub(crate) enum Refused {
     Denied(String),
@@ -79,7 +82,17 @@ pub(crate) fn to_author(
     needed
 }
 
-/// What a run does for a step. On a site it has the permissions of the kubeconfig, which the user must be able to read.
+/// What a plan's last author must still be allowed, so that other users can run it.
+pub(crate) fn to_delegate(plan: &RecoveryPlanSpec, namespace: &str) -> Vec<Access> {
+    let mut needed = to_author(plan, None, namespace);
+    if plan.steps.iter().any(|step| site_namespace(step).is_some()) {
+        let sites = [&plan.primary, &plan.recovery].into_iter();
+        needed.extend(sites.filter_map(|site| to_use(site, namespace)));
+    }
+    needed
+}
+
+/// What a run does for a step. On a site it has the permissions of the kubeconfig, so it needs to read that.
 pub(crate) fn to_run(
     step: &Step,
     namespace: &str,
@@ -129,6 +142,45 @@ pub(crate) fn to_run_automatically(
             .map(|site| to_run(step, namespace, Mode::Unplanned, site, facts))
     };
     steps.flat_map(to_both).flatten().collect()
+}
+
+/// Whether the plan alone decides what this permission is used for: its Jobs, its sites' kubeconfigs, its DNS names, and the
+/// removal of a run's own tests. A run chooses only the mode and the site.
+fn is_authored((verb, key): &Access) -> bool {
+    *verb == "delete" || [JOB, SECRET, DNS_ENDPOINT].contains(&key.kind)
+}
+
+/// Whether a user may run steps of `plan`. The engines' requests always need the user's own permissions. For the rest, those
+/// of the plan's last author count too, if the user has the verb `run` on the plan. Whoever edits a plan becomes its author,
+/// so an edit gains nothing.
+pub(crate) fn authorize_run(
+    user: &User,
+    plan: &Key,
+    author: Option<&User>,
+    needed: Vec<Access>,
+    facts: &Facts,
+) -> Result<(), Refused> {
+    let (authored, own): (Vec<_>, Vec<_>) = needed.into_iter().partition(is_authored);
+    authorize(user, &own, facts)?;
+    let lack = match authorize(user, &authored, facts) {
+        Err(Refused::Denied(lack)) => lack,
+        decided => return decided,
+    };
+    let delegated = match author {
+        Some(author) if author.username == user.username => return Err(Refused::Denied(lack)),
+        Some(author) => authorize(user, &[(RUN_VERB, plan.clone())], facts)
+            .and_then(|()| authorize(author, &authored, facts)),
+        None => Err(Refused::Denied(
+            "a restored plan has no author until its spec is changed".into(),
+        )),
+    };
+    delegated.map_err(|refused| match refused {
+        Refused::Denied(why) => Refused::Denied(format!(
+            "{lack}. The permissions of the plan's author do not apply: {why}. Ask an administrator to start the run, or fail the \
+             workloads over one by one, without the plan's order and its other steps"
+        )),
+        unknown @ Refused::Unknown(_) => unknown,
+    })
 }
 
 /// Asks the hub's authorizer. A denial counts before what could not be asked.

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::access::{self, Refused};
 use crate::facts::{Facts, Key, PLAN};
 use crate::graph::{self, is_in};
+use crate::own_run::author;
 use crate::steps::consent;
 use crate::{points, run, validate};
 
@@ -40,14 +41,18 @@ fn authorize(
     field: &str,
     facts: &Facts,
 ) -> Result<(), Refusal> {
-    access::authorize(user, needed, facts).map_err(|refused| match refused {
+    access::authorize(user, needed, facts).map_err(|refused| forbid(field, refused))
+}
+
+fn forbid(field: &str, refused: Refused) -> Refusal {
+    match refused {
         Refused::Denied(why) => refusal(Reason::Forbidden, field, why),
         Refused::Unknown(cause) => refusal(
             Reason::Unavailable,
             field,
             format!("cannot check the permissions: {cause}"),
         ),
-    })
+    }
 }
 
 /// A warning about a valid plan.
@@ -221,7 +226,8 @@ fn create(new: &RecoveryRun, user: &User, facts: &Facts) -> Admission {
     })?;
     let steps = resolved.steps.iter().filter(|step| is_in(step, spec.mode));
     let needed = steps.flat_map(|step| access::to_run(step, namespace, spec.mode, target, facts));
-    authorize(user, &Vec::from_iter(needed), field, facts)?;
+    access::authorize_run(user, &key, author(&plan).as_ref(), needed.collect(), facts)
+        .map_err(|refused| forbid(field, refused))?;
     Ok(vec![
         add("/spec/requestedBy", json!(user)),
         add(

@@ -37,14 +37,14 @@ pub struct Decision {
     pub again: Duration,
 }
 
-/// Names a plan whose author lacks a permission that the webhook asks for. It still runs.
+/// Names a plan whose author lacks a permission that the webhook asks for.
 fn report_author(
     plan: &RecoveryPlan,
     facts: &Facts,
     status: &mut RecoveryPlanStatus,
     now: Timestamp,
 ) {
-    let needed = access::to_author(&plan.spec, None, meta::namespace(&plan.metadata));
+    let needed = access::to_delegate(&plan.spec, meta::namespace(&plan.metadata));
     let all = &mut status.conditions;
     match author(plan).map(|author| access::authorize(&author, &needed, facts)) {
         Some(Err(Refused::Denied(why))) => conditions::set(
@@ -53,7 +53,7 @@ fn report_author(
             Truth::True,
             "Forbidden",
             format!(
-                "The plan does more than its last author may: {why}. Review its Jobs and DNS names."
+                "The plan does more than its last author may: {why}. Only users who may do that themselves can run it. Review its Jobs and DNS names."
             ),
             plan.metadata.generation,
             now,

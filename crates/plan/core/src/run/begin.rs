@@ -11,7 +11,7 @@ use super::{Decision, end, failback};
 use crate::facts::{Facts, Key, LEVELS, PLAN, RUN};
 use crate::steps::automatic;
 use crate::steps::request::unreadable;
-use crate::{changes, checks, graph, points, predict, syncs, way_back};
+use crate::{changes, checks, graph, own_run, points, predict, syncs, way_back};
 
 /// The site that a run goes to.
 pub(crate) fn target<'a>(
@@ -72,6 +72,7 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
                 .into(),
         );
     }
+    let author = own_run::author(&plan);
     let measured = predict::measured(&plan, spec.mode, facts);
     let history = predict::history(&plan, facts);
     let mut plan = graph::resolve(&plan.spec, facts).map_err(|why| why.to_string())?;
@@ -140,5 +141,6 @@ fn lay_out(run: &RecoveryRun, facts: &Facts, out: &mut Decision) -> Result<(), S
     let dns = |step: &Step| Some((step.name.clone(), step.dns.clone()?));
     status.dns = plan.steps.iter().filter_map(dns).collect();
     status.plan = Some(plan);
+    status.plan_author = author;
     Ok(())
 }

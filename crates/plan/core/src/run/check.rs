@@ -38,7 +38,7 @@ impl Round<'_> {
                 self.scope.facts,
             )
         });
-        self.allowed(&Vec::from_iter(needed))?;
+        self.allowed(needed.collect())?;
         self.wait_for_turn()?;
         self.wait_for_reprotection(task)?;
         // In a disaster most checks fail because the source is lost, and one step must not keep the others down.

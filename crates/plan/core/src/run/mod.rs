@@ -374,7 +374,7 @@ impl<'a> Round<'a> {
             return Ok(());
         }
         let scope = &self.scope;
-        self.allowed(&access::to_run(
+        self.allowed(access::to_run(
             step,
             scope.namespace,
             scope.mode,
@@ -383,16 +383,20 @@ impl<'a> Round<'a> {
         ))
     }
 
-    fn allowed(&self, needed: &[access::Access]) -> Result<(), Halt> {
+    fn allowed(&self, needed: Vec<access::Access>) -> Result<(), Halt> {
         let Some(user) = &self.run.spec.requested_by else {
             return Err(Halt::Fail(
                 "The run has no spec.requestedBy: the operator's webhook is not installed.".into(),
             ));
         };
-        access::authorize(user, needed, self.scope.facts).map_err(|refused| match refused {
-            Refused::Denied(why) => Halt::Fail(format!("Forbidden: {why}.")),
-            Refused::Unknown(cause) => {
-                Halt::Wait(format!("Cannot check the permissions: {cause}."))
+        let plan = Key::new(PLAN, self.scope.namespace, &self.run.spec.plan_ref.name);
+        let author = self.out.status.plan_author.as_ref();
+        access::authorize_run(user, &plan, author, needed, self.scope.facts).map_err(|refused| {
+            match refused {
+                Refused::Denied(why) => Halt::Fail(format!("Forbidden: {why}.")),
+                Refused::Unknown(cause) => {
+                    Halt::Wait(format!("Cannot check the permissions: {cause}."))
+                }
             }
         })
     }

@@ -1,6 +1,7 @@
-//! What is refused, and that a run can do no more than its user.
+//! What is refused, and that a run can do no more than its user and its plan's author.
 
 use anyhow::Result;
+use farshore_chart::{CONSOLE, Chart, Release};
 use farshore_lab::processes::account_token;
 use farshore_lab::scenario::pass;
 use farshore_plan_api::AUTHOR;
@@ -11,6 +12,7 @@ use serde_json::json;
 
 use crate::*;
 
+const RBAC: &str = "rbac.authorization.k8s.io";
 const ALICE: &str = "system:serviceaccount:default:alice";
 
 fn refusal<T: std::fmt::Debug, E: Into<anyhow::Error>>(result: Result<T, E>, words: &str) {
@@ -21,24 +23,40 @@ fn refusal<T: std::fmt::Debug, E: Into<anyhow::Error>>(result: Result<T, E>, wor
     assert!(said.contains(words), "{said}");
 }
 
-/// A user who may do everything with plans and runs, and with Jobs only these verbs.
+/// A user who may write plans and runs, and with Jobs only these verbs.
 async fn alice(lab: &CombinedLab, jobs: &str) -> Result<Planner> {
-    let rbac = "rbac.authorization.k8s.io";
-    let manifests = [
-        json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": "alice", "namespace": "default" } }),
-        json!({ "apiVersion": format!("{rbac}/v1"), "kind": "ClusterRole", "metadata": { "name": "alice" }, "rules": [
-            { "apiGroups": ["farshore.io"], "resources": ["recoveryplans", "recoveryruns"], "verbs": ["*"] },
+    let role = json!({ "apiVersion": format!("{RBAC}/v1"), "kind": "ClusterRole", "metadata": { "name": "alice" }, "rules": [
+            { "apiGroups": ["farshore.io"], "resources": ["recoveryplans", "recoveryruns"], "verbs": ["get", "list", "create", "patch"] },
             { "apiGroups": ["batch"], "resources": ["jobs"], "verbs": [jobs] },
-        ] }),
+    ] });
+    user_with(lab, "alice", role).await
+}
+
+/// A user with only the role that the console's chart has for the night.
+async fn on_call(lab: &CombinedLab) -> Result<Planner> {
+    let release = Release {
+        name: "console".into(),
+        namespace: "default".into(),
+    };
+    let chart = Chart::embedded(CONSOLE)?.with_registry("farshore");
+    let mut objects = chart.render(&release, &json!({}))?.into_iter();
+    let role = objects.find(|object| object["metadata"]["name"] == "farshore-console-operator");
+    user_with(lab, "on-call", role.unwrap()).await
+}
+
+async fn user_with(lab: &CombinedLab, name: &str, role: serde_json::Value) -> Result<Planner> {
+    let manifests = [
+        json!({ "apiVersion": "v1", "kind": "ServiceAccount", "metadata": { "name": name, "namespace": "default" } }),
         json!({
-            "apiVersion": format!("{rbac}/v1"), "kind": "ClusterRoleBinding", "metadata": { "name": "alice" },
-            "roleRef": { "apiGroup": rbac, "kind": "ClusterRole", "name": "alice" },
-            "subjects": [{ "kind": "User", "apiGroup": rbac, "name": ALICE }],
+            "apiVersion": format!("{RBAC}/v1"), "kind": "ClusterRoleBinding", "metadata": { "name": name },
+            "roleRef": { "apiGroup": RBAC, "kind": "ClusterRole", "name": role["metadata"]["name"] },
+            "subjects": [{ "kind": "ServiceAccount", "namespace": "default", "name": name }],
         }),
+        role,
     ];
     lab.lab.apply_each("hub", &manifests).await?;
     pass(1).await;
-    let token = account_token(&lab.lab.cluster("hub").admin, "default", "alice").await?;
+    let token = account_token(&lab.lab.cluster("hub").admin, "default", name).await?;
     Ok(Planner::with(
         &lab.lab.wire.own_client("hub", &token).await?,
     ))
@@ -69,7 +87,7 @@ async fn a_run_does_only_what_its_user_may() -> Result<()> {
     let mut on_site = job(0, 1);
     on_site["job"]["namespace"] = "default".into();
     refusal(
-        user.plan(json!([step("a", &[], on_site)])).await,
+        user.plan(json!([step("a", &[], on_site.clone())])).await,
         "may not get secrets east",
     );
 
@@ -112,6 +130,19 @@ async fn a_run_does_only_what_its_user_may() -> Result<()> {
         admin.change(&name, json!({ "paused": true })).await,
         "has ended",
     );
+
+    // The role for the night may neither create Jobs nor read a site's kubeconfig, and runs an administrator's plan.
+    let steps = json!([step("hub", &[], job(0, 1)), step("site", &[], on_site)]);
+    let patch = json!({ "spec": { "steps": steps } });
+    admin.plans.patch("shop", patch.clone()).await?;
+    let night = on_call(&lab).await?;
+    let name = night.start("Unplanned").await?;
+    admin.ends(&name, Phase::Completed).await?;
+    refusal(night.plans.patch("shop", patch).await, "forbidden");
+    refusal(
+        user.start("Unplanned").await,
+        "may not run recoveryplans shop",
+    );
     Ok(())
 }
 
@@ -147,6 +178,11 @@ async fn an_author_chooses_no_job_or_name_that_she_may_not_create() -> Result<()
             plan["status"].to_string().contains("ExceedsAuthor")
         })
         .await?;
+    // Her edit has changed when that Job runs, so the earlier author no longer answers for it.
+    refusal(
+        on_call(&lab).await?.start("Unplanned").await,
+        &format!("author do not apply: user {ALICE} may not create jobs"),
+    );
     Ok(())
 }
 
