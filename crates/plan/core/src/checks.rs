@@ -39,6 +39,7 @@ pub fn readiness<'a>(
             || is_in(step, Mode::Unplanned)
             || (is_in(step, Mode::Failback) && *target == plan.primary)
     });
+    steps::catch_up::excuse(&scope, &mut checks);
     checks.extend(sites::checks(plan, target, facts));
     for step in &plan.steps {
         if steps::locations(step, facts).contains(&target.name) {

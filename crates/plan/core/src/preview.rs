@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use farshore_common::progress::rounded;
 use farshore_common::{meta, words};
 use farshore_plan_api::RecoveryPlan;
-use farshore_plan_api::plan::{Check, CheckResult, Mode, Prediction};
+use farshore_plan_api::plan::{Check, Mode, Prediction};
 use farshore_plan_api::run::{Action, DataLoss, StepPoint, Task};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
@@ -119,11 +119,8 @@ pub fn preview(
     };
     let steps = || resolved.steps.iter().filter(|step| is_in(step, mode));
     let mut checks = checks::of_steps(&scope, |step| is_in(step, mode) && is_workload(step));
-    for check in &mut checks {
-        if mode != Mode::Unplanned && steps::catch_up::explains(&scope, check) {
-            check.result = CheckResult::Warning;
-            check.message = "Replication is catching up, as after a recovery point. The run waits for that, and stops nothing meanwhile.".into();
-        }
+    if mode != Mode::Unplanned {
+        steps::catch_up::excuse(&scope, &mut checks);
     }
     if let Some(status) = &plan.status {
         let is_same_site = status.target_cluster.as_ref() == Some(&target.name);

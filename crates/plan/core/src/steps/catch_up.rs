@@ -1,6 +1,8 @@
 //! A recovery point holds a group's replication, and a short resync follows. The checks that fail meanwhile refuse no
 //! run: it waits for them, while production runs.
 
+use std::collections::BTreeSet;
+
 use farshore_common::conditions;
 use farshore_plan_api::plan::{Check, CheckResult};
 use farshore_site_recovery_api::conditions::{failover, group, request};
@@ -18,9 +20,49 @@ const SHORT: SignedDuration = SignedDuration::from_mins(2);
 /// How much later than a hold's beginning the hub may report it.
 const REPORT_LAG: SignedDuration = SignedDuration::from_secs(5);
 
+const CATCHING_UP: &str = "Replication is catching up, as after a recovery point. The run waits for that, and stops nothing meanwhile.";
+
 /// Whether a check has failed only because its group is held, or has just been.
 pub(crate) fn explains(scope: &Scope, check: &Check) -> bool {
     check.result == CheckResult::Failed && is_explained(scope, check) == Some(true)
+}
+
+/// Replaces what the hold causes in the checks of each such group by one warning.
+pub(crate) fn excuse(scope: &Scope, checks: &mut Vec<Check>) {
+    let mut held = BTreeSet::new();
+    for check in checks.iter_mut() {
+        if explains(scope, check) {
+            check.result = CheckResult::Warning;
+            check.message = CATCHING_UP.into();
+            held.insert(check.step.clone());
+        }
+    }
+    checks.retain(|check| {
+        let follows = || match check.name.as_str() {
+            "Replication" => true,
+            group::RECOVERABLE => is_otherwise_recoverable(scope, check) == Some(true),
+            _ => false,
+        };
+        check.result == CheckResult::Passed || !held.contains(&check.step) || !follows()
+    });
+}
+
+/// Whether no member reports another obstacle than that its replica is behind.
+fn is_otherwise_recoverable(scope: &Scope, check: &Check) -> Option<bool> {
+    let step = scope.plan.steps.iter().find(|it| it.name == check.step)?;
+    let namespace = &step.protection_group.as_ref()?.namespace;
+    let found = group_of(step, scope.facts)?;
+    let vms = found.status.as_ref()?.vms.iter();
+    let vms = BTreeSet::from_iter(vms.map(|vm| VmRef::new(&vm.namespace, &vm.name)));
+    let all = scope
+        .facts
+        .list_shared::<ProtectionRequest>(PROTECTION, namespace);
+    let all = all.present()?;
+    let mut members = all.iter().filter(|member| vms.contains(&member.vm()));
+    Some(members.all(|member| {
+        let recoverable = member.condition(request::RECOVERABLE);
+        recoverable.is_none_or(|it| it.status == "True" || it.reason == request::NOT_PROTECTED)
+    }))
 }
 
 fn is_explained(scope: &Scope, check: &Check) -> Option<bool> {

@@ -2,6 +2,7 @@
 
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::State;
+use farshore_plan_core::checks::{blocks, of_workloads};
 use farshore_plan_core::preview::preview;
 use serde_json::json;
 
@@ -48,6 +49,11 @@ fn a_run_waits_for_a_hold_and_its_resync_and_is_refused_for_a_lasting_cause() {
                 .decide(|facts| preview(&plan, mode, None, None, false, facts, world.now))
                 .unwrap();
             assert_eq!(dry.blockers.is_empty(), waits, "{mode} {reason} {since}");
+            let workloads = world.decide(|facts| of_workloads("dr", facts, world.now));
+            let (_, checks) = workloads.iter().find(|(key, _)| key.name == "db").unwrap();
+            assert_eq!(!checks.iter().any(blocks), waits, "{checks:?}");
+            let accuses = checks.iter().any(|check| check.name == "Recoverable");
+            assert_eq!(accuses, !waits, "{checks:?}");
             world.start(mode.as_str());
             world.pass(90);
             assert!(world.writes.is_empty(), "{}", world.record());
