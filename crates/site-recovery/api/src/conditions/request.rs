@@ -106,6 +106,8 @@ pub const STRICT: &str = "Strict";
 pub const SINGLE_SITE_ALLOWED: &str = "SingleSiteAllowed";
 /// Reason of `Strict=False`: under that annotation, the VM has written without its peer.
 pub const SINGLE_SITE: &str = "SingleSite";
+/// Type and reason, there while the VM has strict mode or a witness and runs without the I/O mode that those need.
+pub const RESTART_REQUIRED: &str = "RestartRequired";
 /// A node agent has stopped reporting.
 pub const AGENT_NOT_READY: &str = "AgentNotReady";
 /// A claim, or the anchor that attaches it, is not as it must be.

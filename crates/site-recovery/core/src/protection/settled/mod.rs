@@ -176,6 +176,7 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     if !flips {
         super::pair::node_storage::report(ctx, decision);
         strict::report(ctx, decision, &health);
+        strict::report_restart(ctx, decision);
         tls::report(ctx, decision);
         block_tracking::report(ctx, decision);
         if let Some(dependencies) = dependencies::decide(ctx, decision) {

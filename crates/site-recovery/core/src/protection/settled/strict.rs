@@ -105,6 +105,21 @@ fn one_copy(ctx: &RequestContext, health: &Health) -> Option<(String, &'static s
     Some((format!("volume {name} is {disk} on {cluster}"), until))
 }
 
+/// Strict mode and a witness both make writes wait, which a running VM tolerates only after a restart.
+pub(crate) fn report_restart(ctx: &RequestContext, decision: &mut Decision) {
+    let type_ = condition::RESTART_REQUIRED;
+    if !ctx.seen.is_strict() && !ctx.seen.has_witness {
+        return conditions::remove(&mut decision.status.conditions, type_);
+    }
+    if ctx.s.vm.unknown().is_some() || ctx.s.vmi.unknown().is_some() {
+        return;
+    }
+    match disk_io::problem(ctx) {
+        Some(problem) => ctx.set(decision, type_, Truth::True, type_, problem),
+        None => conditions::remove(&mut decision.status.conditions, type_),
+    }
+}
+
 /// Keeps the condition, and withdraws a permission that was used.
 pub(crate) fn report(ctx: &RequestContext, decision: &mut Decision, health: &Health) {
     let type_ = condition::STRICT;

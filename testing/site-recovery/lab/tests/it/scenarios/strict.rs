@@ -85,6 +85,7 @@ async fn a_running_vm_is_told_to_restart_for_io_threads_and_a_failover_starts_it
     let (lab, _) = strict_lab().await;
     pass(60).await;
     request_says(&lab, "db01", STRICT, "from its next start").await;
+    request_says(&lab, "db01", "RestartRequired", "restart db01").await;
     user(&lab)
         .fail_over("to-west", "shop", "west")
         .await
@@ -98,6 +99,9 @@ async fn a_running_vm_is_told_to_restart_for_io_threads_and_a_failover_starts_it
     );
     let message = request_says(&lab, "db01", STRICT, "No write").await;
     assert!(!message.contains("io: threads"), "{message}");
+    let requests = user(&lab).hub("ProtectionRequest");
+    let status = requests.get("db01").await.unwrap()["status"].to_string();
+    assert!(!status.contains("RestartRequired"), "{status}");
 }
 
 fn acknowledged(lab: &SiteRecoveryLab, vm: &Vm) -> u64 {
