@@ -64,6 +64,8 @@ pub fn cause(error: &(dyn Error + 'static)) -> String {
     let innermost = chain(error).last().unwrap_or(error);
     let innermost = if innermost.downcast_ref().is_some_and(tls::is_ca_as_server) {
         "invalid peer certificate: it is self-signed. Configure that certificate as the CA; it must have the server's host in its subjectAltName".to_owned()
+    } else if is_closed(error) {
+        "the connection was closed before a response arrived".to_owned()
     } else {
         innermost.to_string()
     };
@@ -71,6 +73,19 @@ pub fn cause(error: &(dyn Error + 'static)) -> String {
         Some(proxy) => format!("{proxy}: {innermost}"),
         None => innermost,
     }
+}
+
+/// The libraries report this in their own terms, such as `tls handshake eof`. A load balancer does it without a server behind it.
+fn is_closed(error: &(dyn Error + 'static)) -> bool {
+    use std::io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    let mut kinds =
+        chain(error).filter_map(|error| Some(error.downcast_ref::<std::io::Error>()?.kind()));
+    kinds.any(|kind| {
+        matches!(
+            kind,
+            UnexpectedEof | ConnectionReset | ConnectionAborted | BrokenPipe
+        )
+    })
 }
 
 /// Whether one side of the TLS handshake rejected the other's certificate. The server is up then. A handshake with
@@ -102,6 +117,17 @@ mod tests {
     use kube::core::Status;
 
     use super::*;
+
+    #[test]
+    fn a_handshake_that_ends_early_is_a_closed_connection() {
+        let eof = std::io::Error::new(std::io::ErrorKind::UnexpectedEof, "tls handshake eof");
+        let cause = cause_of(&kube::Error::Service(Box::new(std::io::Error::other(eof))));
+        assert_eq!(cause.kind, CauseKind::Unreachable);
+        assert_eq!(
+            cause.to_string(),
+            "the connection was closed before a response arrived"
+        );
+    }
 
     #[test]
     fn the_refusal_of_a_job_names_the_webhook_and_not_the_command() {
