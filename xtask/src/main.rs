@@ -17,7 +17,8 @@ usage: cargo xtask <task>
   push REGISTRY      build all images and push them; `push --help` lists the options
   bed up|down|test   run the test bed, which has real nodes
   bench [what]       benchmark the lab, or: site-recovery (1,000 VMs), testudo (200 instances),
-                     ramen (500 VRGs), apiserver (against the real one in KUBEBUILDER_ASSETS)
+                     ramen (500 VRGs), tools (the CLI and the console),
+                     apiserver (against the real one in KUBEBUILDER_ASSETS)
   e2e-drbd [step …]  run the node agent on a real kernel, in two QEMU virtual machines;
                      --benchmark [part …] compares our DRBD configuration with one tuned by hand
   mutants [name …]   check that the simulation detects the faults in testing/mutations
@@ -52,10 +53,13 @@ fn main() -> anyhow::Result<()> {
         Some("mutants") => xtask::mutants::check(&arguments),
         Some("fuzz") => xtask::fuzz::run(&arguments),
         Some("bench") => {
-            let mut lab = with_operator("farshore", "release")?;
+            let mut lab =
+                with_helpers("farshore", &["farshore-operator", "kubectl-dr"], "release")?;
             exit_with(lab.arg("bench").args(arguments))
         }
-        Some("e2e-drbd") => exit_with(with_operator("farshore-e2e-drbd", "dev")?.args(arguments)),
+        Some("e2e-drbd") => exit_with(
+            with_helpers("farshore-e2e-drbd", &["farshore-operator"], "dev")?.args(arguments),
+        ),
         _ => bail!("{USAGE}"),
     }
 }
@@ -64,12 +68,13 @@ fn exit_with(command: &mut Command) -> anyhow::Result<()> {
     std::process::exit(command.status()?.code().unwrap_or(1))
 }
 
-/// Builds a program and `farshore-operator`, which it starts.
-fn with_operator(program: &str, profile: &str) -> anyhow::Result<Command> {
-    let mut build = cargo("build --workspace --bin farshore-operator --bin");
+/// Builds a program and those that it starts.
+fn with_helpers(program: &str, helpers: &[&str], profile: &str) -> anyhow::Result<Command> {
+    let mut build = cargo("build --workspace");
+    build.args(helpers.iter().flat_map(|helper| ["--bin", helper]));
     ensure!(
         build
-            .args([program, "--profile", profile])
+            .args(["--bin", program, "--profile", profile])
             .status()?
             .success(),
         "{program} does not build"

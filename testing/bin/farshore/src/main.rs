@@ -1,5 +1,6 @@
 //! `farshore`: the lab. Three clusters, their simulators and every operator on one machine.
 
+mod bench_tools;
 mod examples;
 mod web_console;
 
@@ -111,6 +112,15 @@ enum Command {
         /// Number of groups that the VMs are in. All are asked to fail over at once.
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9999))]
         groups: u16,
+        /// Number of rounds. For site-recovery each has two failovers and two floors; for tools, one run of each call.
+        #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+        rounds: u8,
+        /// The kubectl-dr to measure, for tools. The default is the one beside this program, or else the one in PATH.
+        #[arg(long, value_name = "FILE")]
+        cli: Option<PathBuf>,
+        /// For tools: keep the labs, and measure each line of the standard input as a verb; an empty line measures all again.
+        #[arg(long)]
+        keep: bool,
         /// GiB of each VM's disk, for fleet.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=4096))]
         disk_gib: u16,
@@ -162,6 +172,8 @@ enum Bench {
     Points,
     /// A rule protects many running VMs with large disks. Needs --profile production.
     Fleet,
+    /// Every verb of `kubectl dr` and the console's reads, with 10 VMs and with many, in groups of five.
+    Tools,
     /// Many instances that sync every minute.
     Testudo,
     /// The failover of many applications in one global group.
@@ -318,6 +330,9 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             profile,
             vms,
             groups,
+            rounds,
+            cli,
+            keep,
             disk_gib,
             latency,
             engine,
@@ -329,10 +344,10 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
             anyhow::ensure!(groups <= vms, "--groups must not be larger than --vms");
             let needs_real_time = latency > 0
                 || !engine.is_virtual()
-                || matches!(what, Some(Bench::Apiserver | Bench::Memory));
+                || matches!(what, Some(Bench::Apiserver | Bench::Memory | Bench::Tools));
             anyhow::ensure!(
                 profile.is_quick() || !needs_real_time,
-                "--profile {profile} runs in virtual time, so it cannot be combined with --engine kube, --latency, apiserver or memory"
+                "--profile {profile} runs in virtual time, so it cannot be combined with --engine kube, --latency, apiserver, memory or tools"
             );
             let scale = site_recovery::bench::scale::Scale {
                 vms: vms.into(),
@@ -345,9 +360,11 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                     Some(Bench::SiteRecovery | Bench::Memory) => {
                         let latency = std::time::Duration::from_millis(latency.into());
                         let report = if profile.is_quick() {
-                            site_recovery::bench::scale::run(scale, engine, latency).await?
+                            site_recovery::bench::scale::run(scale, rounds.into(), engine, latency)
+                                .await?
                         } else {
-                            site_recovery::bench::scale::in_virtual_time(scale, profile).await?
+                            // In virtual time, every round takes the same.
+                            site_recovery::bench::scale::in_virtual_time(scale, 1, profile).await?
                         };
                         match output {
                             Output::Text => print!("{report}"),
@@ -377,6 +394,9 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
                         );
                         let fleet = site_recovery::bench::fleet::run(scale.vms, disk_gib.into());
                         print!("{}", fleet.await?);
+                    }
+                    Some(Bench::Tools) => {
+                        Box::pin(bench_tools::run(scale.vms, rounds.into(), cli, keep)).await?
                     }
                     Some(Bench::Testudo) => testudo::bench::run(instances.into(), profile).await?,
                     Some(Bench::Ramen) => {

@@ -24,12 +24,17 @@ pub fn program() -> Program {
     )
 }
 
-/// Installs it, and returns its URL when it answers there. With port 0 the system finds a free one.
+/// As [`install_api`], for a browser.
 pub async fn install(lab: &Lab, port: u16) -> Result<String> {
     ensure!(
         farshore_console::has_front_end(),
         farshore_console::BUILD_FRONT_END
     );
+    install_api(lab, port).await
+}
+
+/// Installs it, and returns its URL when it answers there. With port 0 the system finds a free one.
+pub async fn install_api(lab: &Lab, port: u16) -> Result<String> {
     let free = TcpListener::bind(("127.0.0.1", port)).await;
     let address = free
         .with_context(|| {

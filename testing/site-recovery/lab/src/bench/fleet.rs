@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::scale::{create_all, sized};
+use super::setup::{create_all, sized};
 use crate::lab::SiteRecoveryLab;
 use crate::user::{User, Virtctl, Vm};
 

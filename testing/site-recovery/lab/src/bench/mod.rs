@@ -5,7 +5,9 @@ pub mod fleet;
 mod floor;
 pub mod points;
 pub mod report;
+mod rounds;
 pub mod scale;
+pub mod setup;
 
 use std::time::Duration;
 

@@ -16,7 +16,8 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::scale::{Scale, create_all, create_groups, protect_all, sized};
+use super::scale::Scale;
+use super::setup::{create_all, create_groups, protect_all, sized};
 use crate::lab::SiteRecoveryLab;
 use crate::user::{User, Vm};
 

@@ -23,6 +23,8 @@ pub struct Report {
     pub idle: Phase,
     /// A planned failover.
     pub planned: Phase,
+    /// Further planned failovers, beside the floor. None without rounds.
+    pub comparison: Option<Comparison>,
     /// An unplanned one, while requests to the lost site hang.
     pub unplanned: Phase,
     /// A recovery point of each group.
@@ -53,10 +55,89 @@ pub struct Phase {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Failover {
-    floor_seconds: f64,
-    ratio_to_floor: f64,
     median_downtime_seconds: f64,
     worst_downtime_seconds: f64,
+}
+
+/// Planned failovers and floors that took turns.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Comparison {
+    failover_seconds: Spread,
+    floor_seconds: Spread,
+    /// Of each failover to the floor of the same round and direction.
+    ratio_to_floor: Spread,
+    /// Each failover with its floor.
+    pairs: Vec<(Cost, Cost)>,
+}
+
+#[derive(Debug, PartialEq, Serialize)]
+struct Spread {
+    median: f64,
+    least: f64,
+    most: f64,
+}
+
+impl Spread {
+    fn new(values: impl Iterator<Item = f64>) -> Option<Self> {
+        let mut sorted = Vec::from_iter(values);
+        sorted.sort_by(f64::total_cmp);
+        let (least, most, count) = (*sorted.first()?, *sorted.last()?, sorted.len());
+        Some(Self {
+            median: sorted[(count - 1) / 2].midpoint(sorted[count / 2]),
+            least,
+            most,
+        })
+    }
+}
+
+impl Display for Spread {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:.2} ({:.2} to {:.2})",
+            self.median, self.least, self.most
+        )
+    }
+}
+
+impl Comparison {
+    pub(super) fn new(pairs: Vec<(Cost, Cost)>) -> Option<Self> {
+        let seconds = || (pairs.iter()).map(|(failover, floor)| (failover.seconds, floor.seconds));
+        Some(Self {
+            failover_seconds: Spread::new(seconds().map(|(failover, _)| failover))?,
+            floor_seconds: Spread::new(seconds().map(|(_, floor)| floor))?,
+            ratio_to_floor: Spread::new(seconds().map(|(failover, floor)| failover / floor))?,
+            pairs,
+        })
+    }
+}
+
+impl Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "Planned failovers in turns with the floor; the median and the range of {}:",
+            self.pairs.len()
+        )?;
+        writeln!(f, "  failover: {} s", self.failover_seconds)?;
+        writeln!(f, "  floor: {} s", self.floor_seconds)?;
+        writeln!(f, "  ratio: {}", self.ratio_to_floor)?;
+        let describe = |cost: &Cost| {
+            let processor = cost
+                .cpu_seconds
+                .values()
+                .fold(0.0, |sum, seconds| sum + seconds);
+            format!(
+                "{:.1} s, with {processor:.1} s of processor time and {} requests",
+                cost.seconds, cost.requests
+            )
+        };
+        for (failover, floor) in &self.pairs {
+            writeln!(f, "    {}; floor {}", describe(failover), describe(floor))?;
+        }
+        Ok(())
+    }
 }
 
 impl Phase {
@@ -70,15 +151,9 @@ impl Phase {
     }
 
     /// The downtimes are in ascending order.
-    pub(super) fn of_failover(
-        (cost, downtimes): (Cost, Vec<Duration>),
-        vms: usize,
-        floor_seconds: f64,
-    ) -> Self {
+    pub(super) fn of_failover((cost, downtimes): (Cost, Vec<Duration>), vms: usize) -> Self {
         let seconds = |downtime: Option<&Duration>| downtime.map_or(0.0, Duration::as_secs_f64);
         let failover = Failover {
-            floor_seconds,
-            ratio_to_floor: cost.seconds / floor_seconds,
             median_downtime_seconds: seconds(downtimes.get(downtimes.len() / 2)),
             worst_downtime_seconds: seconds(downtimes.last()),
         };
@@ -102,11 +177,6 @@ impl Display for Report {
         for (name, phase) in phases {
             writeln!(f, "{name}, {} VMs: {:.1} s", self.vms, phase.cost.seconds)?;
             if let Some(it) = &phase.failover {
-                writeln!(
-                    f,
-                    "  {:.1} times the floor of {:.1} s",
-                    it.ratio_to_floor, it.floor_seconds
-                )?;
                 writeln!(
                     f,
                     "  downtime of a VM: median {:.1} s, worst {:.1} s",
@@ -135,9 +205,28 @@ impl Display for Report {
                 self.partial_points, self.groups
             )?;
         }
+        if let Some(comparison) = &self.comparison {
+            write!(f, "{comparison}")?;
+        }
         for (process, mib) in &self.peak_mib {
             writeln!(f, "Peak memory of {process}: {mib} MiB")?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_median_of_an_even_number_lies_between_the_middle_two() {
+        let spread = |values: &[f64]| Spread::new(values.iter().copied()).map(|s| s.to_string());
+        assert_eq!(
+            spread(&[9.0, 21.0, 10.0, 8.0]).unwrap(),
+            "9.50 (8.00 to 21.00)"
+        );
+        assert_eq!(spread(&[9.0, 21.0, 10.0]).unwrap(), "10.00 (9.00 to 21.00)");
+        assert_eq!(spread(&[]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Protects many VMs in groups, idles, fails all groups over at once, planned and unplanned, and measures the floor.
+//! Protects many VMs in groups, idles, and fails all groups over at once: planned, in turns with the floor, and unplanned.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,28 +11,22 @@ use farshore_lab::lab::LabOptions;
 use farshore_lab::objects::{items, text};
 use farshore_lab::profile::Profile;
 use farshore_lab::servers::ServerKind;
-use farshore_lab::topology::{SITES, node_names};
 use farshore_lab::wait::TIMEOUT;
-use futures::future::{LocalBoxFuture, try_join_all};
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::future::LocalBoxFuture;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::downtime::Instances;
-use super::floor;
-use super::report::{Phase, Report};
+use super::report::{Comparison, Phase, Report};
+use super::rounds::{self, fail_over, has_every_write, settle};
+use super::setup::{SETTLE, all_ready, create_all, create_groups, many_vms, protect_all, sized};
 use crate::lab::SiteRecoveryLab;
-use crate::user::{User, Vm, wait_for_guest};
+use crate::user::User;
 
 const ZONE: &str = "metro";
-/// FailoverRequests that are created at a time.
-const AT_ONCE: usize = 16;
-const VMS_PER_NODE: usize = 50;
 /// Long enough for every periodic task but the slowest.
 const IDLE: Duration = Duration::from_secs(60);
-/// What follows a step by itself has ended after this time.
-const SETTLE: Duration = Duration::from_secs(10);
 
 /// What is measured.
 #[derive(Clone, Copy)]
@@ -46,6 +40,7 @@ pub struct Scale {
 /// Runs in real time, with each control plane as a program of its own. The hub hears the sites `latency` late.
 pub fn run(
     scale: Scale,
+    rounds: usize,
     engine: ServerKind,
     latency: Duration,
 ) -> LocalBoxFuture<'static, Result<Report>> {
@@ -59,7 +54,7 @@ pub fn run(
         lab.install_zone_controller(true).await?;
         let report = async {
             create_zone(&User::new(&lab, ZONE), latency, shutdown).await?;
-            all_steps(&lab, scale).await
+            all_steps(&lab, scale, rounds).await
         };
         let report = report.await;
         lab.clusters
@@ -70,12 +65,16 @@ pub fn run(
 }
 
 /// The same under tokio's paused clock. In the quick profile, only its counts mean something.
-pub fn in_virtual_time(scale: Scale, profile: Profile) -> LocalBoxFuture<'static, Result<Report>> {
+pub fn in_virtual_time(
+    scale: Scale,
+    rounds: usize,
+    profile: Profile,
+) -> LocalBoxFuture<'static, Result<Report>> {
     Box::pin(async move {
         let options = sized(LabOptions::virtual_time(1).with_profile(profile), scale.vms);
         let lab = SiteRecoveryLab::start(options, CancellationToken::new()).await?;
         User::new(&lab, ZONE).create_zone().await?;
-        all_steps(&lab, scale).await
+        all_steps(&lab, scale, rounds).await
     })
 }
 
@@ -100,32 +99,7 @@ async fn create_zone(user: &User<'_>, latency: Duration, end: CancellationToken)
     user.zone_condition("Ready", "True").await
 }
 
-/// Asks all groups at once, and waits until each has completed.
-async fn fail_over(user: &User<'_>, groups: &[String], target: &str, type_: &str) -> Result<()> {
-    let name = |group: &String| format!("{group}-to-{target}");
-    let create = async |group: &String| {
-        let mut manifest = user.failover_manifest(&name(group), group, target);
-        manifest["spec"]["failoverType"] = json!(type_);
-        user.apply("hub", &manifest).await.map(drop)
-    };
-    let all = stream::iter(groups).map(Ok);
-    all.try_for_each_concurrent(AT_ONCE, create).await?;
-    for group in groups {
-        user.failover_completed(&name(group)).await?;
-    }
-    Ok(())
-}
-
-async fn all_ready(user: &User<'_>, groups: &[String]) -> Result<()> {
-    for group in groups {
-        user.group_ready(group).await?;
-    }
-    sleep(SETTLE).await;
-    Ok(())
-}
-
 /// The cost of each group's second point, and how many are partial. The first also marks the DRBDResources.
-/// Points are off again afterwards.
 async fn point_cost(user: &User<'_>, groups: &[String], vms: usize) -> Result<(Cost, usize)> {
     let hub = user.hub("ProtectionGroup");
     let set = async |settings: Value| {
@@ -162,18 +136,10 @@ async fn point_cost(user: &User<'_>, groups: &[String], vms: usize) -> Result<(C
     let before_tick = sleep(wait);
     set(json!({"schedule": format!("@every {tick}s")})).await?;
     before_tick.await;
-    let (cost, partial) = Cost::of(user.lab, taken(2)).await?;
-    set(Value::Null).await?;
-    // It would slow down every write of the floor.
-    for site in SITES {
-        let bindings = (user.lab).objects(site, "ValidatingAdmissionPolicyBinding", "");
-        bindings.delete("site-recovery-points").await?;
-    }
-    sleep(SETTLE).await;
-    Ok((cost, partial))
+    Cost::of(user.lab, taken(2)).await
 }
 
-async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
+async fn all_steps(lab: &SiteRecoveryLab, scale: Scale, rounds: usize) -> Result<Report> {
     let count = scale.vms;
     let (user, vms) = (&User::new(lab, ZONE), &many_vms(count, lab.profile));
     let mut peak_mib = BTreeMap::new();
@@ -196,20 +162,31 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
 
     begin("Planned failover");
     let instances = Instances::watch(lab, Some("east"), "west", count);
-    let failover = fail_over(user, groups, "west", "planned");
+    let failover = fail_over(user, groups, "planned", "west", "planned");
     let planned = Cost::of(lab, instances.during(failover)).await?;
     has_every_write(user, "west", vms).await?;
     all_ready(user, groups).await?;
     note_peaks(lab, &mut peak_mib)?;
 
+    let mut pairs = Vec::new();
+    for round in 1..=rounds {
+        begin(&format!("Round {round}: two failovers, and two floors"));
+        let failovers = rounds::failovers(user, groups, vms, round).await?;
+        // The floors end the managers' processes.
+        note_peaks(lab, &mut peak_mib)?;
+        let floors = rounds::floors(user, groups, vms).await?;
+        pairs.extend(failovers.into_iter().zip(floors));
+    }
+
     begin("Unplanned failover");
+    settle(lab).await?;
     lab.set_site("west", false).await?;
     // A site without power does not refuse a connection: it lets every request wait.
     let lost = &lab.cluster("west").server;
     lost.set_latency(Duration::from_secs(3600));
     lost.set_down(false);
     let instances = Instances::watch(lab, None, "east", count);
-    let failover = fail_over(user, groups, "east", "unplanned");
+    let failover = fail_over(user, groups, "unplanned", "east", "unplanned");
     let unplanned = Cost::of(lab, instances.during(failover)).await?;
     has_every_write(user, "east", vms).await?;
     note_peaks(lab, &mut peak_mib)?;
@@ -219,19 +196,12 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
     lost.set_down(true);
     lost.set_latency(Duration::ZERO);
     lab.set_site("west", true).await?;
-    floor::resynced(user, count).await?;
+    for vm in vms {
+        user.protected(vm).await?;
+    }
     all_ready(user, groups).await?;
     let (point, partial_points) = point_cost(user, groups, count).await?;
 
-    // The floor comes last, because it removes the control plane.
-    begin("Measuring the floor");
-    all_ready(user, groups).await?;
-    floor::prepare(user).await?;
-    // Not measured: it includes the backoff of the simulators whose site was down.
-    floor::run(user, "east", "west").await?;
-    sleep(SETTLE).await;
-    let floor = floor::run(user, "west", "east").await?.as_secs_f64();
-    has_every_write(user, "east", vms).await?;
     Ok(Report {
         profile: lab.profile,
         partial_points,
@@ -240,97 +210,9 @@ async fn all_steps(lab: &SiteRecoveryLab, scale: Scale) -> Result<Report> {
         protect: Phase::new(protect, count),
         idle: Phase::new(idle, count),
         point: Phase::new(point, count),
-        planned: Phase::of_failover(planned, count, floor),
-        unplanned: Phase::of_failover(unplanned, count, floor),
+        planned: Phase::of_failover(planned, count),
+        unplanned: Phase::of_failover(unplanned, count),
+        comparison: Comparison::new(pairs),
         peak_mib,
     })
-}
-
-async fn has_every_write(user: &User<'_>, cluster: &str, vms: &[Vm]) -> Result<()> {
-    for vm in vms {
-        user.vm_runs(cluster, vm).await?;
-        for (disk, verdict) in user.verify(cluster, vm).await? {
-            let is_whole = verdict.is_complete() && verdict.present > 0;
-            ensure!(
-                is_whole,
-                "disk {disk} of VM {} has lost data: {verdict:?}",
-                vm.key()
-            );
-        }
-    }
-    Ok(())
-}
-
-fn nodes(count: usize) -> usize {
-    count.div_ceil(VMS_PER_NODE)
-}
-
-pub(super) fn sized(mut options: LabOptions, count: usize) -> LabOptions {
-    options.nodes = nodes(count);
-    // The writes of the guests are not what is measured.
-    options.timings.guest_write = Duration::from_secs(30);
-    options
-}
-
-fn many_vms(count: usize, profile: Profile) -> Vec<Vm> {
-    let mib = if profile.is_quick() { 4 } else { 1024 };
-    Vec::from_iter((0..count).map(|i| Vm::new("shop", &format!("vm{i:04}"), 1, mib)))
-}
-
-async fn create(user: &User<'_>, vm: &Vm) -> Result<()> {
-    if user.lab.profile.is_quick() {
-        return user.create_vm("east", vm).await;
-    }
-    user.create_vm_with("east", vm, |_| {}, wait_for_guest)
-        .await?;
-    user.vm_runs("east", vm).await
-}
-
-pub(super) async fn create_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
-    let (count, nodes) = (nodes(vms.len()), user.lab.objects("east", "Node", ""));
-    // The lab's scheduler takes the first node that fits.
-    let only = async |open: Option<usize>| {
-        for (at, node) in node_names("east", count).enumerate() {
-            let cordoned = open.is_some_and(|open| open != at);
-            nodes
-                .patch(&node, json!({"spec": {"unschedulable": cordoned}}))
-                .await?;
-        }
-        anyhow::Ok(())
-    };
-    for (batch, some) in vms.chunks(VMS_PER_NODE).enumerate() {
-        only(Some(batch % count)).await?;
-        try_join_all(some.iter().map(|vm| create(user, vm))).await?;
-    }
-    only(None).await
-}
-
-/// Protects a node's VMs at a time, as folders of manifests would.
-pub(super) async fn protect_all(user: &User<'_>, vms: &[Vm]) -> Result<()> {
-    for some in vms.chunks(VMS_PER_NODE) {
-        for vm in some {
-            user.apply("hub", &user.protection_manifest(vm, "east", "Online"))
-                .await?;
-        }
-        for vm in some {
-            user.protected(vm).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Divides the VMs into so many groups, and returns their names once they are ready.
-pub(super) async fn create_groups(
-    user: &User<'_>,
-    vms: &[Vm],
-    count: usize,
-) -> Result<Vec<String>> {
-    let groups = Vec::from_iter((0..count).map(|n| format!("shop-{n:04}")));
-    for (n, group) in groups.iter().enumerate() {
-        let members = &vms[n * vms.len() / count..(n + 1) * vms.len() / count];
-        user.apply("hub", &user.group_manifest(group, members))
-            .await?;
-    }
-    all_ready(user, &groups).await?;
-    Ok(groups)
 }

@@ -5,8 +5,10 @@ use farshore_lab::profile::Profile;
 use farshore_site_recovery_lab::bench::scale::{Scale, in_virtual_time};
 
 /// The limits are requests and writes: protecting, an idle minute, a planned and an unplanned failover, a recovery point.
-async fn stays_within(scale: Scale, limits: [(f64, f64); 5]) {
-    let report = in_virtual_time(scale, Profile::Quick).await.unwrap();
+async fn stays_within(scale: Scale, rounds: usize, limits: [(f64, f64); 5]) {
+    let report = in_virtual_time(scale, rounds, Profile::Quick)
+        .await
+        .unwrap();
     println!("{report}");
     let phases = [
         ("protect", &report.protect),
@@ -32,7 +34,7 @@ async fn twenty_vms_in_one_group_stay_within_their_requests() {
         (52.0, 16.5),
         (24.0, 4.0),
     ];
-    stays_within(Scale { vms: 20, groups: 1 }, limits).await;
+    stays_within(Scale { vms: 20, groups: 1 }, 1, limits).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -44,5 +46,5 @@ async fn twenty_vms_in_groups_of_five_stay_within_their_requests() {
         (64.0, 23.0),
         (26.0, 5.0),
     ];
-    stays_within(Scale { vms: 20, groups: 4 }, limits).await;
+    stays_within(Scale { vms: 20, groups: 4 }, 0, limits).await;
 }
