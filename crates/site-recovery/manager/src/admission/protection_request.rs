@@ -7,6 +7,7 @@ use farshore_site_recovery_api::ProtectionRequest;
 use farshore_site_recovery_api::zone_settings::annotations::VALIDATE;
 use farshore_site_recovery_core::admission::protection_request::{Facts, judge};
 use farshore_site_recovery_core::admission::{Asked, Change, Reason, Refusal, Verdict};
+use farshore_site_recovery_core::protection::protect::dry_run::unchecked;
 use farshore_site_recovery_core::protection::replace_node::requested;
 use kube::ResourceExt;
 use tokio::time::{Instant, timeout_at};
@@ -41,22 +42,15 @@ pub(super) async fn answer(look: &Look, asked: Asked<ProtectionRequest>) -> Verd
         && verdict.is_allowed()
         && new.annotations().contains_key(VALIDATE)
     {
-        let unchecked = |why: &str| format!("the VM cannot be validated now: {why}");
         match timeout_at(deadline, precheck(&look.hub, new)).await {
-            Ok(Ok((Some(validated), _))) if validated.status == "False" => {
+            Ok(Ok(Ok(warnings))) => verdict.warnings.extend(warnings),
+            Ok(Ok(Err(message))) => {
                 verdict.refusal = Some(Refusal {
                     reason: Reason::Forbidden,
-                    message: validated.message,
+                    message,
                     field: None,
                 });
             }
-            Ok(Ok((Some(validated), warnings))) if validated.status == "True" => {
-                verdict.warnings.extend(warnings)
-            }
-            Ok(Ok((Some(validated), _))) => verdict.warnings.push(validated.message),
-            Ok(Ok((None, _))) => verdict
-                .warnings
-                .push(unchecked("the manager would not begin yet")),
             Ok(Err(why)) => verdict.warnings.push(unchecked(&why.to_string())),
             Err(_) => verdict.warnings.push(unchecked(
                 "the API servers are too slow for the webhook's timeout",

@@ -13,17 +13,15 @@ mod site;
 use std::sync::Arc;
 use std::time::Duration;
 
-use farshore_common::{conditions, meta};
+use farshore_common::meta;
 use farshore_runtime::frame::{Controller, Frame, Pace};
 use farshore_runtime::reconcile::{ReconcileError, Requeue};
 use farshore_site_recovery_api::ProtectionRequest;
-use farshore_site_recovery_api::conditions::request::{VALIDATED, VM_STOPPED};
+use farshore_site_recovery_api::conditions::request::VM_STOPPED;
 use farshore_site_recovery_api::meta::managers;
 use farshore_site_recovery_api::protection_request::ProtectionPhase;
-use farshore_site_recovery_core::protection::pair::{backup, tls};
-use farshore_site_recovery_core::protection::protect::quota;
+use farshore_site_recovery_core::protection::protect::dry_run;
 use farshore_site_recovery_core::protection::{self, roles};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::hub::{Clusters, Hub};
 use crate::migrate::defaults::{self, Migration};
@@ -213,25 +211,17 @@ pub(crate) async fn preview_move(
     protection::replace_node::preview(&seen, hub.now())
 }
 
-/// The condition `Validated` that a request would get, and the warnings for a valid one. Nothing is written.
+/// The warnings for a new request, or why its validation would fail. Nothing is written.
 pub(crate) async fn precheck(
     hub: &Hub,
     request: &ProtectionRequest,
-) -> Result<(Option<Condition>, Vec<String>), ReconcileError> {
+) -> Result<Result<Vec<String>, String>, ReconcileError> {
     let mut request = request.clone();
     request.status.get_or_insert_default().phase = Some(ProtectionPhase::Validating);
-    let (mut seen, clusters) = Box::pin(observe::observe(hub, request)).await?;
+    let (mut seen, mut clusters) = Box::pin(observe::observe(hub, request)).await?;
     observe::add_others(hub, &mut seen).await?;
-    let status = protection::decide(&seen, hub.now()).status;
-    let mut warnings = Vec::new();
-    if conditions::is_true(&status.conditions, VALIDATED) {
-        let quotas = dry_runs::quotas(&seen, &clusters).await;
-        warnings.extend(quota::warning(&seen, &status.volumes, &quotas, hub.now()));
-        warnings.extend(backup::warning(&seen, &status.volumes, hub.now()));
-        warnings.extend(tls::warning(&seen));
-    }
-    Ok((
-        conditions::get(&status.conditions, VALIDATED).cloned(),
-        warnings,
-    ))
+    clusters.retain(|name, _| seen.sides[name].unknown().is_none());
+    Box::pin(references::observe(&mut seen, &clusters)).await;
+    let quotas = dry_runs::quotas(&seen, &clusters).await;
+    Ok(dry_run::judge(&seen, &quotas, hub.now()))
 }

@@ -27,6 +27,7 @@ use farshore_site_recovery_core::kinds::{DRBD_RESOURCE, INSTANCE, MIGRATION, VM}
 use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::manifest::volumes;
 use farshore_site_recovery_core::protection::pair::turn::Work;
+use farshore_site_recovery_core::protection::protect::permit;
 use farshore_site_recovery_core::protection::{
     self, Namespace, Observed, Others, Side, not_read, policy,
 };
@@ -292,7 +293,10 @@ pub async fn observe(
     } else if needs.validating {
         sites(hub, &mut seen, &reachable).await;
         dry_runs::pod(&mut seen, &reachable).await;
-        if let Some((side, client)) = seen.sides.get_mut(&source).zip(reachable.get(&source)) {
+        if permit::issuer(&seen.request).is_some() {
+            references::observe(&mut seen, &reachable).await;
+        } else if let Some((side, client)) = seen.sides.get_mut(&source).zip(reachable.get(&source))
+        {
             references::read_revisions(side, client, &seen.request.spec.vm_namespace).await;
         }
     } else if needs.settled || needs.building {

@@ -35,10 +35,13 @@ impl fmt::Display for Invalid {
                 f,
                 "expected JSON with a value for each path and cluster: {why}"
             ),
-            Self::Unsupported(path) => write!(
-                f,
-                "{path} cannot differ between the sites. Use an annotation of the template, dnsConfig, or a field of a network, interface or cloud-init volume"
-            ),
+            Self::Unsupported(path) => match Field::meant_by(path) {
+                Some(whole) => write!(f, "{path} is not a whole path. Write {whole}"),
+                None => write!(
+                    f,
+                    "{path} cannot differ between the sites. These can: /spec/template/metadata/annotations/KEY with ~1 for each slash in the key, and below /spec/template/spec: dnsConfig, networks/NAME/multus or pod, domain/devices/interfaces/NAME/FIELD, and volumes/NAME/cloudInitNoCloud or cloudInitConfigDrive"
+                ),
+            },
             Self::Clusters(path, [a, b]) => {
                 write!(f, "{path} needs values for exactly {a} and {b}")
             }
@@ -94,6 +97,21 @@ impl Field {
             is_annotation: rest[0] == "metadata",
         };
         (!all.contains(&"")).then_some(field)
+    }
+
+    /// The valid path that ends with this text.
+    fn meant_by(text: &str) -> Option<String> {
+        let end = text.trim_start_matches('/');
+        let starts = [
+            "",
+            "/spec",
+            "/spec/template",
+            "/spec/template/metadata",
+            "/spec/template/spec",
+            "/spec/template/spec/domain/devices",
+        ];
+        let mut paths = starts.into_iter().map(|start| format!("{start}/{end}"));
+        paths.find(|path| Self::parse(path).is_some())
     }
 
     /// Sets the field, or removes it for null, and returns what it was. None if the VM lacks its entry.
@@ -224,6 +242,19 @@ mod tests {
         );
         assert_eq!(check(&west, "west", "east"), Ok(()));
         assert_eq!(on(&west, "east"), east);
+    }
+
+    #[test]
+    fn a_path_without_its_beginning_is_completed_in_the_error() {
+        for (whole, start) in [
+            (NETWORK, "/spec/template"),
+            (NETWORK, "/spec/template/spec/"),
+            (NETWORK, "/"),
+            (ADDRESS, "/spec/template"),
+        ] {
+            let error = Invalid::Unsupported(whole[start.len()..].into()).to_string();
+            assert!(error.ends_with(&format!("Write {whole}")), "{error}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 pub(super) mod bring_up;
 pub(super) mod claim_checks;
+pub mod dry_run;
 pub(crate) mod interrupted;
 pub mod lost_ports;
 pub(super) mod nodes;

@@ -17,16 +17,18 @@ use serde_json::Value;
 
 use super::nodes::{self, Eligible, Ineligible};
 use super::verdict::{Verdict, cannot, known, not_yet, refuse, wait};
-use super::{claim_checks, staging};
+use super::{claim_checks, permit, staging};
 use crate::protection::context::{RequestContext, not_protected};
 use crate::protection::manifest::{disks, volumes};
 use crate::protection::pair::{backing, health, ports, state};
-use crate::protection::standby::checks;
+use crate::protection::standby::{self, checks, dependencies};
 use crate::protection::{Decision, MOVING, Others, SETTLED, roles};
 use crate::{age, vm};
 
 /// Reason of a standby that is called old and was seen running.
 const STANDBY_RUNS: &str = "StandbyRuns";
+/// Reason of a VM whose annotation `site-values`, or whose network mappings, are invalid.
+const SITE_VALUES_INVALID: &str = "SiteValuesInvalid";
 
 pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     remember(ctx, decision);
@@ -155,6 +157,7 @@ fn check(
         return wait("VMNotReady", not_yet(cause));
     }
     standby_side(ctx, &replicated, ran_on)?;
+    standby_would_start(ctx, vm)?;
     let planned = volumes::plan(vm);
     let claims: Vec<&str> = planned.iter().filter_map(|p| p.claim.as_deref()).collect();
     for side in [ctx.s, ctx.t] {
@@ -168,6 +171,24 @@ fn check(
         volume.port = port;
     }
     Ok((replicated, eligible))
+}
+
+/// A rule adds no VM to its group that cannot start on the standby, so it must not restart one. A VM that you have named gets its
+/// replica while you create what is missing.
+fn standby_would_start(ctx: &RequestContext, vm: &Value) -> Result<(), Verdict> {
+    if let Some(cause) = standby::invalid_values(ctx, vm) {
+        let problem = cannot(cause).advise("The VM was not changed");
+        return refuse(SITE_VALUES_INVALID, problem);
+    }
+    if permit::issuer(&ctx.seen.request).is_some()
+        && let Some(cause) = dependencies::missing_beforehand(ctx)
+    {
+        let problem = cannot(format!("{cause}, so its standby could not start")).advise(
+            "The VM was not changed. Create what is missing, or map the network; this is checked again within 60 s",
+        );
+        return refuse(condition::DEPENDENCIES_MISSING, problem);
+    }
+    Ok(())
 }
 
 /// Whether the target would run the VM. What is created before the VM stops shows its refusals by itself; the VM's pod is not.

@@ -2,6 +2,7 @@
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::inventory::{self, Id};
+use farshore_common::kind::SERVICE_ACCOUNT;
 use farshore_common::{Cause, CauseKind, Note, ObjectRef, Problem, Seen, words};
 use farshore_site_recovery_api::conditions::request as condition;
 
@@ -81,6 +82,22 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) -> Option<Fi
     report_differing(ctx, decision, &found.differing);
     decision.steps.extend(copies);
     Some(found)
+}
+
+/// What the standby's cluster is known to lack before the protection, and would not get as a copy. It is a clause.
+pub(crate) fn missing_beforehand(ctx: &RequestContext) -> Option<String> {
+    if !ctx.t.needs.values().any(Seen::is_absent) {
+        return None;
+    }
+    let mut titles = Vec::new();
+    for need in super::translation(ctx).needs(ctx.s.vm.present()?) {
+        let comes_with_namespace = need.kind == SERVICE_ACCOUNT && need.name == "default";
+        let is_absent = ctx.t.needs.get(&need.title()).is_some_and(Seen::is_absent);
+        if is_absent && !need.optional && !comes_with_namespace && !is_copied(ctx, &need) {
+            titles.push(need.title());
+        }
+    }
+    (!titles.is_empty()).then(|| format!("cluster {} has no {}", ctx.target, titles.join(", ")))
 }
 
 /// The step that makes the standby's object follow the primary's. A copy follows its original. The original of the primary's

@@ -240,7 +240,7 @@ fn update(ctx: &RequestContext, decision: &mut Decision, epoch: i64) -> Option<N
 }
 
 /// The object whose values for the standby's site are invalid, and why.
-fn invalid_values(ctx: &RequestContext, source: &Value) -> Option<String> {
+pub(super) fn invalid_values(ctx: &RequestContext, source: &Value) -> Option<String> {
     if let Err(why) = site_values::check(source, ctx.source, ctx.target) {
         return Some(format!("VM {} on {}: {why}", ctx.vm, ctx.source));
     }

@@ -2,6 +2,7 @@
 
 use farshore_common::Seen;
 use farshore_site_recovery_api::meta::annotations::{MAPPED_NETWORKS, SITE_VALUES};
+use farshore_site_recovery_api::rule::LABEL;
 use serde_json::{Value, json};
 
 use super::world::{EAST, WEST, World, observed, stop_both};
@@ -192,4 +193,21 @@ fn invalid_mappings_that_admission_missed_leave_the_standby_as_it_is() {
         "{message}"
     );
     assert_eq!(networks::of(machine(&mut world, WEST))[0].name, "x");
+}
+
+#[test]
+fn a_vm_is_not_restarted_for_a_standby_that_is_known_to_be_useless() {
+    let title = "NetworkAttachmentDefinition shop/lan";
+    let mut world = World::new(observed());
+    machine(&mut world, EAST)["spec"]["template"]["spec"]["networks"] =
+        json!([{"name": "lan", "multus": {"networkName": "lan"}}]);
+    world.side(WEST).needs.insert(title.into(), Seen::Absent);
+    world.seen.request.metadata.labels = Some([(LABEL.into(), "shop".into())].into());
+    for (site_values, expected) in [("{", "SiteValuesInvalid"), ("{}", "DependenciesMissing")] {
+        vm::annotate(machine(&mut world, EAST), SITE_VALUES, Some(site_values));
+        world.settle();
+        let (status, reason, _) = world.says("Validated").unwrap();
+        assert_eq!([&*status, &*reason], ["False", expected]);
+        assert!(world.runs(EAST) && world.resource(EAST).is_none());
+    }
 }
