@@ -121,6 +121,9 @@ pub struct Observed {
     /// the request, so that must stay until the rule has removed the member.
     #[serde(default)]
     pub is_listed_by_rule: bool,
+    /// The other requests that are being deleted; counted only while this one is.
+    #[serde(skip)]
+    pub removals: unprotect::turn::Queue,
     /// What was last found of the VM's surroundings on the standby site.
     #[serde(skip)]
     pub checks: Checks,

@@ -40,6 +40,8 @@ struct Protection {
     ports: Arc<tokio::sync::Mutex<host_ports::HostPorts>>,
     /// Held from counting the VMs that have a turn until one's own is reported.
     turn: Arc<tokio::sync::Mutex<()>>,
+    /// The same for the VMs that restart to be unprotected.
+    removal: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl AsMut<Frame> for Protection {
@@ -53,6 +55,7 @@ pub fn controller(hub: &Hub) -> Controller {
         hub: hub.clone(),
         ports: Arc::default(),
         turn: Arc::default(),
+        removal: Arc::default(),
     };
     let own = hub.clone();
     Controller::new(&context, |cx, request| Box::pin(reconcile(cx, request)))
@@ -121,6 +124,14 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
             Box::pin(observe::add_others_at_work(hub, &mut seen, work)).await?;
         }
     }
+    let mut removal = None;
+    if seen.request.metadata.deletion_timestamp.is_some() {
+        // A failover must not wait here, and its lock keeps the removal from beginning.
+        if protection::unprotect::turn::may_wait(&seen.request) && seen.lock.is_absent() {
+            removal = Some(cx.removal.lock().await);
+        }
+        observe::add_removals(hub, &mut seen).await?;
+    }
     let mut decision = protection::decide(&seen, hub.now());
     if let Some(on_hosts) = &mut ports
         && host_ports::is_any_chosen(&seen, &decision)
@@ -131,6 +142,9 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
     if protection::replace_node::begins(&decision) {
         Box::pin(add_host_ports(hub, &mut seen, &clusters)).await;
         decision = protection::decide(&seen, hub.now());
+    }
+    if decision.status.phase != Some(ProtectionPhase::Unprotecting) {
+        drop(removal.take());
     }
     hub.rests_on(evidence::of(&seen, &decision)).await;
     let is_new = |port| !seen.request.all_volumes().any(|v| v.port == port);
@@ -161,6 +175,7 @@ async fn reconcile(cx: &Protection, request: ProtectionRequest) -> Result<Requeu
         .await?;
     drop(ports);
     drop(turn);
+    drop(removal);
     hub.publish(&seen.request, &decision.notes).await;
     let acted = act::act(hub, &clusters, &seen, metadata, &decision.steps).await;
     hub.record_steps(&acted);

@@ -28,6 +28,7 @@ use farshore_site_recovery_core::placement::{Binding, Held};
 use farshore_site_recovery_core::protection::manifest::volumes;
 use farshore_site_recovery_core::protection::pair::turn::Work;
 use farshore_site_recovery_core::protection::protect::permit;
+use farshore_site_recovery_core::protection::unprotect::turn::Queue;
 use farshore_site_recovery_core::protection::{
     self, Namespace, Observed, Others, Side, not_read, policy,
 };
@@ -178,6 +179,17 @@ pub async fn add_others_at_work(
     Ok(())
 }
 
+/// Adds the other requests that are being deleted. Only this process begins a removal, and its cache has its own writes.
+pub async fn add_removals(hub: &Hub, seen: &mut Observed) -> Result<(), ReconcileError> {
+    let all = hub.cached().unwatched().own(&hub.namespace).shared();
+    let others: Vec<Arc<ProtectionRequest>> = all.list("").await?;
+    let now = hub.now();
+    for other in &others {
+        seen.removals.add(&seen.request, other, now);
+    }
+    Ok(())
+}
+
 /// No other request wakes this one. A VM that syncs is looked at with each report of its progress.
 async fn sync_budget(
     hub: &Hub,
@@ -247,6 +259,7 @@ pub async fn observe(
 
     let mut seen = Observed {
         is_listed_by_rule,
+        removals: Queue::default(),
         has_witness: reads::has_witness(hub, &request).await?,
         others_at_work: not_read(),
         sync_budget: sync_budget(hub, &request, budget_kibps).await?,

@@ -405,3 +405,32 @@ fn a_copy_can_only_be_given_up_while_a_deletion_waits_for_it() {
     let notes = world.seen.request.metadata.annotations.unwrap();
     assert!(!notes.contains_key(annotations::GIVE_UP_COPY));
 }
+
+#[test]
+fn only_a_few_vms_restart_at_a_time_and_never_both_of_a_pair() {
+    for (restarting, minutes_ago, waits) in [
+        ("a b c", 0, false),
+        ("a b c d", 0, true),
+        ("a b c d", 11, false),
+        ("db02", 0, true),
+    ] {
+        let mut world = World::new(observed());
+        world.settle();
+        world.delete();
+        let since = world.now - jiff::SignedDuration::from_mins(minutes_ago);
+        let begun = serde_json::json!({"type": "Unprotected", "status": "False", "reason": "Unprotecting", "message": "", "lastTransitionTime": since});
+        let status = serde_json::json!({"phase": "Unprotecting", "conditions": [begun]});
+        for name in restarting.split(' ') {
+            let mut other = super::world::request(name, name);
+            other.status = serde_json::from_value(status.clone()).unwrap();
+            let seen = &mut world.seen;
+            seen.removals.add(&seen.request, &other, world.now);
+        }
+        world.settle();
+        assert_eq!(world.gone, !waits, "{restarting}");
+        if waits {
+            assert_eq!(world.says("Unprotected").unwrap().1, "WaitingForTurn");
+            assert!(world.runs(EAST) && world.says("Protected").unwrap().0 == "True");
+        }
+    }
+}

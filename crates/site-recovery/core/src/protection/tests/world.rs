@@ -136,6 +136,7 @@ pub fn observed() -> Observed {
         sides: BTreeMap::from([(EAST.into(), east), (WEST.into(), side())]),
         trouble: None,
         is_listed_by_rule: false,
+        removals: Default::default(),
         others_at_work: not_read(),
         sync_budget: None,
         swept: Seen::Present(false),

@@ -8,6 +8,7 @@
 mod last_copy;
 pub mod own_disks;
 pub(super) mod source_first;
+pub mod turn;
 
 use farshore_common::conditions::{self, Truth};
 use farshore_common::{Cause, Note, ObjectRef, Problem, Seen};
@@ -54,6 +55,9 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
         None
     };
     if let Some((reason, told)) = obstacle {
+        if reason == condition::WAITING_FOR_TURN {
+            decision.requeue = Some(ctx.seen.removals.pause());
+        }
         let truth = (condition::UNPROTECTED, Truth::False, reason);
         return ctx.wait(decision, truth, told);
     }
@@ -61,6 +65,8 @@ pub(crate) fn decide(ctx: &RequestContext, decision: &mut Decision) {
     // Written first: groups let go of the VM when they see it.
     decision.status.phase = Some(ProtectionPhase::Unprotecting);
     if begins {
+        // Its time becomes the beginning of the VM's turn.
+        conditions::remove(&mut decision.status.conditions, condition::UNPROTECTED);
         conditions::remove(&mut decision.status.conditions, condition::ROLLED_BACK);
         conditions::remove(&mut decision.status.conditions, condition::STRICT);
         conditions::remove(&mut decision.status.conditions, MOVING_NODE);
@@ -341,7 +347,9 @@ pub(crate) fn cannot_begin(ctx: &RequestContext) -> Option<(&'static str, Proble
     }
     let Some(node) = health::node(ctx.s).filter(|_| ctx.s.is_node_lost()) else {
         let refusal = lost_site::refusal(ctx, has_replica(ctx));
-        return obstacle(ctx).or(refusal.map(|why| (condition::CLUSTER_UNREACHABLE, why)));
+        return obstacle(ctx)
+            .or(refusal.map(|why| (condition::CLUSTER_UNREACHABLE, why)))
+            .or_else(|| Some((condition::WAITING_FOR_TURN, turn::awaited(ctx)?)));
     };
     let cause = Cause::of(refs::node(source, node), "is not reporting");
     Some((
@@ -770,6 +778,13 @@ fn tear_down(ctx: &RequestContext, decision: &mut Decision) -> Next {
             "kubectl -n {} get protectiongroups",
             ctx.namespace()
         )));
+    }
+    if steps.is_empty() && turn::awaits_guest(ctx) {
+        let cause = ctx.about_vm(ctx.source, "the next VM is restarted when it is ready");
+        return in_progress(Problem::new(
+            format!("Starting the VM on {}", ctx.source),
+            cause,
+        ));
     }
     if steps.is_empty() {
         steps.push(Step::RemoveFinalizer);

@@ -191,6 +191,7 @@ fn told(
         sides: [("east".into(), side(east)), ("west".into(), side(west))].into(),
         trouble: None,
         is_listed_by_rule: false,
+        removals: Default::default(),
         others_at_work: protection::not_read(),
         sync_budget: None,
         swept: Seen::Present(false),
