@@ -1,5 +1,6 @@
 //! The requests that the CLIs and the console make, with the permissions of their user.
 
+pub mod batch;
 pub mod dependents;
 pub mod operations;
 pub mod plans;

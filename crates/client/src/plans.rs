@@ -6,6 +6,7 @@ use futures::{StreamExt, stream};
 use kube::Client;
 use serde_json::Value;
 
+use crate::batch::Batch;
 use crate::rest;
 
 /// Requests at a time.
@@ -31,7 +32,12 @@ pub async fn decide<T>(hub: &Client, decide: impl Fn(&Facts) -> T) -> T {
 
 /// In the order of the queries.
 pub(crate) async fn answer_all(hub: &Client, queries: &[Query]) -> Vec<Seen<Value>> {
-    let reads = Vec::from_iter(queries.iter().map(|query| answer(hub, query)));
+    let named = Vec::from_iter(queries.iter().filter_map(|query| match query {
+        Query::Get(key) => key.path(),
+        _ => None,
+    }));
+    let batch = Batch::read(hub, &named).await;
+    let reads = Vec::from_iter(queries.iter().map(|query| answer(hub, &batch, query)));
     stream::iter(reads).buffered(CONCURRENCY).collect().await
 }
 
@@ -42,7 +48,7 @@ pub async fn check_admission(hub: &Client, run: &Value) -> kube::Result<()> {
     Ok(())
 }
 
-async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
+async fn answer(hub: &Client, batch: &Batch<'_>, query: &Query) -> Seen<Value> {
     let of_operator = || Seen::Unknown("only the operator checks this".into());
     let Some(key) = query.key() else {
         return of_operator();
@@ -51,7 +57,10 @@ async fn answer(hub: &Client, query: &Query) -> Seen<Value> {
         return Seen::Absent;
     };
     rest::seen(match query {
-        Query::Get(_) => rest::get(hub, &path).await,
+        Query::Get(_) => match batch.get(&path).await.transpose() {
+            Some(found) => found,
+            None => return Seen::Absent,
+        },
         Query::List(_) => rest::list(hub, &path).await.map(Into::into),
         Query::Warnings(_, manifest) => {
             let manifest = serde_json::from_str(manifest).unwrap_or_default();

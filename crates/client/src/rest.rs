@@ -53,10 +53,14 @@ pub fn path_of(manifest: &Value) -> String {
     format!("{}/{}", collection_of(manifest), object::name(manifest))
 }
 
+pub(crate) fn is_of_engine(path: &str) -> bool {
+    let is_of = |engine: &Engine| path.starts_with(&format!("/apis/{}/", engine.api_version()));
+    Engine::ALL.iter().any(is_of)
+}
+
 /// Makes the hub refuse a field that its CRD lacks. A dropped field would change the request, as from a restore to a failover.
 fn strict(path: &str) -> String {
-    let is_of = |engine: &Engine| path.starts_with(&format!("/apis/{}/", engine.api_version()));
-    if !Engine::ALL.iter().any(is_of) || path.contains("fieldValidation=") {
+    if !is_of_engine(path) || path.contains("fieldValidation=") {
         return path.into();
     }
     let separator = if path.contains('?') { '&' } else { '?' };
@@ -166,8 +170,11 @@ pub async fn allowed(
 }
 
 pub async fn list(client: &Client, path: &str) -> kube::Result<Vec<Value>> {
-    let items = get(client, path).await?.get_mut("items").map(Value::take);
-    serde_json::from_value(items.unwrap_or_default()).map_err(kube::Error::SerdeError)
+    match get(client, path).await?.get_mut("items").map(Value::take) {
+        Some(Value::Array(items)) => Ok(items),
+        // Decoding reports what it is instead. It would copy every value of an array.
+        other => serde_json::from_value(other.unwrap_or_default()).map_err(kube::Error::SerdeError),
+    }
 }
 
 pub fn create<'a>(client: &'a Client, path: &str, object: &Value) -> Response<'a> {
