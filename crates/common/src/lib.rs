@@ -26,6 +26,7 @@ pub mod needs;
 pub mod note;
 pub mod object;
 pub mod once;
+pub mod outcome;
 pub mod permissions;
 pub mod pod;
 pub mod points;

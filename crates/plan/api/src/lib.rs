@@ -4,6 +4,7 @@
 #![allow(clippy::duplicated_attributes)]
 
 pub mod dns;
+mod outcome;
 pub mod plan;
 pub mod run;
 

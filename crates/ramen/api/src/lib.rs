@@ -19,6 +19,7 @@ pub mod hub_copy;
 pub mod inventory;
 pub mod kube_objects;
 pub mod meta;
+mod outcome;
 pub mod policy;
 pub mod recipe;
 pub mod test;

@@ -18,6 +18,7 @@ pub mod failover_request;
 pub mod forecast;
 pub mod meta;
 pub mod names;
+mod outcome;
 pub mod protection_group;
 pub mod protection_request;
 pub mod recovery_points;

@@ -25,6 +25,7 @@ pub mod meta;
 pub mod names;
 pub mod operation;
 mod operation_type;
+mod outcome;
 pub mod points;
 pub mod policy;
 mod reference;

@@ -9,6 +9,7 @@ mod testudo;
 
 use std::collections::BTreeMap;
 
+use farshore_common::outcome::{End, Outcome};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
 use farshore_site_recovery_api::{FailoverRequest, RestoreRequest, TestFailover};
 use farshore_testudo_api::{DisasterDrill, DisasterOperation};
@@ -101,7 +102,10 @@ response_types! {
 
     /// One step of an operation.
     pub struct Step {
+        /// As the engine names it.
         pub name: String,
+        /// For display. Its wording may change.
+        pub title: String,
         pub state: StepState,
         pub start_time: Option<Time>,
         pub end_time: Option<Time>,
@@ -243,6 +247,16 @@ pub fn seconds(from: Option<&Time>, to: Option<&Time>) -> Option<i64> {
     Some((to?.0.as_second() - from?.0.as_second()).max(0))
 }
 
+/// An operation that runs is Busy, and one that has not succeeded is a Warning.
+pub(super) fn verdict(outcome: Outcome) -> Verdict {
+    let health = match outcome.end {
+        None => Health::Busy,
+        Some(End::Succeeded) => Health::Ok,
+        Some(End::Blocked | End::Aborted | End::Failed) => Health::Warning,
+    };
+    health.is(outcome.state).because(outcome.message)
+}
+
 /// Those that have a value.
 fn facts<const N: usize>(all: [(&str, Option<String>); N]) -> Vec<Fact> {
     let fact = |(name, value): (&str, Option<String>)| {
@@ -258,6 +272,7 @@ fn facts<const N: usize>(all: [(&str, Option<String>); N]) -> Vec<Fact> {
 fn untimed(names: &[&str], at: usize, state: StepState) -> Vec<Step> {
     let step = |(n, name): (usize, &&str)| Step {
         name: (*name).into(),
+        title: (*name).into(),
         state: match n.cmp(&at) {
             std::cmp::Ordering::Less => StepState::Done,
             std::cmp::Ordering::Equal => state,

@@ -2,18 +2,19 @@
 
 use farshore_common::conditions;
 use farshore_common::meta::{annotation, path};
+use farshore_common::outcome::End;
 use farshore_common::words::moment;
 use farshore_ramen_api::conditions::{
-    AVAILABLE, CANCELLED, DATA_LOSS_ACCEPTED, PEER_READY, PVCS_LEFT_OUT, ROLLED_BACK,
+    AVAILABLE, CANCELLED, DATA_LOSS_ACCEPTED, PEER_READY, PVCS_LEFT_OUT,
 };
-use farshore_ramen_api::drpc::{Phase, Progression, Stage};
+use farshore_ramen_api::drpc::{Progression, Stage};
 use farshore_ramen_api::{Action, DRPlacementControl};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Details, Operation, OperationRecord, RECOVERY_POINT, REQUESTED_GENERATION, Sort, StepState,
-    Workload, facts, seconds, untimed,
+    Workload, facts, seconds, untimed, verdict,
 };
 use crate::board::objects::id_of;
 use crate::board::rows::Engine;
@@ -45,19 +46,18 @@ impl OperationRecord for DRPlacementControl {
             .clone()
             .filter(|status| status.observed_generation == self.metadata.generation)
             .unwrap_or_default();
-        let (all, phase) = (
-            &status.conditions,
-            status.phase.unwrap_or(Phase::Initiating),
-        );
-        let ended = status.progression == Some(Progression::Completed);
-        let back = conditions::get(all, AVAILABLE).filter(|said| said.reason == ROLLED_BACK);
+        let (all, outcome) = (&status.conditions, self.outcome());
+        let (ended, has_failed) = (outcome.end.is_some(), outcome.end == Some(End::Failed));
+        // The old site's cleanup continues after the action has succeeded.
+        let is_cleaned_up =
+            outcome.has_succeeded() && status.progression == Some(Progression::Completed);
         let (title, names) = match action {
             Action::Failover => ("Failover", &FAILOVER[..]),
             Action::Relocate => ("Relocation", &RELOCATE[..]),
         };
         let at = match &status.primary {
-            _ if ended => names.len(),
-            _ if back.is_some() => 1,
+            _ if is_cleaned_up => names.len(),
+            _ if has_failed => 1,
             Some(primary) if primary.stage == Stage::Vacating => 1,
             Some(primary) if primary.cluster == target && primary.stage == Stage::Placed => {
                 names.len() - 1
@@ -69,21 +69,13 @@ impl OperationRecord for DRPlacementControl {
         let lossy = met(all, &[PVCS_LEFT_OUT]).or(met(all, &[DATA_LOSS_ACCEPTED]));
         // An action that names the cluster of the first deployment has that deployment's times.
         let placements = status.failovers.unwrap_or(0) + status.relocations.unwrap_or(0);
-        let is_noop = cancelled.is_some() || (ended && placements == 0);
-        let verdict = match unmet(all, &[AVAILABLE, PEER_READY]) {
-            Some(said) if back.is_some() => Health::Warning.is(ROLLED_BACK).by(said),
-            _ if ended => match (cancelled, lossy) {
-                (Some(said), _) => Health::Warning.is(CANCELLED).by(said),
-                (None, Some(said)) => Health::Warning.is(phase).by(said),
-                (None, None) => Health::Ok.is(phase),
-            },
-            Some(waits) => Health::Busy
-                .is(status
-                    .progression
-                    .map_or(phase.as_str(), Progression::as_str))
-                .by(waits),
-            None => Health::Busy.is(phase),
-        };
+        let is_noop = cancelled.is_some() || (is_cleaned_up && placements == 0);
+        let mut verdict = verdict(outcome);
+        if verdict.health == Health::Ok
+            && let Some(flaw) = cancelled.or(lossy)
+        {
+            verdict = Health::Warning.is(verdict.state).by(flaw);
+        }
         let start = status.action_start_time.as_ref();
         let took = status.action_duration.parse::<SignedDuration>().ok();
         let end = start
@@ -124,11 +116,22 @@ impl OperationRecord for DRPlacementControl {
             ),
         };
         let operation = Operation::of(self, Engine::Ramen, Sort::Failover, title, id_of(self));
-        let (ended, state) =
-            back.map_or((ended, StepState::Running), |_| (true, StepState::Failed));
+        let state = if has_failed {
+            StepState::Failed
+        } else {
+            StepState::Running
+        };
+        let mut steps = untimed(names, at, state);
+        if ended
+            && !has_failed
+            && let Some(cleanup) = steps.get_mut(at)
+        {
+            cleanup.message = unmet(all, &[PEER_READY]).map(|waits| waits.message.clone());
+        }
+        let end = end.or(if ended { placed.cloned() } else { None });
         Some(Details {
             predicted_from: None,
-            steps: untimed(names, at, state),
+            steps,
             workloads: vec![Workload {
                 name: path(&self.metadata),
                 verdict: verdict.clone(),
@@ -166,14 +169,38 @@ mod tests {
 
     #[test]
     fn a_relocation_that_was_rolled_back_has_ended_with_a_warning() {
-        let available = json!({"type": AVAILABLE, "status": "False", "reason": ROLLED_BACK, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let back = json!({"type": "RolledBack", "status": "True", "reason": "RelocationFailed", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
         let drpc: DRPlacementControl = serde_json::from_value(json!({
             "metadata": {"name": "app", "namespace": "ns", "generation": 2},
             "spec": {"placementRef": {}, "drPolicyRef": {}, "pvcSelector": {}, "action": "Relocate", "preferredCluster": "west"},
-            "status": {"observedGeneration": 2, "phase": "Initiating", "conditions": [available]},
+            "status": {"observedGeneration": 2, "phase": "Initiating", "conditions": [back]},
         }))
         .unwrap();
         let operation = drpc.details().unwrap().operation;
         assert!(operation.ended && operation.verdict.health == Health::Warning);
+    }
+
+    #[test]
+    fn a_failover_has_ended_when_the_application_is_placed_and_before_the_old_site_is_cleaned_up() {
+        let available = json!({"type": AVAILABLE, "status": "True", "reason": "FailedOver", "message": "", "lastTransitionTime": "2026-01-01T00:00:09Z"});
+        let drpc: DRPlacementControl = serde_json::from_value(json!({
+            "metadata": {"name": "app", "namespace": "ns", "generation": 2},
+            "spec": {"placementRef": {}, "drPolicyRef": {}, "pvcSelector": {}, "action": "Failover", "failoverCluster": "west"},
+            "status": {
+                "observedGeneration": 2, "phase": "FailedOver", "progression": "Cleaning Up", "conditions": [available],
+                "actionStartTime": "2026-01-01T00:00:00Z", "primary": {"cluster": "west", "epoch": 2, "stage": "Placed"},
+            },
+        }))
+        .unwrap();
+        let Details {
+            operation, steps, ..
+        } = drpc.details().unwrap();
+        let verdict = &operation.verdict;
+        assert_eq!(
+            (verdict.health, &*verdict.state),
+            (Health::Ok, "Failed over")
+        );
+        assert_eq!((operation.ended, operation.seconds()), (true, Some(9)));
+        assert_eq!(steps[2].state, StepState::Running);
     }
 }

@@ -6,8 +6,8 @@ use farshore_ramen_api::{DRPlacementControl, DRTest};
 
 use super::{
     Details, Operation, OperationRecord, Sort, StepState, Workload, facts, seconds, untimed,
+    verdict,
 };
-use crate::board::Health;
 use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
 
@@ -24,36 +24,18 @@ impl OperationRecord for DRTest {
             &STEPS[..]
         };
         let at = usize::from(status.volumes_ready_time.is_some()).min(names.len() - 1);
-        let (verdict, steps) = match phase {
-            TestPhase::Succeeded => {
-                let state = if status.volumes_only {
-                    "Volumes only"
-                } else {
-                    phase.as_str()
-                };
-                (
-                    Health::Ok.is(state),
-                    untimed(names, names.len(), StepState::Done),
-                )
-            }
-            TestPhase::Failed => (
-                Health::Warning.is(phase),
-                untimed(names, at, StepState::Failed),
-            ),
-            TestPhase::Running => (
-                Health::Busy.is(phase),
-                untimed(names, at, StepState::Running),
-            ),
-            _ => (
-                Health::Busy.is(phase),
-                untimed(names, 0, StepState::Pending),
-            ),
+        let steps = match phase {
+            TestPhase::Succeeded => untimed(names, names.len(), StepState::Done),
+            TestPhase::Failed => untimed(names, at, StepState::Failed),
+            TestPhase::Running => untimed(names, at, StepState::Running),
+            TestPhase::Pending => untimed(names, 0, StepState::Pending),
         };
+        let verdict = verdict(self.outcome());
         let has_started = phase == TestPhase::Succeeded && !status.volumes_only;
         let took = seconds(status.start_time.as_ref(), status.completion_time.as_ref());
         let workload = Workload {
             name: format!("{}/{}", namespace_of(self), spec.drpc_name),
-            verdict: verdict.clone(),
+            verdict: verdict.clone().because(None),
             rto_seconds: if has_started { took } else { None },
             rpo_seconds: None,
             rpo_note: (status.last_group_sync_time.as_ref())
@@ -83,7 +65,7 @@ impl OperationRecord for DRTest {
             ]),
             operation: Operation {
                 target_cluster: given(status.cluster),
-                verdict: verdict.because(given(status.message)),
+                verdict,
                 ended: is_removed || phase == TestPhase::Failed,
                 stoppable: !spec.cleanup && !is_removed,
                 start_time: status.start_time,

@@ -7,8 +7,9 @@ use farshore_site_recovery_api::restore_request::RestorePhase::{
 use farshore_site_recovery_api::{ProtectionGroup, RestoreRequest};
 use kube::ResourceExt;
 
-use super::{CHANGE_CAUSE, Details, Operation, OperationRecord, Sort, StepState, facts, untimed};
-use crate::board::Health;
+use super::{
+    CHANGE_CAUSE, Details, Operation, OperationRecord, Sort, StepState, facts, untimed, verdict,
+};
 use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
 
@@ -21,12 +22,12 @@ impl OperationRecord for RestoreRequest {
             status.phase.unwrap_or(Pending),
             STEPS.map(RestorePhase::as_str),
         );
-        let (health, steps) = match (phase, STEPS.iter().position(|it| *it == phase)) {
-            (Completed, _) => (Health::Ok, untimed(&names, names.len(), StepState::Done)),
+        let steps = match (phase, STEPS.iter().position(|it| *it == phase)) {
+            (Completed, _) => untimed(&names, names.len(), StepState::Done),
             // The step that failed is not recorded.
-            (Failed, _) => (Health::Warning, Vec::new()),
-            (_, Some(at)) => (Health::Busy, untimed(&names, at, StepState::Running)),
-            (_, None) => (Health::Busy, untimed(&names, 0, StepState::Pending)),
+            (Failed, _) => Vec::new(),
+            (_, Some(at)) => untimed(&names, at, StepState::Running),
+            (_, None) => untimed(&names, 0, StepState::Pending),
         };
         let title = if spec.copy.is_some() {
             "Copy"
@@ -55,7 +56,7 @@ impl OperationRecord for RestoreRequest {
             operation: Operation {
                 from_point: true,
                 target_cluster: Some(spec.target_cluster.clone()),
-                verdict: health.is(phase).because(status.message),
+                verdict: verdict(self.outcome()),
                 ended: phase.has_ended(),
                 start_time: status.start_time,
                 end_time: status.completion_time,

@@ -1,6 +1,7 @@
 //! FailoverRequests and TestFailovers.
 
 use farshore_common::conditions;
+use farshore_common::outcome::End;
 use farshore_common::words::{list, moment};
 use farshore_site_recovery_api::conditions::{failover, test};
 use farshore_site_recovery_api::failover_request::{
@@ -13,12 +14,13 @@ use kube::ResourceExt;
 
 use super::{
     Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds, untimed,
+    verdict,
 };
 use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
 use crate::board::{Health, met, unmet};
 
-/// The state of a test, and of its VM, without a sign of the guest.
+/// The state of a test VM without a sign of the guest.
 const POWERED_ON: &str = "Powered on";
 
 impl OperationRecord for FailoverRequest {
@@ -29,24 +31,16 @@ impl OperationRecord for FailoverRequest {
             state.is_terminal(spec.queue),
             spec.failover_type == FailoverType::Planned,
         );
-        // The API records an abort that worked as Failed.
-        let aborted = state == FailoverState::Failed
-            && status.rolled_back != Some(false)
-            && conditions::is_true(&status.conditions, failover::ABORTED);
-        let shown = if aborted {
-            failover::ABORTED
-        } else {
-            state.as_str()
-        };
-        let health = match state {
-            _ if aborted || self.has_missed_failback() => Health::Warning,
-            FailoverState::Completed => Health::Ok,
-            FailoverState::Failed if status.rolled_back != Some(true) => Health::Critical,
-            FailoverState::Failed | FailoverState::Blocked | FailoverState::RollingBack => {
-                Health::Warning
-            }
-            _ => Health::Busy,
-        };
+        let outcome = self.outcome();
+        let is_down = outcome.end == Some(End::Failed)
+            && state == FailoverState::Failed
+            && status.rolled_back != Some(true);
+        let mut verdict = verdict(outcome);
+        if is_down {
+            verdict.health = Health::Critical;
+        } else if matches!(state, FailoverState::Blocked | FailoverState::RollingBack) {
+            verdict.health = Health::Warning;
+        }
         let title = match (planned, self.annotations().contains_key(FAILBACK)) {
             _ if self.point().is_some() => "Restore",
             (false, _) => "Unplanned failover",
@@ -135,7 +129,7 @@ impl OperationRecord for FailoverRequest {
                 from_point: self.point().is_some(),
                 source_cluster: status.source_cluster,
                 target_cluster: Some(spec.target_cluster.clone()),
-                verdict: health.is(shown).because(status.message),
+                verdict,
                 ended,
                 stoppable: !ended
                     && !spec.abort
@@ -161,14 +155,19 @@ fn ahead(passed: &[failover_request::FailoverStep]) -> Vec<Step> {
         PromotingTarget,
         StartingOnTarget,
     ];
-    let names = all.into_iter().filter(|state| Some(*state) > reached);
-    let names = Vec::from_iter(names.map(FailoverState::as_str));
-    untimed(&names, 0, StepState::Pending)
+    let states = Vec::from_iter(all.into_iter().filter(|state| Some(*state) > reached));
+    let names = Vec::from_iter(states.iter().map(|state| state.as_str()));
+    let mut steps = untimed(&names, 0, StepState::Pending);
+    for (step, state) in steps.iter_mut().zip(states) {
+        step.title = state.title().into();
+    }
+    steps
 }
 
 fn step(step: &failover_request::FailoverStep) -> Step {
     Step {
         name: step.name.to_string(),
+        title: step.name.title().into(),
         state: match step.state {
             failover_request::StepState::Running => StepState::Running,
             failover_request::StepState::Done => StepState::Done,
@@ -211,34 +210,17 @@ fn left_behind(left: &LeftVm) -> Workload {
 
 impl OperationRecord for TestFailover {
     fn details(&self) -> Option<Details> {
-        use TestPhase::{
-            CleaningUp, Completed, Failed, Pending, Provisioning, Running, Snapshotting, Starting,
-            Verifying,
-        };
+        use TestPhase::{CleaningUp, Provisioning, Running, Snapshotting, Starting, Verifying};
         let status = self.status.clone().unwrap_or_default();
-        let (all, phase) = (&status.conditions, status.phase.unwrap_or(Pending));
-        let ended = matches!(phase, Completed | Failed);
-        let unverified = conditions::get(all, test::VERIFIED).filter(|c| c.status == "False");
+        let (all, phase, started) = (&status.conditions, self.phase(), self.has_started());
+        let ended = self.cleanup_outcome().end.is_some();
         let signs = conditions::get(all, test::GUESTS_SEEN);
-        let started = signs.is_some_and(|it| it.reason == test::POWERED_ON)
-            || !status.vm_statuses.is_empty()
-                && status.vm_statuses.iter().all(|vm| vm.end_time.is_some());
-        let verdict = match (met(all, &[test::FAILED]).or(unverified), phase) {
-            (Some(fault), _) => Health::Warning.is(Failed).by(fault),
-            (None, Running | Completed) if status.has_seen_guests() => Health::Ok.is(phase),
-            (None, Running | Completed) if started => match signs {
-                Some(signs) => Health::Ok.is(POWERED_ON).by(signs),
-                None => Health::Ok
-                    .is(POWERED_ON)
-                    .because("The test has not recorded whether the guests booted.".to_owned()),
-            },
-            (None, Running | Completed | Failed) => Health::Warning
-                .is(phase)
-                .because("Some test VMs were not confirmed running.".to_owned()),
-            (None, _) => Health::Busy
-                .is(phase)
-                .because(unmet(all, &[test::STARTED, test::COMPLETE]).map(|c| c.message.clone())),
-        };
+        let mut verdict = verdict(self.outcome());
+        verdict.since = self.fault().map(|fault| fault.last_transition_time.clone());
+        // A test that starts nothing verifies nothing.
+        if verdict.health == Health::Ok && !started {
+            verdict.health = Health::Warning;
+        }
         let order = [
             Snapshotting,
             Provisioning,
@@ -252,19 +234,22 @@ impl OperationRecord for TestFailover {
             .hooks
             .as_ref()
             .is_some_and(|hooks| !hooks.verify.is_empty());
-        let order: Vec<&str> = order
+        let order = order
             .into_iter()
-            .filter(|step| *step != Verifying || verifies)
-            .map(TestPhase::as_str)
-            .collect();
-        let steps = match order.iter().position(|step| *step == phase.as_str()) {
+            .filter(|step| *step != Verifying || verifies);
+        let order = Vec::from_iter(order);
+        let names = Vec::from_iter(order.iter().map(|step| step.as_str()));
+        let mut steps = match order.iter().position(|step| *step == phase) {
             Some(at) if phase != CleaningUp || verdict.health == Health::Busy && started => {
-                untimed(&order, at, StepState::Running)
+                untimed(&names, at, StepState::Running)
             }
-            None if verdict.health == Health::Ok => untimed(&order, order.len(), StepState::Done),
+            None if verdict.health == Health::Ok => untimed(&names, names.len(), StepState::Done),
             // Where it broke off is not recorded.
             _ => Vec::new(),
         };
+        for (step, phase) in steps.iter_mut().zip(order) {
+            step.title = phase.title().into();
+        }
         let copy = |vm: &FailoverVmStatus| {
             let mut copy = workload(vm);
             copy.rpo_note =

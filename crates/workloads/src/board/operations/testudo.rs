@@ -8,7 +8,9 @@ use farshore_testudo_api::operation::{self, OperationState, OperationType, StepN
 use farshore_testudo_api::{DisasterDrill, DisasterGroup, DisasterInstance, DisasterOperation};
 use kube::ResourceExt;
 
-use super::{Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds};
+use super::{
+    Details, Operation, OperationRecord, Sort, Step, StepState, Workload, facts, seconds, verdict,
+};
 use crate::board::Health;
 use crate::board::objects::{id, namespace_of};
 use crate::board::rows::Engine;
@@ -37,13 +39,10 @@ impl OperationRecord for DisasterOperation {
             Resume => (Sort::Other, "Resume"),
             SyncOnce | SyncData | SyncResource => (Sort::Other, "Sync"),
         };
-        let health = match self.state() {
-            OperationState::Completed if self.has_missed_failback() => Health::Warning,
-            OperationState::Completed => Health::Ok,
-            OperationState::Failed if status.manual_intervention_required => Health::Critical,
-            OperationState::Failed => Health::Warning,
-            _ => Health::Busy,
-        };
+        let mut verdict = verdict(self.outcome());
+        if self.state() == OperationState::Failed && status.manual_intervention_required {
+            verdict.health = Health::Critical;
+        }
         let of_step = |name| status.steps.iter().find(|step| step.name == name);
         let stopped = of_step(StepName::ScaleDownSource).and_then(|step| step.start_time.as_ref());
         let running = of_step(StepName::CheckReplicas)
@@ -55,7 +54,7 @@ impl OperationRecord for DisasterOperation {
             .filter(|_| sort == Sort::Failover)
             .map(|name| Workload {
                 name: name.clone(),
-                verdict: health.is(self.state()),
+                verdict: verdict.clone().because(None),
                 rto_seconds: seconds(
                     stopped,
                     running.and_then(|step| step.completion_time.as_ref()),
@@ -70,6 +69,7 @@ impl OperationRecord for DisasterOperation {
             });
         let rollback = status.auto_cancel_steps.iter().map(|undone| Step {
             name: format!("Rollback: {}", undone.name),
+            title: format!("Rollback: {}", undone.name.title()),
             ..step(undone)
         });
         let levels = status
@@ -96,7 +96,7 @@ impl OperationRecord for DisasterOperation {
                 unplanned: sort == Sort::Failover && spec.force,
                 source_cluster: status.source_cluster,
                 target_cluster: status.target_cluster,
-                verdict: health.is(self.state()).because(status.message),
+                verdict,
                 ended: self.has_ended(),
                 start_time: status.start_time,
                 end_time: status.completion_time,
@@ -116,20 +116,14 @@ impl OperationRecord for DisasterOperation {
 impl OperationRecord for DisasterDrill {
     fn details(&self) -> Option<Details> {
         let (spec, status) = (&self.spec, self.status.clone().unwrap_or_default());
-        let state = status.state.unwrap_or(DrillState::Pending);
-        // A drill that was cleaned up keeps the reason of its failure.
+        let verdict = verdict(self.outcome());
         let passed = status.completion_time.is_some() && status.reason.is_none();
-        let health = match state {
-            DrillState::Completed | DrillState::CleanedUp if passed => Health::Ok,
-            DrillState::Completed | DrillState::CleanedUp | DrillState::Failed => Health::Warning,
-            _ => Health::Busy,
-        };
         let checked = status.validation_results.as_ref();
         let point = spec.point.as_ref();
         let synced = checked.and_then(|checked| checked.last_data_sync_time.as_ref());
         let copy = spec.instance_name.iter().map(|name| Workload {
             name: name.clone(),
-            verdict: health.is(state),
+            verdict: verdict.clone().because(None),
             rto_seconds: seconds(
                 status.execution_time.as_ref(),
                 status.completion_time.as_ref(),
@@ -187,8 +181,8 @@ impl OperationRecord for DisasterDrill {
             ]),
             operation: Operation {
                 target_cluster: status.target_cluster,
-                verdict: health.is(state).because(status.message),
-                ended: matches!(state, DrillState::CleanedUp | DrillState::Failed),
+                verdict,
+                ended: matches!(self.state(), DrillState::CleanedUp | DrillState::Failed),
                 stoppable: !spec.cleanup,
                 from_point: point.is_some(),
                 start_time: status.start_time,
@@ -210,6 +204,7 @@ fn subject(namespace: &str, instance: &Option<String>, group: &Option<String>) -
 fn step(step: &StepStatus) -> Step {
     Step {
         name: step.name.to_string(),
+        title: step.name.title().into(),
         state: match step.state {
             operation::StepState::Pending => StepState::Pending,
             operation::StepState::Running => StepState::Running,
@@ -227,6 +222,7 @@ fn step(step: &StepStatus) -> Step {
 fn level(level: &operation::LevelStatus) -> Step {
     Step {
         name: format!("Level {}", level.index),
+        title: format!("Level {}", level.index),
         state: match level.state {
             OperationState::Pending => StepState::Pending,
             OperationState::Running => StepState::Running,
