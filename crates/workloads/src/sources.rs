@@ -18,7 +18,7 @@ use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope};
 use kube::Resource;
-use kube::core::ApiResource;
+use kube::core::{ApiResource, GroupVersionKind};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -143,7 +143,14 @@ fn event_row(event: &Value) -> rows::Event {
     let exact = time(&event["series"]["lastObservedTime"]).or(time(&event["eventTime"]));
     let about = &event["involvedObject"];
     let namespace = about["namespace"].as_str().map(|name| format!("{name}/"));
+    let kind = GroupVersionKind::gvk("", "", text(&about["kind"]));
+    let plural = ApiResource::from_gvk(&kind).plural;
     rows::Event {
+        about: vec![format!(
+            "{plural}/{}/{}",
+            text(&about["namespace"]),
+            text(&about["name"])
+        )],
         id: format!("events/{}", path(event)),
         time: exact.max(time(&event["lastTimestamp"])),
         warning: event["type"] == "Warning",

@@ -1,9 +1,11 @@
 //! The board: the rows that the console and `kubectl dr` show, computed from the hub's objects without I/O.
 
 pub mod credentials;
+pub mod findings;
 pub mod history;
 pub mod kind;
 mod left_out;
+mod lineage;
 pub mod objects;
 pub mod operations;
 mod outage_progress;
@@ -29,7 +31,9 @@ use jiff::Timestamp;
 
 use credentials::CredentialProblem;
 pub use farshore_site_recovery_core::vm::is_replica;
+use findings::Finding;
 pub use left_out::is_left_out;
+use lineage::Lineage;
 pub use objects::HubObjects;
 use operations::Operation;
 use outages::Outage;
@@ -68,6 +72,7 @@ response_types! {
         pub operations: Vec<Operation>,
         pub components: Vec<Component>,
         pub events: Vec<Event>,
+        pub findings: Vec<Finding>,
         pub gaps: Vec<Gap>,
         pub plans: Vec<PlanRow>,
         pub runs: Vec<Run>,
@@ -96,7 +101,6 @@ impl Board {
         let mut board = Self {
             operations: operations::all(objects),
             components: components(objects, now),
-            events: events(objects),
             gaps: objects.gaps.clone(),
             plans: objects.all().map(plans::row).collect(),
             runs: runs::all(objects),
@@ -106,6 +110,9 @@ impl Board {
         site_recovery::show(objects, &mut board);
         testudo::show(objects, &mut board);
         ramen::show(objects, &mut board);
+        let lineage = Lineage::new(objects, &board);
+        board.events = events(objects, &lineage);
+        findings::show(objects, &lineage, &mut board);
         credentials::show(objects, &mut board, now);
         board.mark_stale();
         superseded::show(objects, &mut board);
@@ -192,6 +199,18 @@ impl Board {
             rejection: it.verdict.message.clone(),
         });
         lost.chain(rejected).collect()
+    }
+
+    /// The cluster to which a failover is taking the workload with this id, or `Some(None)` if its operator has not said yet.
+    pub fn failover_target(&self, id: &str) -> Option<Option<&str>> {
+        if let Some(row) = self.applications.iter().find(|row| row.subject.id == id) {
+            let is_away = row.subject.active_cluster.as_ref() != Some(&row.target);
+            return (row.action.is_some() && is_away).then_some(Some(row.target.as_str()));
+        }
+        let mut unfinished = self.operations.iter().filter(|row| !row.ended);
+        let found =
+            unfinished.find(|row| row.sort == operations::Sort::Failover && row.subject == id);
+        found.map(|row| row.target_cluster.as_deref())
     }
 
     /// The global group of the application with this id.
@@ -317,8 +336,14 @@ impl Board {
     }
 }
 
-fn events(objects: &HubObjects) -> Vec<Event> {
+fn events(objects: &HubObjects, lineage: &Lineage) -> Vec<Event> {
     let mut all: Vec<&Event> = objects.all().collect();
     all.sort_by_key(|event| std::cmp::Reverse(&event.time));
-    all.into_iter().take(EVENTS).cloned().collect()
+    let with_wholes = |event: &Event| Event {
+        about: (event.about.iter())
+            .flat_map(|id| lineage.with_wholes(id))
+            .collect(),
+        ..event.clone()
+    };
+    all.into_iter().take(EVENTS).map(with_wholes).collect()
 }

@@ -1,15 +1,19 @@
 //! The failovers away from an unreachable cluster. They are read from the hub's own records, so every browser sees the
 //! same, whoever requested them and with which tool.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use farshore_plan_api::RecoveryPlan;
 use farshore_plan_api::plan::Mode;
+use farshore_plan_api::run::Task;
+use farshore_plan_api::{RecoveryPlan, RecoveryRun};
+use farshore_ramen_api::DRPlacementControl;
+use farshore_site_recovery_api::FailoverRequest;
+use farshore_testudo_api::DisasterOperation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 
 use super::objects::id_of;
-use super::operations::{Operation, Sort};
+use super::operations::{Operation, OperationRecord, Sort};
 use super::rows::{Engine, Site, Subject};
 use super::{Board, HubObjects, Verdict, plans};
 use crate::response_types;
@@ -27,7 +31,45 @@ response_types! {
         /// The ids of its workloads.
         pub workloads: Vec<String>,
         pub verdict: Verdict,
+        /// What it has lost, in sentences. Empty until an engine reports that.
+        pub data_lost: Vec<String>,
     }
+}
+
+fn lost_in_run(objects: &HubObjects, id: &str) -> Vec<String> {
+    let tasks = objects
+        .by_id::<RecoveryRun>(id)
+        .into_iter()
+        .flat_map(RecoveryRun::tasks);
+    let sentence = |task: &Task| {
+        Some(format!(
+            "{}: {}",
+            task.step,
+            task.data_loss.as_ref()?.message
+        ))
+    };
+    tasks.filter_map(sentence).collect()
+}
+
+/// The VMs of a group share one report.
+fn lost_in_operation(objects: &HubObjects, id: &str) -> Vec<String> {
+    let details = (objects.by_id(id).and_then(FailoverRequest::details))
+        .or_else(|| objects.by_id(id).and_then(DisasterOperation::details))
+        .or_else(|| objects.by_id(id).and_then(DRPlacementControl::details));
+    let workloads = details.into_iter().flat_map(|details| details.workloads);
+    let sentences =
+        workloads.filter_map(|workload| match (workload.rpo_seconds, workload.rpo_note) {
+            (Some(0), _) => Some("No writes were lost.".to_owned()),
+            (Some(seconds), note) => {
+                let lost = format!(
+                    "At most {seconds} s of writes were lost. {}",
+                    note.unwrap_or_default()
+                );
+                Some(lost.trim_end().to_owned())
+            }
+            (None, note) => note,
+        });
+    BTreeSet::from_iter(sentences).into_iter().collect()
 }
 
 /// Those that had not ended when the site was lost.
@@ -73,6 +115,7 @@ pub(super) fn of(objects: &HubObjects, board: &Board, lost: &Site) -> Vec<Outage
             target_cluster: run.target_cluster.clone(),
             workloads,
             verdict: run.verdict.clone(),
+            data_lost: lost_in_run(objects, &run.id),
         });
     }
     let own = newest.into_values().filter_map(|operation| {
@@ -86,6 +129,7 @@ pub(super) fn of(objects: &HubObjects, board: &Board, lost: &Site) -> Vec<Outage
             target_cluster: operation.target_cluster.clone(),
             workloads: vec![subject.id.clone()],
             verdict: operation.verdict.clone(),
+            data_lost: lost_in_operation(objects, &operation.id),
         })
     });
     all.extend(own);

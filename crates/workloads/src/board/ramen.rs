@@ -12,6 +12,8 @@ use farshore_ramen_api::meta::UNSCHEDULED;
 use farshore_ramen_api::{DRCluster, DRPlacementControl, DRPolicy};
 use farshore_ramen_core::cluster::rejection;
 use farshore_ramen_core::drpc::describe_action;
+use farshore_site_recovery_api::ProtectionZone;
+use farshore_site_recovery_api::conditions::zone::LINK_UNREACHABLE;
 use kube::ResourceExt;
 
 use super::objects::{id, id_of, namespace_of};
@@ -19,8 +21,12 @@ use super::rows::{
     Application, Camp, Category, Engine, Exposure, GlobalGroup, Pair, Site, Subject,
 };
 use super::{
-    Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, credentials, met, unmet,
+    Board, Health, HubObjects, NOT_PROTECTED, SITE_UNREACHABLE, Verdict, credentials, met,
+    site_recovery, unmet,
 };
+
+/// Reason of `Protected=False` while a VRG reports an error.
+const ERROR: &str = "Error";
 
 pub(super) fn show(objects: &HubObjects, board: &mut Board) {
     board
@@ -104,7 +110,7 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
         .as_ref()
         .and_then(|status| Some((status, status.phase?)))
     else {
-        return Health::Busy.is(Phase::Initiating);
+        return Health::Busy.is(Phase::Initiating.title());
     };
     let (all, active) = (&status.conditions, drpc.placed_on());
     if let Some(twice) = met(all, &[RUNS_ON_BOTH_SITES]) {
@@ -119,14 +125,14 @@ fn verdict(objects: &HubObjects, drpc: &DRPlacementControl) -> Verdict {
         let state = if waits {
             "Waiting for its group"
         } else {
-            phase.as_str()
+            phase.title()
         };
         let verdict = match phase {
             _ if unavailable.status == "Unknown" && rejected.is_some() => {
                 Health::Warning.is("Site not usable")
             }
             _ if unavailable.status == "Unknown" => Health::Critical.is(SITE_UNREACHABLE),
-            Phase::WaitForUser => Health::Critical.is(phase),
+            Phase::WaitForUser => Health::Critical.is(phase.title()),
             Phase::FailingOver | Phase::Relocating if met(all, &[STALLED]).is_some() => {
                 Health::Critical.is(STALLED)
             }
@@ -209,6 +215,7 @@ fn pair(objects: &HubObjects, policy: &DRPolicy) -> Pair {
             Health::Warning.is("Not validated").by(validated)
         }
         (_, "") => Health::Ok.is("Shared storage"),
+        _ if let Some(fault) = link_fault(objects, policy) => fault,
         (_, UNSCHEDULED) => Health::Ok.is("Scheduled by the storage"),
         (_, interval) => Health::Ok.is(format!("Every {interval}")),
     };
@@ -219,6 +226,29 @@ fn pair(objects: &HubObjects, policy: &DRPolicy) -> Pair {
         sites,
         link,
     }
+}
+
+/// Only the storage knows its link. So its errors count, and for want of those the report of a zone between the same clusters.
+fn link_fault(objects: &HubObjects, policy: &DRPolicy) -> Option<Verdict> {
+    let applications = objects.all::<DRPlacementControl>();
+    let mut own = applications.filter(|drpc| drpc.spec.dr_policy_ref.name == policy.metadata.name);
+    let error = own.find_map(|drpc| {
+        let all = &drpc.status.as_ref()?.conditions;
+        // Each of these makes Protected False for a cause that is not the link.
+        let lacks_more = unmet(all, &[AVAILABLE, PEER_READY]).is_some()
+            || unmet(all, &[RECOVERABLE]).is_some_and(|found| found.status == "False");
+        unmet(all, &[PROTECTED]).filter(|found| found.reason == ERROR && !lacks_more)
+    });
+    if let Some(error) = error {
+        return Some(Health::Warning.is("Replication errors").by(error));
+    }
+    let mut zones = objects.all::<ProtectionZone>();
+    let down = zones.find_map(|zone| {
+        let mut clusters = zone.spec.clusters.iter();
+        let is_same = clusters.all(|cluster| policy.spec.dr_clusters.contains(&cluster.name));
+        site_recovery::link_fault(zone).filter(|fault| is_same && fault.reason == LINK_UNREACHABLE)
+    })?;
+    Some(Health::Warning.is("May be down").by(down))
 }
 
 fn site(objects: &HubObjects, name: &str) -> Site {

@@ -284,6 +284,8 @@ response_types! {
         pub reason: String,
         /// `Kind namespace/name`.
         pub object: String,
+        /// The id of that object, and those of the workloads, groups and plans that it is a part of.
+        pub about: Vec<String>,
         pub message: String,
     }
 

@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use farshore_common::doubt::is_doubt;
 use farshore_common::inventory::OBJECTS_NOT_CARRIED;
 use farshore_common::{Problem, words};
-use farshore_site_recovery_api::conditions::group::{
-    FAILOVER_IN_PROGRESS, POINT_PENDING, RECOVERY_POINTS_CURRENT,
-};
+use farshore_site_recovery_api::conditions::group::FAILOVER_IN_PROGRESS;
 use farshore_site_recovery_api::conditions::replication::STALE;
 use farshore_site_recovery_api::conditions::request::{
-    NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE,
-    SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
+    HELD_FOR_SNAPSHOTS, NODE_LOST, PROTECTED, RECOVERABLE, RESOURCE_MISSING, RESTART_REQUIRED,
+    RUNS_ON_BOTH_CLUSTERS, SHARED_STORAGE, SPLIT_BRAIN, SYNCED, UNREPLICATED_VOLUME,
 };
-use farshore_site_recovery_api::conditions::zone::INSUFFICIENT_PERMISSIONS;
+use farshore_site_recovery_api::conditions::zone::{
+    HIGH_LATENCY, INSUFFICIENT_PERMISSIONS, LINK_HEALTHY, LINK_UNREACHABLE,
+};
 use farshore_site_recovery_api::drbd::{ConnectionState, DiskState, Protocol};
 use farshore_site_recovery_api::protection_group::{self, CurrentState, DesiredState, OnFailure};
 use farshore_site_recovery_api::protection_request::{ProtectedVolume, ProtectionPhase};
@@ -27,6 +27,7 @@ use farshore_site_recovery_core::explain::{symptom, unreachable_since};
 use farshore_site_recovery_core::outside_group;
 use farshore_site_recovery_core::zone::access::{kubeconfig_fault, left_out_since};
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 use super::credentials::rejected_in_zone;
@@ -127,7 +128,10 @@ fn site(objects: &HubObjects, zone: &ProtectionZone, name: &str) -> Site {
     let verdict = match (missed, nodes) {
         _ if let Some(since) = left_out_since(zone, name) => {
             let cause = "the hub was rebuilt without it";
-            let recover = format!("pgctl recover --from {}", zone.cluster_names().join(" "));
+            let recover = format!(
+                "kubectl dr recover --from {}",
+                zone.cluster_names().join(" ")
+            );
             lost(since, cause, "When it is back, add it", recover)
         }
         _ if let Some(rejected) = rejected_in_zone(objects, zone, name) => rejected.verdict,
@@ -203,10 +207,12 @@ impl<'a> ZoneView<'a> {
             .map(|(name, request)| (name.clone(), self.vm(request)))
             .collect();
         for group in self.objects.within::<ProtectionGroup>(self.namespace) {
-            let row = self.group(group, &mut vms, &board.operations);
+            let mut row = self.group(group, &mut vms, &board.operations);
+            name_stopped(&mut row.subject, row.state.as_ref());
             board.groups.push(row);
         }
         for vm in vms.values_mut() {
+            name_stopped(&mut vm.subject, vm.state.as_ref());
             if vm.group.is_none() && vm.subject.verdict.health == Health::Ok {
                 let message =
                     "The disks are replicated, but the VM cannot fail over until it is in a group.";
@@ -223,21 +229,39 @@ impl<'a> ZoneView<'a> {
         });
     }
 
+    /// The agents measure the link between the sites. Without a fault there, a disk's own connection may still be down.
     fn link(&self) -> Verdict {
-        let volumes = self
-            .requests
-            .values()
-            .flat_map(|request| request.all_volumes());
-        let states: Vec<_> = volumes.map(|volume| volume.connection_state).collect();
-        let up = states
-            .iter()
-            .filter(|state| **state == Some(ConnectionState::Connected));
-        let (up, all) = (up.count(), states.len());
-        match () {
-            _ if all == 0 => Health::Ok.is("No disks yet"),
-            _ if up < all => Health::Warning.is(format!("{up} of {all} disks connected")),
-            _ if self.lost().next().is_some() => Health::Unknown.is("Unknown"),
-            _ => Health::Ok.is(format!("{} connected", words::count(all, "disk"))),
+        if let Some(site) = self.lost().next() {
+            let why = format!("Cluster {} is unreachable.", site.name);
+            return Health::Unknown.is("Unknown").because(why);
+        }
+        let measured = link_fault(self.zone);
+        if let Some(fault) = measured.filter(|fault| fault.reason == LINK_UNREACHABLE) {
+            return Health::Warning.is("Down").by(fault);
+        }
+        let (mut up, mut down, mut cause) = (0, 0, None);
+        for request in self.requests.values() {
+            let states = request
+                .all_volumes()
+                .filter_map(|volume| volume.connection_state);
+            for state in states {
+                if state == ConnectionState::Connected {
+                    up += 1;
+                } else if let Some(why) = lost_connection(request) {
+                    down += 1;
+                    cause.get_or_insert(why);
+                }
+            }
+        }
+        if let Some(why) = cause {
+            let state = format!("{down} of {} disconnected", words::count(up + down, "disk"));
+            return Health::Warning.is(state).by(why);
+        }
+        match (measured, up) {
+            (Some(fault), _) => Health::Warning.is("High latency").by(fault),
+            (None, 0) if self.requests.is_empty() => Health::Ok.is("No disks yet"),
+            (None, 0) => Health::Ok.is("No fault reported"),
+            (None, _) => Health::Ok.is(format!("{} connected", words::count(up, "disk"))),
         }
     }
 
@@ -375,6 +399,18 @@ impl<'a> ZoneView<'a> {
         }
     }
 
+    fn vms_to_restart(&self, members: &[Member]) -> Vec<String> {
+        let needs_restart = |member: &&Member| {
+            let request = member
+                .request
+                .as_ref()
+                .and_then(|name| self.requests.get(name));
+            request.is_some_and(|request| request.condition(RESTART_REQUIRED).is_some())
+        };
+        let vms = members.iter().filter(needs_restart);
+        vms.map(|member| member.vm.clone()).collect()
+    }
+
     fn two_sites(&self, group: &ProtectionGroup, members: &[Member]) -> Option<TwoSites> {
         let status = group.status.as_ref()?;
         let home = status.active_cluster.as_ref()?;
@@ -470,7 +506,10 @@ impl<'a> ZoneView<'a> {
         });
         // The members can fail over, so nothing that waits for the group's health is held up.
         let partly = outside_group::of(group).map(|it| Health::Ok.is("Partly protected").by(it));
-        let witness = Witness::of(group);
+        let witness = Witness::of(group).map(|witness| Witness {
+            vms_to_restart: self.vms_to_restart(&members),
+            ..witness
+        });
         let verdict = match harm.or(moving) {
             Some(verdict) => verdict,
             None => [
@@ -557,20 +596,38 @@ fn own_problem(
                 Some(RpoStatus::AtRisk) => Health::Warning.is("RPO at risk"),
                 _ => Health::Unknown.is("RPO unknown"),
             };
-            let behind = symptom::replication(monitor).map(|why| verdict.by(why));
-            return behind.or_else(|| failing_points(group));
+            return symptom::replication(monitor).map(|why| verdict.by(why));
         }
     };
     Some(verdict.by_any(told))
 }
 
-/// A failover would still work, so the group stays protected.
-fn failing_points(group: &ProtectionGroup) -> Option<Verdict> {
-    let failing = unmet(
-        &group.status.as_ref()?.conditions,
-        &[RECOVERY_POINTS_CURRENT],
-    )?;
-    (failing.reason != POINT_PENDING).then(|| Health::Ok.is("Protected").by(failing))
+/// The zone's report that its clusters do not reach each other, or only slowly.
+pub(super) fn link_fault(zone: &ProtectionZone) -> Option<&Condition> {
+    let fault = unmet(&zone.status.as_ref()?.conditions, &[LINK_HEALTHY])?;
+    [LINK_UNREACHABLE, HIGH_LATENCY]
+        .contains(&fault.reason.as_str())
+        .then_some(fault)
+}
+
+/// Why a VM's disks are not connected, unless that is intended: during its setup, a role change or a recovery point.
+fn lost_connection(request: &ProtectionRequest) -> Option<&Condition> {
+    let status = request.status.as_ref()?;
+    let why = unmet(&status.conditions, &[PROTECTED])?;
+    let is_broken = matches!(
+        status.phase?,
+        ProtectionPhase::Degraded | ProtectionPhase::Failed
+    );
+    (is_broken && why.reason != HELD_FOR_SNAPSHOTS).then_some(why)
+}
+
+/// A healthy workload that is off is so by its owner's choice. It must not look as if it ran.
+fn name_stopped(subject: &mut Subject, state: Option<&String>) {
+    if subject.verdict.health == Health::Ok
+        && state.is_some_and(|state| state == CurrentState::Stopped.as_str())
+    {
+        subject.verdict.state = "Stopped".into();
+    }
 }
 
 /// `in_doubt`: something has happened that its phase may not show yet.

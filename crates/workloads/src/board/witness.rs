@@ -21,6 +21,8 @@ response_types! {
         pub first_armed_time: Option<Time>,
         /// For how long it was not armed between then and its last arming.
         pub disarmed_seconds: i64,
+        /// The VMs, as `namespace/name`, whose console, guest agent and probes would hang during a pause until they are restarted.
+        pub vms_to_restart: Vec<String>,
     }
 }
 
@@ -49,6 +51,7 @@ impl Witness {
             verdict,
             first_armed_time: status.and_then(|it| it.first_armed_time.clone()),
             disarmed_seconds: status.map_or(0, |it| it.disarmed_seconds),
+            vms_to_restart: Vec::new(),
         })
     }
 
