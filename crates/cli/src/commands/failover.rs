@@ -223,7 +223,7 @@ fn last_move(history: &[FailoverRequest]) -> Option<&FailoverRequest> {
             request.point().is_some() && source == Some(&request.spec.target_cluster);
         // A restore and its own failback together move nothing.
         !(is_restore_in_place || request.has_failed_back() || request.follows_restore())
-            && (runs_there || failover_status::state(request) == FailoverState::Completed)
+            && (runs_there || status.is_some_and(|s| s.state == Some(FailoverState::Completed)))
     };
     history.iter().rfind(moved)
 }

@@ -1,8 +1,9 @@
 //! `failover status`, `list` and `abort`: failovers that were requested. Test failovers are found the same way.
 
+use farshore_common::outcome::End;
 use farshore_common::{conditions, spelling, text, words};
 use farshore_site_recovery_api::conditions::failover::{ABORTED, DATA_AT_RISK, HOOKS_SUCCEEDED};
-use farshore_site_recovery_api::failover_request::{FailoverState, StepState};
+use farshore_site_recovery_api::failover_request::StepState;
 use farshore_site_recovery_api::{FailoverRequest, ProtectionGroup};
 use farshore_workloads::board::Health;
 use farshore_workloads::board::objects::id;
@@ -46,22 +47,9 @@ pub struct Abort {
     waiting: WaitOptions,
 }
 
-pub fn state(request: &FailoverRequest) -> FailoverState {
-    request
-        .status
-        .as_ref()
-        .and_then(|s| s.state)
-        .unwrap_or(FailoverState::Pending)
-}
-
 /// Its row on the board.
 fn row(record: &impl OperationRecord) -> Option<Operation> {
     record.details().map(|details| details.operation)
-}
-
-/// Unlike the API's state, it tells an abort that worked from a failure.
-pub fn shown_state(request: &FailoverRequest) -> String {
-    cell(row(request).map(|row| row.verdict.state))
 }
 
 pub fn has_ended(record: &impl OperationRecord) -> bool {
@@ -133,22 +121,22 @@ pub fn vm_lines(record: &impl OperationRecord) -> Vec<Line> {
 }
 
 fn poll(request: &FailoverRequest) -> (Vec<Line>, bool) {
-    let why = match &request.status {
-        Some(status) => status.message.clone(),
-        None => Some("waiting for the zone manager".into()),
-    };
-    let head = line(&request.name_any(), &shown_state(request), why);
-    let is_over = has_ended(request) && !request.awaits_failback();
-    ([vec![head], vm_lines(request)].concat(), is_over)
+    let outcome = request.outcome();
+    let head = line(&request.name_any(), outcome.state, outcome.message);
+    (
+        [vec![head], vm_lines(request)].concat(),
+        outcome.end.is_some(),
+    )
 }
 
 fn describe(request: &FailoverRequest) -> String {
     let status = request.status.clone().unwrap_or_default();
+    let is_aborted = request.outcome().end == Some(End::Aborted);
     let steps = status.steps.iter().map(|step| {
         vec![
-            step.name.to_string(),
+            step.name.title().into(),
             match step.state {
-                StepState::Failed if shown_state(request) == ABORTED => ABORTED.into(),
+                StepState::Failed if is_aborted => ABORTED.into(),
                 state => state.to_string(),
             },
             cell(seconds(Some(&step.start_time), step.end_time.as_ref()).map(|s| format!("{s}s"))),
@@ -200,16 +188,17 @@ pub fn outcome(hub: &Hub, request: &FailoverRequest) -> anyhow::Result<()> {
             ))
         );
     }
-    if state(request) == FailoverState::Completed {
+    let end = request.outcome().end;
+    if end == Some(End::Succeeded) {
         return Ok(());
     }
     let (status, spec) = (request.status.clone().unwrap_or_default(), &request.spec);
     let group = &spec.protection_group_ref.name;
     let (mut exit, mut next) = (Exit::Error, format!("status {}", hub.group(group)));
-    let what = if state(request) == FailoverState::Blocked {
+    let what = if end == Some(End::Blocked) {
         (exit, next) = (Exit::Refused, "status".into());
         "is blocked by another group. Fail that group over first, or add --queue or --force"
-    } else if shown_state(request) == ABORTED {
+    } else if end == Some(End::Aborted) {
         "was aborted, so the group did not fail over"
     } else if !status.left_vms.is_empty() {
         anyhow::bail!(
@@ -264,7 +253,7 @@ impl Verb {
                         spec.protection_group_ref.name,
                         spec.target_cluster,
                         spec.failover_type.to_string(),
-                        shown_state(request),
+                        request.outcome().state.into(),
                         cell(status.duration_seconds.map(|s| format!("{s}s"))),
                         age(request),
                         cell(spec.reason),
@@ -285,7 +274,7 @@ impl Abort {
         );
         let stands = format!("Run: {}", session.command(&next));
         if has_ended(&request) {
-            let (name, state) = (title(&request), shown_state(&request));
+            let (name, state) = (title(&request), request.outcome().state);
             let why = format!("{name} has already ended ({state})");
             return Err(session.error(Exit::Refused, &why, &next));
         }

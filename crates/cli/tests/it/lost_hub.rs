@@ -163,7 +163,7 @@ fn ramens_hub_and_east_are_lost_and_west_alone_starts_the_applications() {
             done"
         ))
     };
-    confirm_step(&terminal, "failover", &["FailedOver"]);
+    confirm_step(&terminal, "failover", &["Failed over"]);
     started("west");
 
     terminal.fault("east up");

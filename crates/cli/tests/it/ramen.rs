@@ -47,7 +47,7 @@ fn the_commands_of_the_ramen_pages_work_as_they_stand() {
     });
 
     terminal.fault("west down");
-    pages.confirm("--type unplanned", &["FailedOver"]);
+    pages.confirm("--type unplanned", &["Failed over"]);
     terminal.fault("west up");
     pages.follow("--for protected", &[]);
 

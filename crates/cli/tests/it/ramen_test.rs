@@ -86,7 +86,7 @@ async fn an_application_is_tested_and_cleaned_up_unless_the_storage_mirrors_it()
     dr(home, 5, "test shop --cleanup --wait --timeout 1s").await;
     let status = json!({"phase": "Succeeded", "cleanupTime": THEN});
     rest::replace_status(&client, &path, &status).await.unwrap();
-    says(&dr(home, 0, &wait).await, &["CleanedUp"]);
+    says(&dr(home, 0, &wait).await, &["Cleaned up"]);
     says(
         &dr(home, 1, "test shop --cleanup").await,
         &["no test to clean up"],

@@ -239,7 +239,8 @@ pub struct ProtectionGroupStatus {
     pub points_not_retained_on: Vec<String>,
     /// How far spec.rule has come (hub only).
     pub rule: Option<RuleStatus>,
-    /// What an unplanned failover would do if the active cluster were lost now (hub only). Absent during a failover.
+    /// What an unplanned failover would do if the active cluster were lost now (hub only). Absent while a failover
+    /// runs, unless that only waits in its checks and an unplanned one would replace it.
     pub failover_forecast: Option<FailoverForecast>,
     /// The same if the cluster of awayVMs were lost (hub only). Only a group on both clusters has it.
     pub away_forecast: Option<FailoverForecast>,

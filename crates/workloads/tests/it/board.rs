@@ -846,11 +846,11 @@ fn a_group_reports_the_vms_outside_it_and_without_members_has_no_replica() {
 #[test]
 fn a_failover_counts_as_a_test_only_if_it_has_recovered_the_application_with_its_data() {
     for (failovers, also, state, is_test, has_rto) in [
-        (1, None, "FailedOver", true, true),
-        (0, None, "FailedOver", false, false),
+        (1, None, "Failed over", true, true),
+        (0, None, "Failed over", false, false),
         (1, Some("Cancelled"), "Cancelled", false, false),
-        (1, Some("PVCsLeftOut"), "FailedOver", false, true),
-        (1, Some("DataLossAccepted"), "FailedOver", false, true),
+        (1, Some("PVCsLeftOut"), "Failed over", false, true),
+        (1, Some("DataLossAccepted"), "Failed over", false, true),
     ] {
         let types = ["Available", "PeerReady", "Protected"].into_iter();
         let conditions = types.chain(also).map(|type_| condition(type_, "True"));

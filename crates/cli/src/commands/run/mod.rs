@@ -4,6 +4,7 @@ pub mod report;
 
 use clap::{Subcommand, ValueEnum};
 use farshore_client::plans::check_admission;
+use farshore_common::outcome::End;
 use farshore_common::{meta, text, words};
 use farshore_plan_api::plan::Mode;
 use farshore_plan_api::run::{Phase, State};
@@ -386,14 +387,16 @@ async fn watch(
     let run = hub.follow(run, waiting, &again, poll).await?;
     let is_brief = hub.is_brief() && waiting.wait && run.phase() == Some(Phase::Completed);
     hub.print(&run, &report::run(&run, is_brief))?;
-    match run.phase() {
-        Some(Phase::Aborted) if run.spec.abort => Ok(()),
-        _ if waiting.wait && run.has_missed_failback() && !run.spec.abort => {
+    let outcome = run.outcome();
+    // The user has asked for the abort, also for that of a restore's failback.
+    let is_as_asked =
+        run.spec.abort && (outcome.end == Some(End::Aborted) || run.has_missed_failback());
+    match outcome.end {
+        _ if !waiting.wait || is_as_asked => Ok(()),
+        None | Some(End::Succeeded) => Ok(()),
+        Some(_) if run.has_missed_failback() => {
             Err(Exit::Error.because("the restore has completed, but its failback has not"))
         }
-        Some(phase @ (Phase::Failed | Phase::Aborted)) if waiting.wait => {
-            Err(Exit::Error.because(format!("the run ended as {phase}")))
-        }
-        _ => Ok(()),
+        Some(_) => Err(Exit::Error.because(format!("the run ended as {}", outcome.state))),
     }
 }

@@ -229,7 +229,7 @@ pub fn run(run: &RecoveryRun, is_brief: bool) -> String {
         let label = if spec.mode == Mode::Test {
             "Not in the copy of"
         } else {
-            "Data lost in"
+            "Missing in"
         };
         let name = || workloads(&steps, &task.step);
         lines.extend(loss.map(|loss| format!("{label} {}: {}", name(), line(&loss.message))));

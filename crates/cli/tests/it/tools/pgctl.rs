@@ -46,7 +46,7 @@ fn a_new_user_gets_from_an_empty_hub_to_a_failover_and_back_and_through_every_ot
         &follow("explain"),
         &[
             "shop-to-west-",
-            "PromotingTarget",
+            "Promoting disks",
             "east,west",
             "START-ORDER",
         ],

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use farshore_common::hold::HELD;
+use farshore_common::outcome::End;
 use farshore_common::problem::split_command;
 use farshore_common::{Seen, conditions, meta, words};
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
@@ -13,7 +14,6 @@ use farshore_site_recovery_api::meta::annotations;
 use farshore_site_recovery_api::protection_group::{CurrentState, DesiredState};
 use farshore_site_recovery_api::replication_group_status::RpoStatus;
 use farshore_site_recovery_api::restore_request::reasons::VM_GONE;
-use farshore_site_recovery_api::test_failover::TestPhase;
 use farshore_site_recovery_api::{
     FailoverRequest, ProtectionGroup, TestFailover, restore, witness,
 };
@@ -332,10 +332,16 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         spec["reason"] = format!("RecoveryRun {}", meta::path(&cx.run.metadata)).into();
         Ok(manifest(cx, &key, task, spec))
     })?;
+    let end = request.outcome().end;
     let status = request.status.unwrap_or_default();
     let message = quote(&key, status.message.as_deref());
-    match status.state.unwrap_or(FailoverState::Pending) {
-        FailoverState::Failed | FailoverState::Blocked if task.action == Action::Failover => {
+    match end {
+        Some(End::Succeeded) => {
+            task.left_vms.clear();
+            note_loss(task, &status);
+            Ok(message)
+        }
+        Some(_) if task.action == Action::Failover => {
             let failed = conditions::get(&status.conditions, failover::FAILED);
             let reason = failed.map_or("", |it| it.reason.as_str());
             if reason == failover::VMS_LEFT {
@@ -354,15 +360,8 @@ fn fail_over(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
             }
             Err(loss.map_or_else(|| Halt::Fail(with_command(&key, &message)), Halt::Consent))
         }
-        FailoverState::Failed | FailoverState::Blocked => {
-            Err(Halt::Fail(with_command(&key, &message)))
-        }
-        FailoverState::Completed => {
-            task.left_vms.clear();
-            note_loss(task, &status);
-            Ok(message)
-        }
-        _ => {
+        Some(_) => Err(Halt::Fail(with_command(&key, &message))),
+        None => {
             let stop = stop_progress(&status);
             cx.steer_request(&key, &request.metadata, task.action, stop)?;
             match task.action == Action::Stop && stop == Stop::Held {
@@ -433,15 +432,14 @@ fn roll_back(cx: &mut Context, at: &ObjectRef) -> Outcome {
     let Some(request) = cx.earlier::<FailoverRequest>(&key)? else {
         return Err(Halt::Unchanged(format!("There is no {}.", key.object())));
     };
+    let end = request.outcome().end;
     let status = request.status.unwrap_or_default();
     let message = quote(&key, status.message.as_deref());
-    match status.state.unwrap_or(FailoverState::Pending) {
-        FailoverState::Completed => Err(Halt::Fail(message)),
-        FailoverState::Failed if status.rolled_back == Some(false) => Err(Halt::Fail(message)),
-        FailoverState::Failed | FailoverState::Blocked => {
-            Ok(format!("The group is on {}.", source(&cx.scope, at)))
-        }
-        _ => {
+    match end {
+        Some(End::Succeeded) => Err(Halt::Fail(message)),
+        Some(End::Failed) if status.rolled_back == Some(false) => Err(Halt::Fail(message)),
+        Some(_) => Ok(format!("The group is on {}.", source(&cx.scope, at))),
+        None => {
             let stop = stop_progress(&status);
             cx.steer_request(&key, &request.metadata, Action::Rollback, stop)?;
             Err(Halt::Wait(message))
@@ -465,14 +463,12 @@ fn run_test(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
         }
         Ok(manifest(cx, &key, task, spec))
     })?;
+    // The steps after it need the test VMs, so a test that was cleaned up has failed them.
+    let has_failed = found.fault().is_some() || found.cleanup_outcome().end.is_some();
     let status = found.status.unwrap_or_default();
     let said = |type_| conditions::get(&status.conditions, type_).map(|c| c.message.as_str());
     let message = quote(&key, said(test::FAILED).or(said(test::STARTED)));
-    // A test whose guests have not become Ready keeps its VMs, so it has not ended.
-    let guests = conditions::get(&status.conditions, test::GUESTS_READY);
-    if matches!(status.phase, Some(TestPhase::Completed | TestPhase::Failed))
-        || guests.is_some_and(|it| it.status == "False")
-    {
+    if has_failed {
         return Err(Halt::Fail(message));
     }
     let started = conditions::is_true(&status.conditions, test::STARTED);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use farshore_common::hold::HELD;
+use farshore_common::outcome::End;
 use farshore_common::problem::split_command;
 use farshore_common::{conditions, meta};
 use farshore_plan_api::RUN;
@@ -230,10 +231,10 @@ fn outcome(key: &Key, operation: &DisasterOperation) -> Outcome {
         key,
         operation.status.as_ref().and_then(|s| s.message.as_deref()),
     );
-    match operation.state() {
-        OperationState::Completed => Ok(message),
-        OperationState::Failed => Err(Halt::Fail(with_command(key, &message))),
-        _ => Err(Halt::Wait(message)),
+    match operation.outcome().end {
+        Some(End::Succeeded) => Ok(message),
+        Some(_) => Err(Halt::Fail(with_command(key, &message))),
+        None => Err(Halt::Wait(message)),
     }
 }
 
@@ -483,14 +484,19 @@ fn drill(cx: &mut Context, task: &mut Task, at: &ObjectRef) -> Outcome {
     if task.data_loss.is_none() {
         task.data_loss = data_at_risk(&cx.scope, at);
     }
-    let status = drill.status.unwrap_or_default();
-    let message = quote(&key, status.message.as_deref());
-    match status.state.unwrap_or(DrillState::Pending) {
-        DrillState::Completed => {
+    let outcome = drill.outcome();
+    let message = quote(&key, outcome.message.as_deref());
+    // The steps after it need the copy.
+    let is_removed = matches!(
+        drill.state(),
+        DrillState::CleaningUp | DrillState::CleanedUp
+    );
+    match outcome.end {
+        Some(End::Succeeded) if !is_removed => {
             task.test_namespaces = drill.spec.namespace_mapping;
             Ok(message)
         }
-        DrillState::Pending | DrillState::Ready | DrillState::Executing => Err(Halt::Wait(message)),
+        None if !is_removed => Err(Halt::Wait(message)),
         _ => Err(Halt::Fail(message)),
     }
 }

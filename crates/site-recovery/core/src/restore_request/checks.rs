@@ -270,7 +270,7 @@ fn select(
             kept.iter()
                 .filter(is_replicated)
                 .try_for_each(|it| in_place(seen, it))?;
-            return refuse(reasons::STILL_REPLICATED, replicated(vm));
+            return refuse(reasons::STILL_REPLICATED, replicated(seen, vm));
         }
         if !spec.vms.is_empty() {
             return refuse(
@@ -322,8 +322,16 @@ fn in_place(seen: &Observed, vm: &VmRef) -> Result<(), Stop> {
     Ok(())
 }
 
-fn replicated(vm: &VmRef) -> Problem {
-    cannot(format!("VM {vm} still has a replica")).advise("A FailoverRequest with the annotation siterecovery.trilio.io/point restores it in place, and kubectl dr restore creates one")
+fn replicated(seen: &Observed, vm: &VmRef) -> Problem {
+    // Only the other site could show that the VM was deleted there.
+    let cause = match seen.vms.get(vm).map(|found| &found.there) {
+        Some(Err(why)) => format!(
+            "VM {vm} still has a replica, and {}",
+            words::unavailable(seen.other_site(), why)
+        ),
+        _ => format!("VM {vm} still has a replica"),
+    };
+    cannot(cause).advise("A FailoverRequest with the annotation siterecovery.trilio.io/point restores it in place, and kubectl dr restore creates one")
 }
 
 /// Whether a copy's own NetworkPolicy would be the only one that allows it anything.
@@ -367,7 +375,7 @@ fn is_free(seen: &Observed, vm: &VmRef, found: &VmSeen) -> Result<(), Stop> {
     let mut sites = vec![(seen.site(), here)];
     match &found.there {
         _ if spec.copy.is_some() => {}
-        _ if is_in_use => return refuse(reasons::STILL_REPLICATED, replicated(vm)),
+        _ if is_in_use => return refuse(reasons::STILL_REPLICATED, replicated(seen, vm)),
         Ok(there) => sites.push((peer, there)),
         Err(_) if spec.unplanned => {}
         Err(why) => {

@@ -478,6 +478,17 @@ impl Observed {
 }
 
 #[test]
+fn the_refusal_for_a_replica_names_the_site_that_is_unreachable() {
+    let mut seen = recreated_standby();
+    seen.lose_east(true);
+    let message = seen.checked().message.unwrap();
+    assert!(
+        message.contains("east") && message.contains("timed out"),
+        "{message}"
+    );
+}
+
+#[test]
 fn a_replica_leads_to_a_failover_request_only_where_that_works() {
     type Case = (fn(&mut Observed), &'static str);
     let cases: [Case; 9] = [

@@ -5,13 +5,14 @@ pub(crate) mod test;
 
 use farshore_common::doubt::DOUBTED;
 use farshore_common::hold::{HELD, HOLD_UNTIL};
+use farshore_common::outcome::End;
 use farshore_common::problem::split_command;
 use farshore_common::{CauseKind, Seen, conditions, meta, words};
 use farshore_plan_api::RUN;
 use farshore_plan_api::plan::{CheckResult, Mode, ObjectRef, Step};
 use farshore_plan_api::run::{Action, DataLoss, Task};
 use farshore_ramen_api::conditions::{
-    AVAILABLE, CONSENT_NEEDED, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, RECOVERABLE, ROLLED_BACK,
+    AVAILABLE, CONSENT_NEEDED, DATA_LOSS_ACCEPTED, PEER_READY, PROTECTED, RECOVERABLE,
 };
 use farshore_ramen_api::drpc::Stage;
 use farshore_ramen_api::meta::annotations::{ACCEPT_DATA_LOSS, RELOCATION_TIMEOUT, STEP_TIMEOUT};
@@ -492,8 +493,9 @@ fn request(cx: &mut Context, task: &Task, key: &Key, drpc: &DRPlacementControl) 
         );
         return Err(Halt::Fail(with_command(key, &message)));
     }
-    if let Some(back) = current(drpc, ROLLED_BACK).filter(|c| c.status == "True") {
-        return Err(Halt::Fail(quote(key, Some(&back.message))));
+    let outcome = drpc.outcome();
+    if outcome.end == Some(End::Failed) {
+        return Err(Halt::Fail(quote(key, outcome.message.as_deref())));
     }
     // Only a DRPC that asks gets the consent: with it, Ramen waits for no resync.
     if let Some(asked) = current(drpc, CONSENT_NEEDED).filter(|c| c.status == "True")

@@ -1,8 +1,9 @@
 //! The test of a step of DRPCs: one DRTest for each.
 
+use farshore_common::outcome::End;
 use farshore_plan_api::plan::{CheckResult, ObjectRef, Step};
 use farshore_plan_api::run::{Action, Task};
-use farshore_ramen_api::test::{TestPhase, refusal, unsupported};
+use farshore_ramen_api::test::{refusal, unsupported};
 use farshore_ramen_api::{DRPlacementControl, DRTest};
 use serde_json::json;
 
@@ -89,18 +90,18 @@ pub(super) fn run(cx: &mut Context, task: &mut Task) -> Outcome {
             }
             Ok(cx.manifest(&key, task, spec))
         });
-        outcomes.push(found.map(|test| (key, test.status.unwrap_or_default())));
+        outcomes.push(found.map(|test| {
+            let end = test.outcome().end;
+            (key, test.status.unwrap_or_default(), end)
+        }));
     }
     outcomes.sort_by_key(|it| !matches!(it, Err(Halt::Fail(_))));
     let tests = outcomes.into_iter().collect::<Outcome<Vec<_>>>()?;
     task.requested = true;
-    if let Some((key, failed)) = tests
-        .iter()
-        .find(|it| it.1.phase == Some(TestPhase::Failed))
-    {
+    if let Some((key, failed, _)) = tests.iter().find(|it| it.2 == Some(End::Failed)) {
         return Err(Halt::Fail(quote(key, Some(&failed.message))));
     }
-    if let Some((key, open)) = tests.iter().find(|it| !it.1.has_result()) {
+    if let Some((key, open, _)) = tests.iter().find(|it| it.2.is_none()) {
         let message = open.phase.map(|_| open.message.as_str());
         return Err(Halt::Wait(quote(key, message)));
     }
